@@ -27,7 +27,7 @@ const REBOOT_UPTIME_MS: Range<u64> = 5000..15_000;
 const TICK_NS: u64 = 1_000_000;
 
 /// Returns whether the clock with this ID follows the wall clock.
-pub(super) fn is_wall_clock(clock_id: u64) -> bool {
+pub(super) fn is_wall_clock(clock_id: i32) -> bool {
     WALL_CLOCKS.checked_shr(clock_id as u32).is_some_and(|bits| bits & 1 == 1)
 }
 
@@ -70,7 +70,7 @@ impl Clock {
     }
 
     /// Returns the difference between the clock with this ID and the monotonic clock.
-    pub(super) fn offset(&self, clock_id: u64) -> u64 {
+    pub(super) fn offset(&self, clock_id: i32) -> u64 {
         if !is_wall_clock(clock_id) {
             return 0;
         }
@@ -80,7 +80,7 @@ impl Clock {
     }
 
     /// Returns the time of the clock with this ID.
-    pub(super) fn read(&self, clock_id: u64) -> u64 {
+    pub(super) fn read(&self, clock_id: i32) -> u64 {
         self.now() + self.offset(clock_id)
     }
 
@@ -89,7 +89,7 @@ impl Clock {
         let [now, yield_at, wall_offset] = self.page.words();
         now.store(self.now(), Relaxed);
         yield_at.store(self.now() + TICK_NS, Relaxed);
-        wall_offset.store(self.offset(nix::libc::CLOCK_REALTIME as u64), Relaxed);
+        wall_offset.store(self.offset(nix::libc::CLOCK_REALTIME), Relaxed);
     }
 
     /// Accounts for time that a thread has spent running.
@@ -107,7 +107,7 @@ impl Clock {
 
     /// Returns the monotonic time of a deadline, if the wall clock does not step.
     pub(super) fn resolve(&self, Deadline { ns, is_wall_time }: Deadline) -> u64 {
-        ns.saturating_sub(if is_wall_time { self.offset(nix::libc::CLOCK_REALTIME as u64) } else { 0 })
+        ns.saturating_sub(if is_wall_time { self.offset(nix::libc::CLOCK_REALTIME) } else { 0 })
     }
 
     pub(super) async fn sleep_until(&self, deadline: Deadline) {
@@ -155,7 +155,7 @@ impl Timer {
     /// Also calls `on_step` whenever the wall clock is set.
     pub(super) fn watch_steps(&mut self, clock: &Rc<Clock>, on_step: impl Fn() + 'static) {
         let task_clock = clock.clone();
-        let offset = move |clock: &Clock| clock.offset(nix::libc::CLOCK_REALTIME as u64);
+        let offset = move |clock: &Clock| clock.offset(nix::libc::CLOCK_REALTIME);
         let mut known = offset(clock);
         let task = clock.host.spawn(async move {
             loop {

@@ -65,7 +65,7 @@ pub(super) enum Object {
     /// Its placeholder is a real one, from which the signals are read.
     SignalFd(SignalFd),
     TimerFd {
-        clock_id: u64,
+        clock_id: i32,
         expiries: Rc<Counter>,
         timer: RefCell<Option<Timer>>,
     },

@@ -82,7 +82,7 @@ impl Machine {
         let sandbox = Sandbox::new(host.name(), &format!("127.0.0.1 localhost\n{hosts}"))?;
         let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
         let root = sandbox.outside_path(WRITABLE_ROOT).metadata().map_err(cannot("access a sandbox"))?;
-        let file_times = FileTimes::new(&root, clock.read(CLOCK_REALTIME as u64));
+        let file_times = FileTimes::new(&root, clock.read(CLOCK_REALTIME));
         let stream = |purpose: u64| TimedRandom {
             seed: rng::hash(sim_state.seed(), &[purpose, host.id().0.into(), host.reboot_count().into()]),
             position: Cell::default(),

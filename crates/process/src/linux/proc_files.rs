@@ -31,7 +31,7 @@ pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tra
         "loadavg" => "0.00 0.00 0.00 1/100 100\n".to_owned(),
         "stat" => {
             let cpus: String = (0..CPU_COUNT).map(|id| format!("cpu{id} 0 0 0 {uptime} 0 0 0 0 0 0\n")).collect();
-            let boot_time = clock.offset(nix::libc::CLOCK_REALTIME as u64) / NANOS_PER_SECOND;
+            let boot_time = clock.offset(nix::libc::CLOCK_REALTIME) / NANOS_PER_SECOND;
             format!("cpu  0 0 0 {} 0 0 0 0 0 0\n{cpus}ctxt 0\nbtime {boot_time}\n", uptime * u64::from(CPU_COUNT))
         }
         "sys/kernel/pid_max" => "4194304\n".to_owned(),

@@ -68,19 +68,19 @@ impl Process {
         *self.sandbox_id.get_or_init(|| self.leader.sandbox_id().ok())
     }
 
-    pub(super) fn descriptor(&self, fd: u64) -> Option<Descriptor> {
-        self.descriptors.borrow().get(&(fd as i32)).cloned()
+    pub(super) fn descriptor(&self, fd: i32) -> Option<Descriptor> {
+        self.descriptors.borrow().get(&fd).cloned()
     }
 
     /// Returns the file of `fd` if the simulator implements it.
-    pub(super) fn file(&self, fd: u64) -> Option<Rc<OpenFile>> {
+    pub(super) fn file(&self, fd: i32) -> Option<Rc<OpenFile>> {
         if let Descriptor::Simulated(file) = self.descriptor(fd)? { Some(file) } else { None }
     }
 
     /// Records what `fd` refers to. `None` means that it is closed, or that the kernel handles it alone.
-    pub(super) fn set_descriptor(&self, fd: u64, descriptor: Option<Descriptor>) {
+    pub(super) fn set_descriptor(&self, fd: i32, descriptor: Option<Descriptor>) {
         let mut descriptors = self.descriptors.borrow_mut();
-        descriptors.remove(&(fd as i32));
-        descriptors.extend(descriptor.map(|descriptor| (fd as i32, descriptor)));
+        descriptors.remove(&fd);
+        descriptors.extend(descriptor.map(|descriptor| (fd, descriptor)));
     }
 }

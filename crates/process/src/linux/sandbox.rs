@@ -187,7 +187,7 @@ impl Sandbox {
         let (fd, _) = self.init.run(Sysno::open, &[Str("/dev/fuse"), Int(libc::O_RDWR.into())])?;
         let options = format!("fd={fd},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other");
         self.mount("fuse", DATA_DIR, libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME, &options)?;
-        let device = self.init.tracee.copy_descriptor(fd)?;
+        let device = self.init.tracee.copy_descriptor(fd as i32)?;
         self.init.run(Sysno::close, &[Int(fd as i64)])?;
         Ok(device)
     }

@@ -42,7 +42,7 @@ impl SignalFd {
 /// A timer of timer_create(2).
 pub(super) struct SignalTimer {
     pub id: i32,
-    pub clock_id: u64,
+    pub clock_id: i32,
     /// The signal, or 0 if the timer sends none.
     pub signal: i32,
     /// The value that the handler receives.

@@ -162,10 +162,10 @@ impl Tracee {
     }
 
     /// Duplicates a descriptor of a process's first thread into the simulator.
-    pub(super) fn copy_descriptor(self, fd: u64) -> Result<File, Errno> {
+    pub(super) fn copy_descriptor(self, fd: i32) -> Result<File, Errno> {
         let pid = rustix::process::Pid::from_raw(self.0.as_raw()).ok_or(Errno::ESRCH)?;
-        let copy = pidfd_open(pid, PidfdFlags::empty())
-            .and_then(|pidfd| pidfd_getfd(pidfd, fd as i32, PidfdGetfdFlags::empty()));
+        let copy =
+            pidfd_open(pid, PidfdFlags::empty()).and_then(|pidfd| pidfd_getfd(pidfd, fd, PidfdGetfdFlags::empty()));
         copy.map(File::from).map_err(|error| Errno::from_raw(error.raw_os_error()))
     }
 

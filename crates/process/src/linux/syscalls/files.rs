@@ -1,6 +1,6 @@
 //! Files. The kernel implements them, and the simulator replaces what would differ between runs.
 
-use super::{Outcome, SUCCESS, SyscallResult};
+use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
 use crate::DATA_DIR;
 use crate::error::cannot;
 use crate::linux::descriptor::Descriptor;
@@ -26,7 +26,7 @@ const LOCK_RETRY_NS: u64 = 10_000_000;
 const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
 
 /// Returns the entry in a thread's directory in `/proc` that leads to `path`, which may be relative to `dir_fd`.
-pub(super) fn proc_entry(dir_fd: i32, path: &str) -> String {
+pub(super) fn proc_entry(dir_fd: Fd, path: &str) -> String {
     match dir_fd {
         _ if path.starts_with('/') => format!("root{path}"),
         libc::AT_FDCWD => format!("cwd/{path}"),
@@ -35,12 +35,12 @@ pub(super) fn proc_entry(dir_fd: i32, path: &str) -> String {
 }
 
 impl Thread {
-    pub(super) fn open(&self, syscall: Sysno, args @ [a, b, c, ..]: [u64; 6]) -> SyscallResult {
-        let (dir_fd, path, flags) = match syscall {
-            Sysno::open => (libc::AT_FDCWD, a, b as i32),
-            Sysno::openat => (a as i32, b, c as i32),
-            _ => (libc::AT_FDCWD, a, libc::O_WRONLY),
-        };
+    pub(super) fn open(&self, call: Call) -> SyscallResult {
+        let (dir_fd, path, flags) = match_call!(call, {
+            open(path: Ptr, flags: i32) => (libc::AT_FDCWD, path, flags),
+            openat(dir_fd: Fd, path: Ptr, flags: i32) => (dir_fd, path, flags),
+            creat(path: Ptr) => (libc::AT_FDCWD, path, libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC),
+        });
         let path = self.tracee.read_path(path)?;
         if let Some(entry) = self.path_in_proc(dir_fd, &path) {
             if let Some(contents) = proc_files::contents(&entry, &self.machine.clock, &self.process, self.tracee) {
@@ -61,7 +61,7 @@ impl Thread {
         };
         if let Some(fd) = own_fd.filter(|fd| self.process.file(*fd).is_some()) {
             let command = if flags & libc::O_CLOEXEC != 0 { libc::F_DUPFD_CLOEXEC } else { libc::F_DUPFD };
-            return self.duplicate(Sysno::fcntl, [fd, command as u64, 0, 0, 0, 0]);
+            return self.finish_duplicate(fd, self.execute(Sysno::fcntl, &[fd as u64, command as u64])?);
         }
         let target = self.tracee.proc_path(&proc_entry(dir_fd, &path)).metadata().ok();
         // Programs cannot create named pipes, so this one belongs to the machine. A read-only mount does not protect it.
@@ -73,17 +73,17 @@ impl Thread {
         if !is_random && flags & libc::O_ACCMODE == libc::O_RDONLY {
             return Ok(Outcome::Passthrough);
         }
-        let fd = self.execute(syscall, &args)?;
+        let fd = self.execute_call(call)? as Fd;
         let descriptor = if is_random { Descriptor::Random } else { self.describe_writable(fd, flags) };
         self.process.set_descriptor(fd, Some(descriptor));
-        if syscall == Sysno::creat || flags & libc::O_TRUNC != 0 || flags & libc::O_EXCL != 0 {
+        if flags & libc::O_TRUNC != 0 || flags & libc::O_EXCL != 0 {
             self.touch(fd);
         }
-        Ok(Outcome::Return(fd))
+        Ok(Outcome::Return(fd as u64))
     }
 
     /// Returns the part of a path after `/proc/`, if it leads there.
-    fn path_in_proc(&self, dir_fd: i32, path: &str) -> Option<String> {
+    fn path_in_proc(&self, dir_fd: Fd, path: &str) -> Option<String> {
         if path.starts_with('/') || dir_fd == libc::AT_FDCWD {
             return path.strip_prefix("/proc/").map(str::to_owned);
         }
@@ -107,39 +107,40 @@ impl Thread {
         self.machine.file_times.is_in_memory(&metadata).then_some(metadata)
     }
 
-    fn describe_writable(&self, fd: u64, flags: i32) -> Descriptor {
+    fn describe_writable(&self, fd: Fd, flags: i32) -> Descriptor {
         let inode = self.memory_file(&format!("fd/{fd}")).map(|metadata| metadata.ino());
         Descriptor::Writable { inode, flags }
     }
 
     /// Sets the modification time of a file in memory. The simulated disk keeps its own times.
-    pub(super) fn touch(&self, fd: u64) {
+    pub(super) fn touch(&self, fd: Fd) {
         if let Some(Descriptor::Writable { inode: Some(inode), .. }) = self.process.descriptor(fd) {
-            self.machine.file_times.set_modified(inode, self.machine.clock.read(libc::CLOCK_REALTIME as u64));
+            self.machine.file_times.set_modified(inode, self.machine.clock.read(libc::CLOCK_REALTIME));
         }
     }
 
     /// Handles a call that sets the times of a file. The kernel keeps an explicit time, but would use the real clock
     /// for the current one.
-    pub(super) fn set_times(&self, dir_fd: u64, path: u64) -> SyscallResult {
+    pub(super) fn set_times(&self, dir_fd: Fd, path: Ptr) -> SyscallResult {
         let path = if path == 0 { String::new() } else { self.tracee.read_path(path)? };
-        if let Some(file) = self.memory_file(proc_entry(dir_fd as i32, &path).trim_end_matches('/')) {
-            self.machine.file_times.set_modified(file.ino(), self.machine.clock.read(libc::CLOCK_REALTIME as u64));
+        if let Some(file) = self.memory_file(proc_entry(dir_fd, &path).trim_end_matches('/')) {
+            self.machine.file_times.set_modified(file.ino(), self.machine.clock.read(libc::CLOCK_REALTIME));
         }
         Ok(Outcome::Passthrough)
     }
 
-    pub(super) async fn write_file(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
-        let is_synced = syscall == Sysno::pwritev2 && args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
-        let is_unaligned = match syscall {
-            Sysno::write => !args[2].is_multiple_of(SECTOR_BYTES),
-            Sysno::pwrite64 => !(args[2] | args[3]).is_multiple_of(SECTOR_BYTES),
+    pub(super) async fn write_file(&mut self, call: Call) -> SyscallResult {
+        decode!(call, fd: Fd, _buffer: Ptr, length: u64, offset: u64, _offset_high: u64, flags: i32);
+        let is_synced = call.number == Sysno::pwritev2 && flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
+        let is_unaligned = match call.number {
+            Sysno::write => !length.is_multiple_of(SECTOR_BYTES),
+            Sysno::pwrite64 => !(length | offset).is_multiple_of(SECTOR_BYTES),
             _ => false,
         };
-        self.touch(args[0]);
-        match self.process.descriptor(args[0]) {
+        self.touch(fd);
+        match self.process.descriptor(fd) {
             Some(Descriptor::Writable { inode, .. }) if inode == Some(self.machine.assertions.inode) => {
-                let written = self.execute(syscall, &args)?;
+                let written = self.execute_call(call)?;
                 self.machine.assertions.drain(&self.machine.host)?;
                 Ok(Outcome::Return(written))
             }
@@ -147,7 +148,7 @@ impl Thread {
                 Err(Errno::EINVAL.into())
             }
             Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DSYNC != 0 || is_synced => {
-                self.sync(syscall, args).await
+                self.sync(call).await
             }
             _ => Ok(Outcome::Passthrough),
         }
@@ -159,48 +160,51 @@ impl Thread {
         Ok(Outcome::Passthrough)
     }
 
-    pub(super) fn resize(&self, syscall: Sysno, [fd, mode, offset, length, ..]: [u64; 6]) -> SyscallResult {
+    pub(super) fn resize(&self, call: Call) -> SyscallResult {
+        decode!(call, fd: Fd, mode: i32, offset: u64, length: u64);
         self.touch(fd);
         // Databases preallocate far more than they use, so a file in memory only gets its new length.
-        let is_preallocation = syscall == Sysno::fallocate && mode as i32 & !libc::FALLOC_FL_KEEP_SIZE == 0;
-        let Some(metadata) = is_preallocation.then(|| self.memory_file(&format!("fd/{}", fd as i32))).flatten() else {
+        let is_preallocation = call.number == Sysno::fallocate && mode & !libc::FALLOC_FL_KEEP_SIZE == 0;
+        let Some(metadata) = is_preallocation.then(|| self.memory_file(&format!("fd/{fd}"))).flatten() else {
             return Ok(Outcome::Passthrough);
         };
         match offset.saturating_add(length) {
-            end if mode as i32 == 0 && end > metadata.len() => self.execute(Sysno::ftruncate, &[fd, end]).and(SUCCESS),
+            end if mode == 0 && end > metadata.len() => self.execute(Sysno::ftruncate, &[fd as u64, end]).and(SUCCESS),
             _ => SUCCESS,
         }
     }
 
     /// Performs a call that makes data durable. The thread waits first, so that the power can fail before the sync.
-    pub(super) async fn sync(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
-        if syscall == Sysno::msync && args[2] as i32 & libc::MS_SYNC == 0 {
+    pub(super) async fn sync(&mut self, call: Call) -> SyscallResult {
+        decode!(call, _address: Ptr, _length: usize, flags: i32);
+        if call.number == Sysno::msync && flags & libc::MS_SYNC == 0 {
             return Ok(Outcome::Passthrough);
         }
+        decode!(call, fd: Fd);
         let host = &self.machine.host;
         tokio::time::sleep(host.disk_latency()).await;
-        let result = match syscall {
+        let result = match call.number {
             // The kernel would sync the real disks instead.
             Sysno::sync | Sysno::syncfs => {
-                self.sync_data_dir((syscall == Sysno::syncfs).then_some(args[0]))?;
+                self.sync_data_dir((call.number == Sysno::syncfs).then_some(fd))?;
                 0
             }
             // A file in memory has nothing to sync.
             Sysno::fsync | Sysno::fdatasync
-                if matches!(self.process.descriptor(args[0]), Some(Descriptor::Writable { inode: Some(_), .. })) =>
+                if matches!(self.process.descriptor(fd), Some(Descriptor::Writable { inode: Some(_), .. })) =>
             {
                 0
             }
-            _ => self.execute(syscall, &args)?,
+            _ => self.execute_call(call)?,
         };
         host.record(EventKind::Sync { writes: 1 });
         Ok(Outcome::Return(result))
     }
 
     /// Makes the data directory durable, unless `fd` is on another file system.
-    fn sync_data_dir(&self, fd: Option<u64>) -> Result<(), SyscallError> {
+    fn sync_data_dir(&self, fd: Option<Fd>) -> Result<(), SyscallError> {
         let path = fd
-            .map(|fd| self.tracee.proc_path(&format!("fd/{}", fd as i32)).read_link().map_err(|_| Errno::EBADF))
+            .map(|fd| self.tracee.proc_path(&format!("fd/{fd}")).read_link().map_err(|_| Errno::EBADF))
             .transpose()?;
         if self.machine.has_simulated_disk && path.is_none_or(|path| path.starts_with(DATA_DIR)) {
             self.with_disk(|| self.machine.sandbox.write_back()).map_err(cannot("sync the data directory"))?;
@@ -209,10 +213,11 @@ impl Thread {
         Ok(())
     }
 
-    /// Performs a call that locks a file, given its arguments and those of its variant that does not wait.
-    pub(super) async fn lock_file(&mut self, syscall: Sysno, args: [u64; 6], attempt: [u64; 3]) -> SyscallResult {
-        match self.execute(syscall, &attempt) {
-            Err(SyscallError::Errno(Errno::EAGAIN | Errno::EACCES)) if args[1] != attempt[1] => {
+    /// Performs a call that locks a file. `nonblocking` is the variant of its command that does not wait.
+    pub(super) async fn lock_file(&mut self, call: Call, nonblocking: i32, lock: Ptr) -> SyscallResult {
+        decode!(call, fd: Fd, command: i32);
+        match self.execute(call.number, &[fd as u64, nonblocking as u64, lock]) {
+            Err(SyscallError::Errno(Errno::EAGAIN | Errno::EACCES)) if command != nonblocking => {
                 let wait = Wait { is_restartable: true, ..Wait::until(self.deadline_after(Some(LOCK_RETRY_NS))) };
                 self.block(wait, |_| None::<()>).await.and(Ok(Outcome::Retry))
             }
@@ -220,16 +225,17 @@ impl Thread {
         }
     }
 
-    pub(super) fn stat(&self, syscall: Sysno, args @ [a, b, c, ..]: [u64; 6]) -> SyscallResult {
-        let is_by_descriptor = match syscall {
-            Sysno::newfstatat => self.tracee.read_optional::<u8>(b)?.is_none_or(|first_byte| first_byte == 0),
-            _ => syscall == Sysno::fstat,
-        };
-        let address = if syscall == Sysno::newfstatat { c } else { b };
-        let stat = match self.process.file(a).filter(|_| is_by_descriptor) {
+    pub(super) fn stat(&self, call: Call) -> SyscallResult {
+        let is_empty = |path| self.tracee.read_optional::<u8>(path).map(|first| first.is_none_or(|byte| byte == 0));
+        let (fd, address) = match_call!(call, {
+            stat(_path: Ptr, status: Ptr) | lstat(_path: Ptr, status: Ptr) => (None, status),
+            fstat(fd: Fd, status: Ptr) => (Some(fd), status),
+            newfstatat(dir_fd: Fd, path: Ptr, status: Ptr) => (is_empty(path)?.then_some(dir_fd), status),
+        });
+        let stat = match fd.and_then(|fd| self.process.file(fd)) {
             Some(file) => special_file(if file.object.is_socket() { libc::S_IFSOCK } else { libc::S_IFIFO }),
             None => {
-                self.execute(syscall, &args)?;
+                self.execute_call(call)?;
                 let mut stat = self.tracee.read(address)?;
                 self.machine.file_times.normalize(&mut stat);
                 stat

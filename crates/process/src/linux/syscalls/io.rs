@@ -1,7 +1,7 @@
 //! Reading and writing.
 
 use super::time::Unit;
-use super::{Outcome, SyscallResult};
+use super::{Call, Fd, Outcome, Ptr, SyscallResult, decode, match_call};
 use crate::linux::descriptor::{Descriptor, Message, Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::thread::{SyscallError, Thread, Wait};
@@ -16,7 +16,7 @@ use std::task::Waker;
 use syscalls::Sysno;
 
 /// The largest number of buffers in one call (`IOV_MAX`).
-const MAX_BUFFERS: u64 = 1024;
+const MAX_BUFFERS: usize = 1024;
 /// The largest number of bytes that are copied at once. It exceeds the size of any datagram.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 /// The largest number of random bytes that one call returns.
@@ -34,11 +34,11 @@ struct Transfer {
     buffers: Vec<RemoteIoVec>,
     flags: i32,
     /// The address of the peer's `sockaddr`, or 0.
-    name: u64,
+    name: Ptr,
     /// The length of `name` when sending, and otherwise the address of that length.
     name_length: u64,
     /// The address of the `msghdr`, if the call has one.
-    header: Option<u64>,
+    header: Option<Ptr>,
     /// The address and the size of the control data.
     control: [u64; 2],
 }
@@ -61,8 +61,8 @@ impl Transfer {
     }
 }
 
-pub(super) fn buffer(address: u64, length: u64) -> RemoteIoVec {
-    RemoteIoVec { base: address as usize, len: length as usize }
+pub(super) fn buffer(address: Ptr, length: usize) -> RemoteIoVec {
+    RemoteIoVec { base: address as usize, len: length }
 }
 
 fn total_length(buffers: &[RemoteIoVec]) -> usize {
@@ -70,42 +70,44 @@ fn total_length(buffers: &[RemoteIoVec]) -> usize {
 }
 
 impl Thread {
-    fn decode_transfer(&self, syscall: Sysno, [_, b, c, d, e, f]: [u64; 6]) -> Result<Transfer, Errno> {
-        let vector = |address: u64, count: u64| -> Result<Vec<RemoteIoVec>, Errno> {
-            let count = if count > MAX_BUFFERS { Err(Errno::EINVAL) } else { Ok(count as usize) }?;
-            let buffers = self.tracee.read_slice::<[u64; 2]>(address, count)?;
-            Ok(buffers.into_iter().map(|[address, length]| buffer(address, length)).collect())
+    fn decode_transfer(&self, call: Call) -> Result<Transfer, Errno> {
+        let single = |address, length| Transfer { buffers: vec![buffer(address, length)], ..Transfer::default() };
+        let vector = |iov: Ptr, count: usize| -> Result<Transfer, Errno> {
+            let count = if count > MAX_BUFFERS { Err(Errno::EINVAL) } else { Ok(count) }?;
+            let buffers = self.tracee.read_slice::<[u64; 2]>(iov, count)?;
+            let buffers = buffers.into_iter().map(|[address, length]| buffer(address, length as usize)).collect();
+            Ok(Transfer { buffers, ..Transfer::default() })
         };
-        let single = Transfer { buffers: vec![buffer(b, c)], ..Transfer::default() };
-        Ok(match syscall {
-            Sysno::read | Sysno::write => single,
-            Sysno::readv | Sysno::writev => Transfer { buffers: vector(b, c)?, ..single },
-            Sysno::recvfrom | Sysno::sendto => Transfer { flags: d as i32, name: e, name_length: f, ..single },
-            Sysno::preadv2 | Sysno::pwritev2 if d as i64 == -1 => Transfer { buffers: vector(b, c)?, ..single },
-            Sysno::pwrite64 | Sysno::pwritev | Sysno::preadv2 | Sysno::pwritev2 => return Err(Errno::ESPIPE),
-            _ => {
-                let [name, name_bytes, buffers, count, control, control_bytes, _] = self.tracee.read::<[u64; 7]>(b)?;
-                Transfer {
-                    buffers: vector(buffers, count)?,
-                    flags: if matches!(syscall, Sysno::recvmsg | Sysno::sendmsg) { c } else { d } as i32,
-                    name,
-                    name_length: if matches!(syscall, Sysno::sendmsg | Sysno::sendmmsg) {
-                        name_bytes
-                    } else {
-                        b + NAME_LENGTH_OFFSET
-                    },
-                    header: Some(b),
-                    control: [control, control_bytes],
-                }
-            }
+        let message = |header: Ptr, flags: i32| -> Result<Transfer, Errno> {
+            let [name, name_bytes, iov, count, control, control_bytes, _] = self.tracee.read::<[u64; 7]>(header)?;
+            let is_sent = matches!(call.number, Sysno::sendmsg | Sysno::sendmmsg);
+            let name_length = if is_sent { name_bytes } else { header + NAME_LENGTH_OFFSET };
+            let control = [control, control_bytes];
+            Ok(Transfer { flags, name, name_length, header: Some(header), control, ..vector(iov, count as usize)? })
+        };
+        match_call!(call, {
+            read(_fd: Fd, buffer: Ptr, length: usize) | write(_fd: Fd, buffer: Ptr, length: usize) =>
+                Ok(single(buffer, length)),
+            readv(_fd: Fd, iov: Ptr, count: usize) | writev(_fd: Fd, iov: Ptr, count: usize) => vector(iov, count),
+            preadv2(_fd: Fd, iov: Ptr, count: usize, offset: i64)
+            | pwritev2(_fd: Fd, iov: Ptr, count: usize, offset: i64) =>
+                if offset == -1 { vector(iov, count) } else { Err(Errno::ESPIPE) },
+            recvfrom(_fd: Fd, buffer: Ptr, length: usize, flags: i32, name: Ptr, name_length: Ptr)
+            | sendto(_fd: Fd, buffer: Ptr, length: usize, flags: i32, name: Ptr, name_length: u64) =>
+                Ok(Transfer { flags, name, name_length, ..single(buffer, length) }),
+            recvmsg(_fd: Fd, header: Ptr, flags: i32) | recvmmsg(_fd: Fd, header: Ptr, _count: u32, flags: i32)
+            | sendmsg(_fd: Fd, header: Ptr, flags: i32) | sendmmsg(_fd: Fd, header: Ptr, _count: u32, flags: i32) =>
+                message(header, flags),
+            // The other calls always have an offset.
+            _ => Err(Errno::ESPIPE),
         })
     }
 
     /// Ends a call that has transferred `length` bytes. The calls for several messages transfer only the first.
-    fn finish_transfer(&self, syscall: Sysno, header: u64, length: usize) -> SyscallResult {
-        if !matches!(syscall, Sysno::recvmmsg | Sysno::sendmmsg) {
+    fn finish_transfer(&self, call: Call, transfer: &Transfer, length: usize) -> SyscallResult {
+        let (Sysno::recvmmsg | Sysno::sendmmsg, Some(header)) = (call.number, transfer.header) else {
             return Ok(Outcome::Return(length as u64));
-        }
+        };
         self.tracee.write(header + MESSAGE_LENGTH_OFFSET, length as u32)?;
         Ok(Outcome::Return(1))
     }
@@ -145,20 +147,21 @@ impl Thread {
         Ok(result.await?.unwrap_or(Err(Errno::EAGAIN))?)
     }
 
-    pub(super) async fn read(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
-        let file = match self.process.descriptor(args[0]) {
+    pub(super) async fn read(&mut self, call: Call) -> SyscallResult {
+        decode!(call, fd: Fd, _iov: Ptr, _count: usize, _offset: i64, _offset_high: u64, flags: i32);
+        let file = match self.process.descriptor(fd) {
             Some(Descriptor::Simulated(file)) => file,
-            Some(Descriptor::Random) => return self.read_random(&self.decode_transfer(syscall, args)?.buffers),
+            Some(Descriptor::Random) => return self.read_random(&self.decode_transfer(call)?.buffers),
             // Whether a page is cached differs between runs.
-            _ if syscall == Sysno::preadv2 && args[5] as i32 & libc::RWF_NOWAIT != 0 => {
+            _ if call.number == Sysno::preadv2 && flags & libc::RWF_NOWAIT != 0 => {
                 return Err(Errno::EOPNOTSUPP.into());
             }
             _ => return Ok(Outcome::Passthrough),
         };
         if let Object::SignalFd(_) = file.object {
-            return self.read_signals(&file, syscall, args).await;
+            return self.read_signals(&file, call).await;
         }
-        let mut transfer = self.decode_transfer(syscall, args)?;
+        let mut transfer = self.decode_transfer(call)?;
         if transfer.has_flag(MSG_OOB) {
             return self.refuse("MSG_OOB", Errno::EINVAL, false);
         }
@@ -178,7 +181,7 @@ impl Thread {
             if !files.is_empty() {
                 let is_truncated;
                 (control_bytes, is_truncated) =
-                    self.install_passed_files(args[0], files, transfer.control, transfer.flags)?;
+                    self.install_passed_files(fd, files, transfer.control, transfer.flags)?;
                 flags |= if is_truncated { MSG_CTRUNC } else { 0 };
                 break;
             }
@@ -196,19 +199,20 @@ impl Thread {
             self.tracee.write(header + CONTROL_LENGTH_OFFSET, control_bytes)?;
             self.tracee.write(header + FLAGS_OFFSET, flags)?;
         }
-        self.finish_transfer(syscall, args[1], received)
+        self.finish_transfer(call, &transfer, received)
     }
 
     /// Waits for a signal, and has the kernel read it from the placeholder.
-    async fn read_signals(&mut self, file: &OpenFile, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
+    async fn read_signals(&mut self, file: &OpenFile, call: Call) -> SyscallResult {
         /// The size of `struct signalfd_siginfo`, and the offset of a child's CPU times in it.
         const LAYOUT: (usize, u64) = (128, 56);
+        decode!(call, _fd: Fd, buffer: Ptr);
         self.machine.signals.polling_thread.set(Some(self.tracee));
         let is_pending = || if file.poll(Waker::noop()).is_empty() { Err(Errno::EAGAIN) } else { Ok(()) };
         self.retry(file, SO_RCVTIMEO, 0, is_pending).await?;
-        let length = self.execute(syscall, &args)?;
-        for offset in (0..length).step_by(LAYOUT.0).filter(|_| syscall == Sysno::read) {
-            self.tracee.write(args[1] + offset + LAYOUT.1, [0u64; 2])?;
+        let length = self.execute_call(call)?;
+        for offset in (0..length).step_by(LAYOUT.0).filter(|_| call.number == Sysno::read) {
+            self.tracee.write(buffer + offset + LAYOUT.1, [0u64; 2])?;
         }
         Ok(Outcome::Return(length))
     }
@@ -220,9 +224,10 @@ impl Thread {
         Ok(Outcome::Return(bytes.len() as u64))
     }
 
-    pub(super) async fn write(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
-        let Some(file) = self.process.file(args[0]) else { return self.write_file(syscall, args).await };
-        let mut transfer = self.decode_transfer(syscall, args)?;
+    pub(super) async fn write(&mut self, call: Call) -> SyscallResult {
+        decode!(call, fd: Fd);
+        let Some(file) = self.process.file(fd) else { return self.write_file(call).await };
+        let mut transfer = self.decode_transfer(call)?;
         if transfer.has_flag(MSG_OOB) {
             return self.refuse("MSG_OOB", Errno::EOPNOTSUPP, false);
         }
@@ -230,7 +235,7 @@ impl Thread {
         loop {
             let mut bytes = vec![0; transfer.length().min(CHUNK_BYTES)];
             self.tracee.gather(&transfer.buffers, &mut bytes)?;
-            let length = match self.send(args[0], &file, &transfer, &bytes).await {
+            let length = match self.send(fd, &file, &transfer, &bytes).await {
                 Err(SyscallError::Errno(_) | SyscallError::Restartable) if sent > 0 => break,
                 result => self.signal_broken_pipe(result, transfer.flags)?,
             };
@@ -245,7 +250,7 @@ impl Thread {
         if matches!(file.object, Object::Output(_)) && self.process.output.stack_traces.get() > stack_traces {
             self.process.stack_trace_ns.set(Some(self.machine.host.now_ns()));
         }
-        self.finish_transfer(syscall, args[1], sent)
+        self.finish_transfer(call, &transfer, sent)
     }
 
     /// Sends `SIGPIPE` if a write has failed with `EPIPE`, unless `flags` prevent that.
@@ -259,7 +264,7 @@ impl Thread {
     /// Writes some of `bytes`, with the destination and the control data of `transfer`.
     async fn send(
         &mut self,
-        fd: u64,
+        fd: Fd,
         file: &OpenFile,
         transfer: &Transfer,
         bytes: &[u8],
@@ -279,7 +284,7 @@ impl Thread {
                 if name == 0 || socket.socket_type != libc::SOCK_DGRAM {
                     return self.retry(file, SO_SNDTIMEO, flags, || socket.write(bytes, &files, None)).await;
                 }
-                let target = self.find_unix_socket(fd, name, name_length)?;
+                let target = self.find_unix_socket(fd, name, name_length as u32)?;
                 self.retry_unix(file, &target, flags, |to| socket.write(bytes, &files, Some(to))).await
             }
             object => self.retry(file, SO_SNDTIMEO, flags, || object.write(bytes)).await,

@@ -1,7 +1,8 @@
 //! The task of a thread, which handles each of its stops, and the table of system calls.
 //!
-//! The handlers follow section 2 of the Linux manual. Their arguments are the raw values of the registers.
+//! The handlers follow section 2 of the Linux manual. A handler of several calls decodes their arguments itself.
 
+mod arguments;
 mod descriptors;
 mod files;
 mod io;
@@ -15,10 +16,11 @@ mod unix_sockets;
 use super::image;
 use super::machine::Machine;
 use super::process::Process;
-use super::thread::{SyscallError, Thread, Wait, unsupported};
+use super::thread::{SyscallError, Thread, unsupported};
 use super::tracee::{NO_SYSCALL, SYSCALL_BYTES, Stop, Tracee, syscall_args};
 use crate::error::abort_run;
 use crate::{ProcessError, output};
+use arguments::{Call, ClockId, Fd, Ptr, decode, match_call};
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use schism_sim::executor::process_table::RefusedCall;
@@ -96,7 +98,7 @@ impl Thread {
         let (syscall, args) = (Sysno::new(registers.orig_rax as usize), syscall_args(&registers));
         let started_ns = self.machine.host.now_ns();
         let result = match syscall {
-            Some(syscall) => self.dispatch(syscall, args).await,
+            Some(number) => self.dispatch(Call { number, registers: args }).await,
             // The call is newer than this table, so the program must expect kernels without it.
             None => Err(Errno::ENOSYS.into()),
         };
@@ -136,15 +138,21 @@ impl Thread {
 
     fn log_syscall(&self, syscall: Option<Sysno>, args: [u64; 6], result: Option<i64>) {
         let thread = self.process.threads.borrow().iter().position(|(thread, _)| *thread == self.tracee).unwrap_or(0);
-        let (name, [a, b, c, ..]) = (syscall.map_or("unknown", |syscall| syscall.name()), args);
+        let name = syscall.map_or("unknown", |syscall| syscall.name());
+        let args = Vec::from_iter(args[..3].iter().map(|register| format!("{register:#x}"))).join(", ");
         let result = result.map_or("?".into(), |result| result.to_string());
         let program = self.process.program.borrow();
-        output::log(&self.machine.host, format_args!("{program}[{thread}] {name}({a:#x}, {b:#x}, {c:#x}) = {result}"));
+        output::log(&self.machine.host, format_args!("{program}[{thread}] {name}({args}) = {result}"));
+    }
+
+    /// Has the kernel execute `call` as the program has made it.
+    fn execute_call(&self, call: Call) -> Result<u64, SyscallError> {
+        self.execute(call.number, &call.registers)
     }
 
     /// Handles `mmap`, which stops a thread only if it maps code whose `cpuid` instructions must be patched.
-    fn map_code(&self, args: [u64; 6]) -> SyscallResult {
-        let address = self.execute(Sysno::mmap, &args)?;
+    fn map_code(&self, call: Call) -> SyscallResult {
+        let address = self.execute_call(call)?;
         self.machine.patch_cpuid(self.tracee, Some(address))?;
         Ok(Outcome::Return(address))
     }
@@ -157,83 +165,95 @@ impl Thread {
         Err(errno.into())
     }
 
-    async fn dispatch(&mut self, syscall: Sysno, args @ [a, b, c, d, ..]: [u64; 6]) -> SyscallResult {
-        use Sysno::*;
-        match syscall {
-            read | readv | preadv2 | recvfrom | recvmsg | recvmmsg => self.read(syscall, args).await,
-            write | writev | pwrite64 | pwritev | pwritev2 | sendto | sendmsg | sendmmsg => {
-                self.write(syscall, args).await
-            }
-            sendfile | splice => self.splice(syscall, args).await,
-            poll | ppoll => self.poll(syscall, args).await,
-            select | pselect6 => self.select(syscall, args).await,
-            epoll_wait | epoll_pwait | epoll_pwait2 => self.epoll_wait(syscall, args).await,
-            epoll_ctl => self.epoll_ctl(a, b as i32, c, d),
-            futex => self.futex(args).await,
+    async fn dispatch(&mut self, call: Call) -> SyscallResult {
+        match_call!(call, {
+            read() | readv() | preadv2() | recvfrom() | recvmsg() | recvmmsg() => self.read(call).await,
+            write() | writev() | pwrite64() | pwritev() | pwritev2() | sendto() | sendmsg() | sendmmsg() =>
+                self.write(call).await,
+            sendfile() | splice() => self.splice(call).await,
+            poll() | ppoll() => self.poll(call).await,
+            select() | pselect6() => self.select(call).await,
+            epoll_wait() | epoll_pwait() | epoll_pwait2() => self.epoll_wait(call).await,
+            epoll_ctl(epoll_fd: Fd, operation: i32, fd: Fd, event: Ptr) =>
+                self.epoll_ctl(epoll_fd, operation, fd, event),
+            futex() => self.futex(call).await,
 
-            open | creat | openat => self.open(syscall, args),
-            stat | lstat | fstat | newfstatat => self.stat(syscall, args),
-            fsync | fdatasync | msync | sync | syncfs => self.sync(syscall, args).await,
-            ftruncate | fallocate => self.resize(syscall, args),
-            flock => self.lock_file(syscall, args, [a, b | libc::LOCK_NB as u64, 0]).await,
-            rename | renameat | renameat2 => self.rename(),
-            utimensat => self.set_times(a, b),
-            utime | utimes => self.set_times(libc::AT_FDCWD as u64, a),
+            open() | creat() | openat() => self.open(call),
+            stat() | lstat() | fstat() | newfstatat() => self.stat(call),
+            fsync() | fdatasync() | msync() | sync() | syncfs() => self.sync(call).await,
+            ftruncate() | fallocate() => self.resize(call),
+            flock(_fd: Fd, operation: i32) => self.lock_file(call, operation | libc::LOCK_NB, 0).await,
+            rename() | renameat() | renameat2() => self.rename(),
+            utimensat(dir_fd: Fd, path: Ptr) => self.set_times(dir_fd, path),
+            utime(path: Ptr) | utimes(path: Ptr) => self.set_times(libc::AT_FDCWD, path),
 
-            close | close_range => self.close(syscall, args),
-            dup | dup2 | dup3 => self.duplicate(syscall, args),
-            fcntl => self.fcntl(args).await,
-            ioctl => self.ioctl(a, b, c),
-            pipe | pipe2 => self.pipe(a, if syscall == pipe2 { b } else { 0 }),
-            epoll_create | epoll_create1 | eventfd | eventfd2 | timerfd_create => self.create_event_file(syscall, a, b),
+            close() | close_range() => self.close(call),
+            dup(fd: Fd) | dup2(fd: Fd) | dup3(fd: Fd) => self.finish_duplicate(fd, self.execute_call(call)?),
+            fcntl(fd: Fd, command: i32, value: u64) => self.fcntl(call, fd, command, value).await,
+            ioctl(fd: Fd, request: u32, value: Ptr) => self.ioctl(fd, request, value),
+            pipe(fds: Ptr) => self.pipe(fds, 0),
+            pipe2(fds: Ptr, flags: i32) => self.pipe(fds, flags),
+            epoll_create() | epoll_create1() | eventfd() | eventfd2() | timerfd_create() =>
+                self.create_event_file(call),
 
-            socket => self.socket(a as i32, b, c as i32),
-            socketpair => self.socketpair(b, d),
-            bind | listen | shutdown | getsockname | getpeername => self.configure_socket(syscall, args),
-            setsockopt => self.set_option(args),
-            getsockopt => self.get_option(args),
-            connect => self.connect(a, b, c).await,
-            accept | accept4 => self.accept(a, b, c, if syscall == accept4 { d } else { 0 }).await,
+            socket(family: i32, flags: i32, protocol: i32) => self.socket(family, flags, protocol),
+            socketpair(_family: i32, flags: i32, _protocol: i32, fds: Ptr) => self.socketpair(flags, fds),
+            bind() | listen() | shutdown() | getsockname() | getpeername() => self.configure_socket(call),
+            setsockopt() => self.set_option(call),
+            getsockopt() => self.get_option(call),
+            connect(fd: Fd, name: Ptr, length: u32) => self.connect(fd, name, length).await,
+            accept(fd: Fd, name: Ptr, length: Ptr) => self.accept(fd, name, length, 0).await,
+            accept4(fd: Fd, name: Ptr, length: Ptr, flags: i32) => self.accept(fd, name, length, flags).await,
+            _ => self.dispatch_process_call(call).await,
+        })
+    }
 
-            clock_gettime | gettimeofday | time | times => self.read_clock(syscall, a, b),
-            nanosleep => self.sleep(libc::CLOCK_MONOTONIC as u64, 0, a, b).await,
-            clock_nanosleep => self.sleep(a, b, c, d).await,
-            timerfd_settime => self.timerfd(a, b, c, d),
-            timerfd_gettime => self.timerfd(a, 0, 0, b),
-            timer_create => self.create_timer(a, b, c),
-            timer_settime | timer_gettime | timer_getoverrun | timer_delete => self.control_timer(syscall, args),
-            adjtimex | clock_adjtime => self.read_clock_status(if syscall == adjtimex { a } else { b }),
-            alarm | setitimer | getitimer => self.alarm(syscall, a, b, c),
-            sched_yield => self.sched_yield().await,
+    /// Handles the calls that concern time, processes, signals and the machine.
+    async fn dispatch_process_call(&mut self, call: Call) -> SyscallResult {
+        match_call!(call, {
+            clock_gettime() | gettimeofday() | time() | times() => self.read_clock(call),
+            nanosleep(duration: Ptr, remaining: Ptr) => self.sleep(libc::CLOCK_MONOTONIC, 0, duration, remaining).await,
+            clock_nanosleep(clock_id: ClockId, flags: i32, time: Ptr, remaining: Ptr) =>
+                self.sleep(clock_id, flags, time, remaining).await,
+            timerfd_settime(fd: Fd, flags: i32, new: Ptr, old: Ptr) => self.timerfd(fd, flags, new, old),
+            timerfd_gettime(fd: Fd, current: Ptr) => self.timerfd(fd, 0, 0, current),
+            timer_create(clock_id: ClockId, event: Ptr, id: Ptr) => self.create_timer(clock_id, event, id),
+            timer_settime() | timer_gettime() | timer_getoverrun() | timer_delete() => self.control_timer(call),
+            adjtimex(status: Ptr) | clock_adjtime(_clock_id: ClockId, status: Ptr) => self.read_clock_status(status),
+            alarm(seconds: u32) => self.alarm(seconds),
+            setitimer(which: i32, new: Ptr, old: Ptr) => self.interval_timer(which, Some(new), old),
+            getitimer(which: i32, current: Ptr) => self.interval_timer(which, None, current),
+            sched_yield() => self.sched_yield().await,
 
-            clone | fork | vfork | exit_group | unshare => Ok(Outcome::Passthrough),
-            execve | execveat => self.exec(),
-            mmap => self.map_code(args),
-            exit => self.exit(a),
-            wait4 | waitid => self.wait_for_child(syscall, args).await,
-            kill | tkill | tgkill | rt_sigqueueinfo | rt_tgsigqueueinfo => self.send_signal(syscall, args),
-            rt_sigaction => self.set_fault_action(b),
-            signalfd | signalfd4 => self.signalfd(a, b, c, if syscall == signalfd4 { d } else { 0 }),
-            pause => self.block(Wait::default(), |_| None::<()>).await.and(SUCCESS),
-            rt_sigsuspend => self.block(Wait { mask_address: a, ..Wait::default() }, |_| None::<()>).await.and(SUCCESS),
-            rt_sigtimedwait => self.wait_for_signal(a, c).await,
+            clone() | fork() | vfork() | exit_group() | unshare() => Ok(Outcome::Passthrough),
+            execve() | execveat() => self.exec(),
+            mmap() => self.map_code(call),
+            exit(code: i32) => self.exit(code),
+            wait4() | waitid() => self.wait_for_child(call).await,
+            kill(_pid: i32, signal: i32) | tkill(_tid: i32, signal: i32) | rt_sigqueueinfo(_pid: i32, signal: i32)
+            | tgkill(_pid: i32, _tid: i32, signal: i32) | rt_tgsigqueueinfo(_pid: i32, _tid: i32, signal: i32) =>
+                self.send_signal(call, signal),
+            rt_sigaction(_signal: i32, action: Ptr) => self.set_fault_action(action),
+            signalfd(fd: Fd, mask: Ptr, mask_bytes: u64) => self.signalfd(fd, mask, mask_bytes, 0),
+            signalfd4(fd: Fd, mask: Ptr, mask_bytes: u64, flags: i32) => self.signalfd(fd, mask, mask_bytes, flags),
+            pause() => self.suspend(0).await,
+            rt_sigsuspend(mask: Ptr) => self.suspend(mask).await,
+            rt_sigtimedwait(set: Ptr, _info: Ptr, timeout: Ptr) => self.wait_for_signal(set, timeout).await,
 
-            getrandom => self.read_random(&[io::buffer(a, b)]),
-            sched_getaffinity | getcpu | getrusage | sysinfo | getpriority | sched_getparam => {
-                self.describe_machine(syscall, args)
-            }
+            getrandom(buffer: Ptr, length: usize) => self.read_random(&[io::buffer(buffer, length)]),
+            sched_getaffinity() | getcpu() | getrusage() | sysinfo() | getpriority() | sched_getparam() =>
+                self.describe_machine(call),
             // The simulator schedules the threads.
-            sched_setaffinity | sched_setscheduler | sched_getscheduler | sched_setparam | setpriority | ioprio_set => {
-                SUCCESS
-            }
+            sched_setaffinity() | sched_setscheduler() | sched_getscheduler() | sched_setparam() | setpriority()
+            | ioprio_set() => SUCCESS,
 
             // Older kernels lack these calls, so libraries use others instead.
-            clone3 | rseq | statx | openat2 | fchmodat2 | pkey_alloc | get_mempolicy | set_mempolicy | mbind => {
-                self.refuse(syscall.name(), Errno::ENOSYS, true)
-            }
-            copy_file_range | io_uring_setup | io_setup | pidfd_open | inotify_init | inotify_init1 | sched_getattr
-            | sched_setattr | perf_event_open | mincore => self.refuse(syscall.name(), Errno::ENOSYS, false),
-            _ => Err(unsupported(format!("the system call `{}`", syscall.name()))),
-        }
+            clone3() | rseq() | statx() | openat2() | fchmodat2() | pkey_alloc() | get_mempolicy() | set_mempolicy()
+            | mbind() => self.refuse(call.number.name(), Errno::ENOSYS, true),
+            copy_file_range() | io_uring_setup() | io_setup() | pidfd_open() | inotify_init() | inotify_init1()
+            | sched_getattr() | sched_setattr() | perf_event_open() | mincore() =>
+                self.refuse(call.number.name(), Errno::ENOSYS, false),
+            _ => Err(unsupported(format!("the system call `{}`", call.number.name()))),
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! Waiting for descriptors and futexes.
 
 use super::time::Unit;
-use super::{Outcome, SUCCESS, SyscallResult};
+use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
 use crate::linux::clock::Deadline;
 use crate::linux::descriptor::{Object, OpenFile};
 use crate::linux::epoll::Pollable;
@@ -29,21 +29,21 @@ pub(super) const POLLS: [Sysno; 7] = [
 
 impl Thread {
     /// Returns the deadline for a timeout in milliseconds, where a negative one is infinite.
-    fn deadline_after_ms(&self, timeout: u64) -> Option<Deadline> {
-        self.deadline_after(u64::try_from(timeout as i32).ok().map(|millis| millis * 1_000_000))
+    fn deadline_after_ms(&self, timeout_ms: i32) -> Option<Deadline> {
+        self.deadline_after(u64::try_from(timeout_ms).ok().map(|millis| millis * 1_000_000))
     }
 
     /// Waits until one of the descriptors has one of its events, and returns the events of each. Negative descriptors
     /// are ignored.
     async fn poll_descriptors(
         &mut self,
-        interests: &[(i32, PollFlags)],
+        interests: &[(Fd, PollFlags)],
         wait: Wait,
     ) -> Result<Vec<PollFlags>, SyscallError> {
-        let files: Vec<Option<Rc<OpenFile>>> = interests.iter().map(|(fd, _)| self.process.file(*fd as u64)).collect();
+        let files: Vec<Option<Rc<OpenFile>>> = interests.iter().map(|(fd, _)| self.process.file(*fd)).collect();
         let tracee = self.tracee;
         let ready = self.block(wait, |waker| {
-            let poll = |(&(fd, interest), file): (&(i32, PollFlags), &Option<Rc<OpenFile>>)| match file {
+            let poll = |(&(fd, interest), file): (&(Fd, PollFlags), &Option<Rc<OpenFile>>)| match file {
                 Some(file) => file.poll_for(interest, waker),
                 None if fd < 0 => PollFlags::empty(),
                 None if !tracee.has_descriptor(fd) => PollFlags::POLLNVAL,
@@ -56,11 +56,13 @@ impl Thread {
         Ok(ready.await?.unwrap_or_else(|| vec![PollFlags::empty(); interests.len()]))
     }
 
-    pub(super) async fn poll(&mut self, syscall: Sysno, [array, count, timeout, mask, ..]: [u64; 6]) -> SyscallResult {
-        let wait = match syscall {
-            Sysno::poll => Wait::until(self.deadline_after_ms(timeout)),
-            _ => Wait { mask_address: mask, ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?) },
-        };
+    pub(super) async fn poll(&mut self, call: Call) -> SyscallResult {
+        decode!(call, array: Ptr, count: u64);
+        let wait = match_call!(call, {
+            poll(_array: Ptr, _count: u64, timeout_ms: i32) => Wait::until(self.deadline_after_ms(timeout_ms)),
+            ppoll(_array: Ptr, _count: u64, timeout: Ptr, mask_address: Ptr) =>
+                Wait { mask_address, ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?) },
+        });
         if count > MAX_DESCRIPTORS {
             return Err(Errno::EINVAL.into());
         }
@@ -76,12 +78,12 @@ impl Thread {
         Ok(Outcome::Return(ready.iter().filter(|events| !events.is_empty()).count() as u64))
     }
 
-    pub(super) async fn select(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
-        let [count, read_set, write_set, except_set, timeout, mask] = args;
-        let (unit, mask) = if syscall == Sysno::select { (Unit::Micros, 0) } else { (Unit::Nanos, mask) };
+    pub(super) async fn select(&mut self, call: Call) -> SyscallResult {
+        decode!(call, count: u32, read_set: Ptr, write_set: Ptr, except_set: Ptr, timeout: Ptr, mask: Ptr);
+        let (unit, mask) = if call.number == Sysno::select { (Unit::Micros, 0) } else { (Unit::Nanos, mask) };
         let mask_address = self.tracee.read_optional(mask)?.unwrap_or(0);
         let wait = Wait { mask_address, ..Wait::until(self.read_timeout(timeout, unit)?) };
-        let count = u64::from(count as u32).min(MAX_DESCRIPTORS) as usize;
+        let count = u64::from(count).min(MAX_DESCRIPTORS) as usize;
         let sets = [(read_set, PollFlags::POLLIN), (write_set, PollFlags::POLLOUT), (except_set, PollFlags::POLLPRI)];
         let sets = sets.into_iter().filter(|(address, _)| *address != 0);
         let mut interests = Vec::new();
@@ -109,26 +111,26 @@ impl Thread {
         Ok(Outcome::Return(ready.len() as u64))
     }
 
-    pub(super) fn epoll_ctl(&self, epoll_fd: u64, operation: i32, fd: u64, event: u64) -> SyscallResult {
+    pub(super) fn epoll_ctl(&self, epoll_fd: Fd, operation: i32, fd: Fd, event: Ptr) -> SyscallResult {
         let epoll = self.process.file(epoll_fd).ok_or(Errno::EBADF)?;
         let Object::Epoll(epoll) = &epoll.object else { return Err(Errno::EINVAL.into()) };
         let file = self.process.file(fd).ok_or_else(|| self.descriptor_error(fd, Errno::EPERM))?;
         let event = if operation == libc::EPOLL_CTL_DEL { [0; 3] } else { self.tracee.read(event)? };
-        epoll.control(operation, fd as i32, file, event)?;
+        epoll.control(operation, fd, file, event)?;
         SUCCESS
     }
 
-    pub(super) async fn epoll_wait(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
-        let [fd, array, limit, timeout, mask, _] = args;
+    pub(super) async fn epoll_wait(&mut self, call: Call) -> SyscallResult {
+        decode!(call, fd: Fd, array: Ptr, limit: i32, timeout: u64, mask: Ptr);
         let file = self.process.file(fd).ok_or(Errno::EBADF)?;
-        let (Object::Epoll(epoll), limit @ 1..) = (&file.object, limit as i32) else {
+        let (Object::Epoll(epoll), 1..) = (&file.object, limit) else {
             return Err(Errno::EINVAL.into());
         };
-        let deadline = match syscall {
+        let deadline = match call.number {
             Sysno::epoll_pwait2 => self.read_timeout(timeout, Unit::Nanos)?,
-            _ => self.deadline_after_ms(timeout),
+            _ => self.deadline_after_ms(timeout as i32),
         };
-        let mask_address = if syscall == Sysno::epoll_wait { 0 } else { mask };
+        let mask_address = if call.number == Sysno::epoll_wait { 0 } else { mask };
         let wait = Wait { mask_address, ends_after_pause: true, ..Wait::until(deadline) };
         let take_events =
             |waker: &_| Some(epoll.take_events(limit as usize, waker)).filter(|events| !events.is_empty());
@@ -137,14 +139,14 @@ impl Thread {
         Ok(Outcome::Return(events.len() as u64))
     }
 
-    pub(super) async fn futex(&mut self, [address, operation, value, timeout, _, third]: [u64; 6]) -> SyscallResult {
-        let (flags, value) = (operation as i32, value as u32);
+    pub(super) async fn futex(&mut self, call: Call) -> SyscallResult {
+        decode!(call, address: Ptr, flags: i32, value: u32, timeout: Ptr, _address2: Ptr, bitset: u32);
         let operation = flags & libc::FUTEX_CMD_MASK;
         let has_bitset = matches!(operation, libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET);
         let futex = Futex {
             process: self.process.leader,
             address,
-            bitset: if has_bitset { third as u32 } else { u32::MAX },
+            bitset: if has_bitset { bitset } else { u32::MAX },
             is_shared: flags & libc::FUTEX_PRIVATE_FLAG == 0,
         };
         let deadline = match operation {
@@ -157,9 +159,9 @@ impl Thread {
             }
             libc::FUTEX_WAIT => self.read_timeout(timeout, Unit::Nanos)?,
             libc::FUTEX_WAIT_BITSET if flags & libc::FUTEX_CLOCK_REALTIME != 0 => {
-                self.read_deadline(timeout, libc::CLOCK_REALTIME as u64)?
+                self.read_deadline(timeout, libc::CLOCK_REALTIME)?
             }
-            libc::FUTEX_WAIT_BITSET => self.read_deadline(timeout, libc::CLOCK_MONOTONIC as u64)?,
+            libc::FUTEX_WAIT_BITSET => self.read_deadline(timeout, libc::CLOCK_MONOTONIC)?,
             _ => return Err(unsupported(format!("futex operation {operation}"))),
         };
         if self.tracee.read::<u32>(address)? != value {

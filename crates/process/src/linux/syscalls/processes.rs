@@ -1,7 +1,7 @@
 //! Threads, processes and signals.
 
 use super::time::Unit;
-use super::{Outcome, SUCCESS, SyscallResult, start_thread};
+use super::{Call, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call, start_thread};
 use crate::ProcessError;
 use crate::linux::clock::NANOS_PER_SECOND;
 use crate::linux::hardware::{CPU_COUNT, MEMORY_BYTES};
@@ -52,9 +52,9 @@ impl Thread {
         }
     }
 
-    pub(super) fn exit(&self, code: u64) -> SyscallResult {
+    pub(super) fn exit(&self, code: i32) -> SyscallResult {
         if self.process.threads.borrow().len() == 1 {
-            return self.execute(Sysno::exit_group, &[code]).map(Outcome::Return);
+            return self.execute(Sysno::exit_group, &[code as u64]).map(Outcome::Return);
         }
         self.process.threads.borrow_mut().retain(|(thread, _)| *thread != self.tracee);
         // The first thread cannot be reaped before the others, so it stays stopped instead.
@@ -65,25 +65,23 @@ impl Thread {
         Ok(Outcome::ThreadExited)
     }
 
-    pub(super) async fn wait_for_child(&mut self, syscall: Sysno, [a, b, c, d, e, _]: [u64; 6]) -> SyscallResult {
+    pub(super) async fn wait_for_child(&mut self, call: Call) -> SyscallResult {
         const PID_OFFSET_IN_SIGINFO: u64 = 16;
-        let no_hang = libc::WNOHANG as u64;
-        // Servers poll for children often. Unless one has ended since the last call, this saves a second stop.
-        let exits = self.machine.exit_count.get();
-        if syscall == Sysno::wait4
-            && c & no_hang != 0
-            && d == 0
-            && std::mem::replace(&mut self.seen_exits, exits) == exits
-        {
-            return Ok(Outcome::Passthrough);
-        }
-        let (result, has_child, options, usage) = if syscall == Sysno::wait4 {
-            let pid = self.execute(syscall, &[a, b, c | no_hang])?;
-            (pid, pid != 0, c, d)
-        } else {
-            self.execute(syscall, &[a, b, c, d | no_hang])?;
-            (0, self.tracee.read::<i32>(c + PID_OFFSET_IN_SIGINFO)? != 0, d, e)
-        };
+        let (exits, no_hang) = (self.machine.exit_count.get(), libc::WNOHANG);
+        let (result, has_child, options, usage) = match_call!(call, {
+            wait4(pid: i32, status: Ptr, options: i32, usage: Ptr) => {
+                // Servers poll for children often. Unless one has ended since the last call, this saves a second stop.
+                if options & no_hang != 0 && usage == 0 && std::mem::replace(&mut self.seen_exits, exits) == exits {
+                    return Ok(Outcome::Passthrough);
+                }
+                let child = self.execute(Sysno::wait4, &[pid as u64, status, (options | no_hang) as u64])?;
+                (child, child != 0, options, usage)
+            },
+            waitid(id_type: i32, id: i32, info: Ptr, options: i32, usage: Ptr) => {
+                self.execute(Sysno::waitid, &[id_type as u64, id as u64, info, (options | no_hang) as u64])?;
+                (0, self.tracee.read::<i32>(info + PID_OFFSET_IN_SIGINFO)? != 0, options, usage)
+            },
+        });
         if has_child || options & no_hang != 0 {
             // The tasks of a child that has ended keep its files open until they run.
             yield_now().await;
@@ -96,17 +94,21 @@ impl Thread {
         Ok(Outcome::Retry)
     }
 
-    pub(super) fn send_signal(&self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
-        let result = self.execute(syscall, &args)?;
+    pub(super) fn send_signal(&self, call: Call, signal: i32) -> SyscallResult {
+        let result = self.execute_call(call)?;
         self.machine.signals.events.notify();
-        if args[if matches!(syscall, Sysno::tgkill | Sysno::rt_tgsigqueueinfo) { 2 } else { 1 }] as i32 == libc::SIGKILL
-        {
+        if signal == libc::SIGKILL {
             self.machine.end_killed_processes();
         }
         Ok(Outcome::Return(result))
     }
 
-    pub(super) async fn wait_for_signal(&mut self, set: u64, timeout: u64) -> SyscallResult {
+    /// Waits until a signal is delivered, with the signal mask at `mask_address` unless that is null.
+    pub(super) async fn suspend(&mut self, mask_address: Ptr) -> SyscallResult {
+        self.block(Wait { mask_address, ..Wait::default() }, |_| None::<()>).await.and(SUCCESS)
+    }
+
+    pub(super) async fn wait_for_signal(&mut self, set: Ptr, timeout: Ptr) -> SyscallResult {
         let (tracee, set) = (self.tracee, self.tracee.read::<u64>(set)?);
         let wait = Wait { ends_after_pause: true, ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?) };
         let is_pending = |_: &_| tracee.signals().is_ok_and(|signals| signals.pending & set != 0).then_some(());
@@ -114,7 +116,7 @@ impl Thread {
     }
 
     /// Handles `rt_sigaction`, which stops a thread only for `SIGSEGV`.
-    pub(super) fn set_fault_action(&self, action: u64) -> SyscallResult {
+    pub(super) fn set_fault_action(&self, action: Ptr) -> SyscallResult {
         self.process.fault_action.set(self.tracee.read_optional(action)?.or(self.process.fault_action.get()));
         Ok(Outcome::Passthrough)
     }
@@ -138,25 +140,26 @@ impl Thread {
     }
 
     /// Handles the calls that would reveal the real machine or its load.
-    pub(super) fn describe_machine(&self, syscall: Sysno, [a, b, c, ..]: [u64; 6]) -> SyscallResult {
-        match syscall {
-            Sysno::sched_getaffinity => {
-                self.tracee.write(c, (1u64 << CPU_COUNT) - 1)?;
+    pub(super) fn describe_machine(&self, call: Call) -> SyscallResult {
+        match_call!(call, {
+            sched_getaffinity(_pid: i32, _length: usize, mask: Ptr) => {
+                self.tracee.write(mask, (1u64 << CPU_COUNT) - 1)?;
                 return Ok(Outcome::Return(size_of::<u64>() as u64));
-            }
+            },
             // The kernel returns 20 minus the nice value.
-            Sysno::getpriority => return Ok(Outcome::Return(20)),
-            Sysno::sched_getparam => self.tracee.write(b, 0u32)?,
-            Sysno::getcpu => [a, b].into_iter().try_for_each(|address| self.tracee.write_optional(address, 0u32))?,
-            Sysno::getrusage => self.tracee.write(b, NO_USAGE)?,
-            _ => {
+            getpriority() => return Ok(Outcome::Return(20)),
+            sched_getparam(_pid: i32, priority: Ptr) => self.tracee.write(priority, 0u32)?,
+            getcpu(cpu: Ptr, numa_node: Ptr) =>
+                [cpu, numa_node].into_iter().try_for_each(|address| self.tracee.write_optional(address, 0u32))?,
+            getrusage(_who: i32, usage: Ptr) => self.tracee.write(usage, NO_USAGE)?,
+            sysinfo(address: Ptr) => {
                 // These words of `struct sysinfo` are `uptime`, `totalram`, `freeram` and `mem_unit`.
                 let mut info = [0u64; 14];
                 (info[0], info[13]) = (self.machine.clock.now() / NANOS_PER_SECOND, 1);
                 (info[4], info[5]) = (MEMORY_BYTES, MEMORY_BYTES / 2);
-                self.tracee.write(a, info)?;
-            }
-        }
+                self.tracee.write(address, info)?;
+            },
+        });
         SUCCESS
     }
 }

@@ -1,6 +1,6 @@
 //! Sockets, apart from reading and writing.
 
-use super::{Outcome, SUCCESS, SyscallResult};
+use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
 use crate::linux::descriptor::{Object, OpenFile, encode_address};
 use crate::linux::interfaces::{NETLINK_PORT, netlink_address};
 use crate::linux::socket_options::{self, OptionKey};
@@ -21,7 +21,7 @@ const TYPE_MASK: i32 = 0xf;
 const MAX_OPTION_BYTES: usize = 256;
 
 impl Thread {
-    pub(super) fn read_address(&self, address: u64) -> Result<SocketAddr, Errno> {
+    pub(super) fn read_address(&self, address: Ptr) -> Result<SocketAddr, Errno> {
         let [family_low, family_high, port_high, port_low, ip @ ..] = self.tracee.read::<[u8; 8]>(address)?;
         if i32::from(u16::from_le_bytes([family_low, family_high])) != libc::AF_INET {
             return Err(Errno::EAFNOSUPPORT);
@@ -31,7 +31,7 @@ impl Thread {
 
     /// Writes as much of `value` as fits in a buffer, and its length to `length_address`. Does nothing if `address` is
     /// null.
-    pub(super) fn write_sized(&self, address: u64, length_address: u64, value: &[u8]) -> Result<(), Errno> {
+    pub(super) fn write_sized(&self, address: Ptr, length_address: Ptr, value: &[u8]) -> Result<(), Errno> {
         if address == 0 {
             return Ok(());
         }
@@ -40,15 +40,15 @@ impl Thread {
         self.tracee.write(length_address, length as u32)
     }
 
-    fn socket_file(&self, fd: u64) -> Result<Rc<OpenFile>, Errno> {
+    fn socket_file(&self, fd: Fd) -> Result<Rc<OpenFile>, Errno> {
         self.process
             .file(fd)
             .filter(|file| file.object.is_socket())
             .ok_or_else(|| self.descriptor_error(fd, Errno::ENOTSOCK))
     }
 
-    pub(super) fn socket(&self, family: i32, flags: u64, protocol: i32) -> SyscallResult {
-        let object = match (family, flags as i32 & TYPE_MASK, protocol) {
+    pub(super) fn socket(&self, family: i32, flags: i32, protocol: i32) -> SyscallResult {
+        let object = match (family, flags & TYPE_MASK, protocol) {
             (libc::AF_INET, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => Object::Tcp(Rc::default()),
             (libc::AF_INET, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => Object::Udp(RefCell::default()),
             (libc::AF_UNIX, socket_type, _) => {
@@ -67,44 +67,44 @@ impl Thread {
         self.open_object(object, flags)
     }
 
-    pub(super) fn socketpair(&self, flags: u64, array: u64) -> SyscallResult {
+    pub(super) fn socketpair(&self, flags: i32, array: Ptr) -> SyscallResult {
         let owner = self.process.leader.sandbox_id()?;
-        let sockets = [(); 2].map(|()| UnixSocket::new(flags as i32 & TYPE_MASK, owner));
+        let sockets = [(); 2].map(|()| UnixSocket::new(flags & TYPE_MASK, owner));
         sockets[0].join(&sockets[1]);
         self.open_pair(sockets.map(Object::Unix), array, flags)
     }
 
-    pub(super) fn configure_socket(&self, syscall: Sysno, [fd, b, c, ..]: [u64; 6]) -> SyscallResult {
-        let write_address = |address| self.write_sized(b, c, &encode_address(address));
+    pub(super) fn configure_socket(&self, call: Call) -> SyscallResult {
+        decode!(call, fd: Fd);
         let file = self.socket_file(fd)?;
-        match (syscall, &file.object) {
-            (Sysno::bind, Object::Tcp(socket)) => socket.bind(self.read_address(b)?)?,
-            (Sysno::bind, Object::Udp(socket)) => self.bind_udp(&file, self.read_address(b)?, socket)?,
-            (Sysno::bind, Object::Unix(socket)) => socket.set_address(self.bind_unix(&file, [fd, b, c])?),
-            // The interfaces never change, so there is nothing to subscribe to.
-            (Sysno::bind, _) => {}
-            (Sysno::listen, Object::Tcp(socket)) => socket.listen(b as u32)?,
-            (Sysno::listen, Object::Unix(socket)) => socket.listen(b as u32)?,
-            (Sysno::listen, _) => return Err(Errno::EOPNOTSUPP.into()),
-            (Sysno::shutdown, Object::Tcp(socket)) => socket.shutdown(b as i32)?,
-            (Sysno::shutdown, Object::Unix(socket)) => socket.shutdown(b as i32),
-            (Sysno::getsockname, Object::Tcp(socket)) => write_address(socket.local_address())?,
-            (Sysno::getsockname, Object::Udp(socket)) => write_address(socket.borrow().local_address())?,
-            (Sysno::getsockname, Object::Unix(socket) | Object::Netlink(socket)) => {
-                self.write_sized(b, c, &socket.address())?
-            }
-            (Sysno::getpeername, Object::Tcp(socket)) => write_address(socket.peer_address()?)?,
-            (Sysno::getpeername, Object::Udp(socket)) => write_address(socket.borrow().peer_address()?)?,
-            (Sysno::getpeername, Object::Unix(socket)) => self.write_sized(b, c, &socket.peer()?.0)?,
-            _ => return Err(Errno::ENOTCONN.into()),
-        }
+        match_call!(call, {
+            bind(fd: Fd, name: Ptr, length: u32) => match &file.object {
+                Object::Tcp(socket) => socket.bind(self.read_address(name)?)?,
+                Object::Udp(socket) => self.bind_udp(&file, self.read_address(name)?, socket)?,
+                Object::Unix(socket) => socket.set_address(self.bind_unix(&file, fd, name, length)?),
+                // The interfaces never change, so there is nothing to subscribe to.
+                _ => {}
+            },
+            listen(_fd: Fd, backlog: u32) => match &file.object {
+                Object::Tcp(socket) => socket.listen(backlog)?,
+                Object::Unix(socket) => socket.listen(backlog)?,
+                _ => return Err(Errno::EOPNOTSUPP.into()),
+            },
+            shutdown(_fd: Fd, how: i32) => match &file.object {
+                Object::Tcp(socket) => socket.shutdown(how)?,
+                Object::Unix(socket) => socket.shutdown(how),
+                _ => return Err(Errno::ENOTCONN.into()),
+            },
+            getsockname(_fd: Fd, name: Ptr, length: Ptr) | getpeername(_fd: Fd, name: Ptr, length: Ptr) =>
+                self.write_sized(name, length, &socket_name(call.number, &file.object)?)?,
+        });
         SUCCESS
     }
 
     /// Binds a UDP socket. A simulated port has one such socket, so a conflict that Linux would allow is a limit.
     fn bind_udp(&self, file: &OpenFile, address: SocketAddr, socket: &RefCell<UdpSocket>) -> Result<(), SyscallError> {
-        let is_on_other_interface = |fd: &i32| {
-            let other = match self.process.file(*fd as u64).as_deref().map(|file| &file.object) {
+        let is_on_other_interface = |fd: &Fd| {
+            let other = match self.process.file(*fd).as_deref().map(|file| &file.object) {
                 Some(Object::Udp(socket)) => socket.borrow().local_address(),
                 _ => return false,
             };
@@ -125,9 +125,10 @@ impl Thread {
         Ok(result?)
     }
 
-    pub(super) fn set_option(&self, [fd, level, name, value, length, _]: [u64; 6]) -> SyscallResult {
-        let (file, key) = (self.socket_file(fd)?, (level as i32, name as i32));
-        let value = self.tracee.read_slice::<u8>(value, (length as u32 as usize).min(MAX_OPTION_BYTES))?;
+    pub(super) fn set_option(&self, call: Call) -> SyscallResult {
+        decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: u32);
+        let (file, key) = (self.socket_file(fd)?, (level, name));
+        let value = self.tracee.read_slice::<u8>(value, (length as usize).min(MAX_OPTION_BYTES))?;
         let mut integers = [0; 2];
         bytemuck::bytes_of_mut(&mut integers).iter_mut().zip(&value).for_each(|(byte, given)| *byte = *given);
         let mut options = if let Object::Tcp(socket) = &file.object { socket.options() } else { TcpOptions::default() };
@@ -152,8 +153,9 @@ impl Thread {
         SUCCESS
     }
 
-    pub(super) fn get_option(&self, [fd, level, name, value, length, _]: [u64; 6]) -> SyscallResult {
-        let (file, key) = (self.socket_file(fd)?, (level as i32, name as i32));
+    pub(super) fn get_option(&self, call: Call) -> SyscallResult {
+        decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: Ptr);
+        let (file, key) = (self.socket_file(fd)?, (level, name));
         let mut zeros = vec![0; MAX_OPTION_BYTES];
         let bytes = match (key, &file.object) {
             ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
@@ -183,7 +185,7 @@ impl Thread {
         SUCCESS
     }
 
-    pub(super) async fn connect(&mut self, fd: u64, address: u64, length: u64) -> SyscallResult {
+    pub(super) async fn connect(&mut self, fd: Fd, address: Ptr, length: u32) -> SyscallResult {
         let (file, host) = (self.socket_file(fd)?, self.machine.host.clone());
         let socket = match &file.object {
             Object::Tcp(socket) => socket,
@@ -213,7 +215,7 @@ impl Thread {
         }
     }
 
-    pub(super) async fn accept(&mut self, fd: u64, address: u64, length: u64, flags: u64) -> SyscallResult {
+    pub(super) async fn accept(&mut self, fd: Fd, address: Ptr, length: Ptr, flags: i32) -> SyscallResult {
         let file = self.socket_file(fd)?;
         let attempt = || match &file.object {
             Object::Tcp(listener) => {
@@ -226,11 +228,24 @@ impl Thread {
         self.write_sized(address, length, &peer)?;
         let outcome = self.open_object(object, flags)?;
         if let (Outcome::Return(fd), Object::Tcp(_)) = (&outcome, &file.object) {
-            self.process.file(*fd).map(|accepted| accepted.options.replace(file.options.borrow().clone()));
+            self.process.file(*fd as Fd).map(|accepted| accepted.options.replace(file.options.borrow().clone()));
             self.machine.host.record(schism_trace::EventKind::Accept);
         }
         Ok(outcome)
     }
+}
+
+/// Returns the `sockaddr` that getsockname(2) or getpeername(2) reports.
+fn socket_name(syscall: Sysno, object: &Object) -> Result<Vec<u8>, Errno> {
+    Ok(match (syscall, object) {
+        (Sysno::getsockname, Object::Tcp(socket)) => encode_address(socket.local_address()),
+        (Sysno::getsockname, Object::Udp(socket)) => encode_address(socket.borrow().local_address()),
+        (Sysno::getsockname, Object::Unix(socket) | Object::Netlink(socket)) => socket.address(),
+        (Sysno::getpeername, Object::Tcp(socket)) => encode_address(socket.peer_address()?),
+        (Sysno::getpeername, Object::Udp(socket)) => encode_address(socket.borrow().peer_address()?),
+        (Sysno::getpeername, Object::Unix(socket)) => socket.peer()?.0,
+        _ => return Err(Errno::ENOTCONN),
+    })
 }
 
 /// Returns the value of an option that describes the socket, instead of repeating what was set.

@@ -1,7 +1,7 @@
 //! Copying between descriptors: sendfile(2) and splice(2).
 
 use super::io::CHUNK_BYTES;
-use super::{Outcome, SyscallResult};
+use super::{Call, Fd, Outcome, Ptr, SyscallResult, decode, match_call};
 use crate::linux::descriptor::{Object, OpenFile};
 use crate::linux::thread::{SyscallError, Thread};
 use nix::errno::Errno;
@@ -16,7 +16,7 @@ use syscalls::Sysno;
 enum End {
     Simulated(Rc<OpenFile>),
     /// A file of the kernel, the offset in it, and the address of that offset, or 0 if it is the file's own.
-    Kernel(File, u64, u64),
+    Kernel(File, u64, Ptr),
 }
 
 fn file_error(error: io::Error) -> Errno {
@@ -24,7 +24,7 @@ fn file_error(error: io::Error) -> Errno {
 }
 
 impl Thread {
-    fn open_end(&self, fd: u64, offset_address: u64) -> Result<End, Errno> {
+    fn open_end(&self, fd: Fd, offset_address: Ptr) -> Result<End, Errno> {
         if let Some(file) = self.process.file(fd) {
             return if offset_address == 0 { Ok(End::Simulated(file)) } else { Err(Errno::ESPIPE) };
         }
@@ -47,16 +47,19 @@ impl Thread {
         }
     }
 
-    pub(super) async fn splice(&mut self, syscall: Sysno, args @ [a, b, c, d, e, f]: [u64; 6]) -> SyscallResult {
-        let (from, to, count, flags) =
-            if syscall == Sysno::sendfile { ((b, c), (a, 0), d, 0) } else { ((a, b), (c, d), e, f) };
+    pub(super) async fn splice(&mut self, call: Call) -> SyscallResult {
+        let (from, to, count, flags) = match_call!(call, {
+            sendfile(out_fd: Fd, in_fd: Fd, offset: Ptr, count: usize) => ((in_fd, offset), (out_fd, 0), count, 0),
+            splice(in_fd: Fd, in_offset: Ptr, out_fd: Fd, out_offset: Ptr, count: usize, flags: u32) =>
+                ((in_fd, in_offset), (out_fd, out_offset), count, flags),
+        });
         if self.process.file(from.0).is_none() && self.process.file(to.0).is_none() {
             self.touch(to.0);
-            return self.execute(syscall, &args).map(Outcome::Return);
+            return self.execute_call(call).map(Outcome::Return);
         }
         let (source, sink) = (self.open_end(from.0, from.1)?, self.open_end(to.0, to.1)?);
         let is_pipe = |end: &End| matches!(end, End::Simulated(file) if matches!(file.object, Object::PipeReader(_) | Object::PipeWriter(_)));
-        let is_allowed = if syscall == Sysno::sendfile {
+        let is_allowed = if call.number == Sysno::sendfile {
             matches!(source, End::Kernel(..))
         } else {
             is_pipe(&source) || is_pipe(&sink)
@@ -64,11 +67,11 @@ impl Thread {
         if !is_allowed {
             return Err(Errno::EINVAL.into());
         }
-        let flags = |end: &End| if flags as u32 & SPLICE_F_NONBLOCK != 0 && is_pipe(end) { MSG_DONTWAIT } else { 0 };
+        let flags = |end: &End| if flags & SPLICE_F_NONBLOCK != 0 && is_pipe(end) { MSG_DONTWAIT } else { 0 };
         let mut copied = 0;
         // A blocking `sendfile` copies everything, and `splice` what is available.
-        while copied < count as usize && (copied == 0 || syscall == Sysno::sendfile) {
-            let max_bytes = (count as usize - copied).min(CHUNK_BYTES);
+        while copied < count && (copied == 0 || call.number == Sysno::sendfile) {
+            let max_bytes = (count - copied).min(CHUNK_BYTES);
             match self.copy_chunk((&source, flags(&source)), (&sink, flags(&sink)), copied as u64, max_bytes).await {
                 Ok(0) => break,
                 Err(SyscallError::Errno(_) | SyscallError::Restartable) if copied > 0 => break,

@@ -1,6 +1,6 @@
 //! Clocks, sleeps and timers.
 
-use super::{Outcome, SUCCESS, SyscallResult};
+use super::{Call, ClockId, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
 use crate::linux::clock::{Deadline, NANOS_PER_SECOND, Timer, is_wall_clock};
 use crate::linux::descriptor::Object;
 use crate::linux::signals::SignalTimer;
@@ -47,40 +47,40 @@ impl Thread {
         deadline.map_or(0, |deadline| self.machine.clock.resolve(deadline)).saturating_sub(self.machine.clock.now())
     }
 
-    fn read_time(&self, address: u64, unit: Unit) -> Result<Option<u64>, Errno> {
+    fn read_time(&self, address: Ptr, unit: Unit) -> Result<Option<u64>, Errno> {
         self.tracee.read_optional(address)?.map(|time| unit.to_nanos(time)).transpose()
     }
 
     /// Reads an optional duration, and returns the deadline that it sets.
-    pub(super) fn read_timeout(&self, address: u64, unit: Unit) -> Result<Option<Deadline>, Errno> {
+    pub(super) fn read_timeout(&self, address: Ptr, unit: Unit) -> Result<Option<Deadline>, Errno> {
         Ok(self.deadline_after(self.read_time(address, unit)?))
     }
 
     /// Reads an optional time of the clock with this ID.
-    pub(super) fn read_deadline(&self, address: u64, clock_id: u64) -> Result<Option<Deadline>, Errno> {
+    pub(super) fn read_deadline(&self, address: Ptr, clock_id: ClockId) -> Result<Option<Deadline>, Errno> {
         Ok(self.read_time(address, Unit::Nanos)?.map(|ns| Deadline { ns, is_wall_time: is_wall_clock(clock_id) }))
     }
 
-    pub(super) fn read_clock(&self, syscall: Sysno, a: u64, b: u64) -> SyscallResult {
+    pub(super) fn read_clock(&self, call: Call) -> SyscallResult {
         let clock = &self.machine.clock;
-        let wall_ns = clock.read(libc::CLOCK_REALTIME as u64);
-        match syscall {
-            Sysno::clock_gettime => self.tracee.write(b, Unit::Nanos.split(clock.read(a)))?,
-            Sysno::gettimeofday => self.tracee.write_optional(a, Unit::Micros.split(wall_ns))?,
-            Sysno::time => {
-                self.tracee.write_optional(a, wall_ns / NANOS_PER_SECOND)?;
+        let wall_ns = clock.read(libc::CLOCK_REALTIME);
+        match_call!(call, {
+            clock_gettime(id: ClockId, time: Ptr) => self.tracee.write(time, Unit::Nanos.split(clock.read(id)))?,
+            gettimeofday(time: Ptr) => self.tracee.write_optional(time, Unit::Micros.split(wall_ns))?,
+            time(seconds: Ptr) => {
+                self.tracee.write_optional(seconds, wall_ns / NANOS_PER_SECOND)?;
                 return Ok(Outcome::Return(wall_ns / NANOS_PER_SECOND));
-            }
-            _ => {
-                self.tracee.write_optional(a, [0u64; 4])?;
+            },
+            times(usage: Ptr) => {
+                self.tracee.write_optional(usage, [0u64; 4])?;
                 return Ok(Outcome::Return(clock.now() / (NANOS_PER_SECOND / 100)));
-            }
-        }
+            },
+        });
         SUCCESS
     }
 
-    pub(super) async fn sleep(&mut self, clock_id: u64, flags: u64, time: u64, remaining: u64) -> SyscallResult {
-        let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
+    pub(super) async fn sleep(&mut self, clock_id: ClockId, flags: i32, time: Ptr, remaining: Ptr) -> SyscallResult {
+        let is_absolute = flags & libc::TIMER_ABSTIME != 0;
         let deadline =
             if is_absolute { self.read_deadline(time, clock_id) } else { self.read_timeout(time, Unit::Nanos) }?;
         let result = self.block(Wait::until(Some(deadline.ok_or(Errno::EFAULT)?)), |_| None::<()>).await;
@@ -106,14 +106,17 @@ impl Thread {
     fn set_timer(
         &self,
         timer: &RefCell<Option<Timer>>,
-        [clock_id, flags, new, old]: [u64; 4],
+        clock_id: ClockId,
+        flags: i32,
+        new: Ptr,
+        old: Ptr,
         on_expiry: impl Fn(u64) + 'static,
     ) -> SyscallResult {
         let previous = self.timer_setting(&timer.borrow()).map(|nanos| Unit::Nanos.split(nanos));
         if let Some(setting) = self.tracee.read_optional::<[[u64; 2]; 2]>(new)? {
             let (clock, interval, ns) =
                 (&self.machine.clock, Unit::Nanos.to_nanos(setting[0])?, Unit::Nanos.to_nanos(setting[1])?);
-            let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
+            let is_absolute = flags & libc::TIMER_ABSTIME != 0;
             let deadline =
                 if is_absolute { Deadline { ns, is_wall_time: is_wall_clock(clock_id) } } else { clock.after(ns) };
             timer.replace((ns > 0).then(|| Timer::start(clock, deadline, interval, on_expiry)));
@@ -122,27 +125,25 @@ impl Thread {
         SUCCESS
     }
 
-    pub(super) fn timerfd(&self, fd: u64, flags: u64, new: u64, old: u64) -> SyscallResult {
+    pub(super) fn timerfd(&self, fd: Fd, flags: i32, new: Ptr, old: Ptr) -> SyscallResult {
         let file = self.process.file(fd).ok_or(Errno::EBADF)?;
         let Object::TimerFd { clock_id, expiries, timer } = &file.object else { return Err(Errno::EINVAL.into()) };
         if new != 0 {
             expiries.clear();
         }
         let (added, cancelled) = (expiries.clone(), expiries.clone());
-        self.set_timer(timer, [*clock_id, flags, new, old], move |count| added.add(count))?;
+        self.set_timer(timer, *clock_id, flags, new, old, move |count| added.add(count))?;
         const CANCELS: i32 = libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET;
         if let Some(timer) =
-            timer.borrow_mut().as_mut().filter(|_| flags as i32 & CANCELS == CANCELS && is_wall_clock(*clock_id))
+            timer.borrow_mut().as_mut().filter(|_| flags & CANCELS == CANCELS && is_wall_clock(*clock_id))
         {
             timer.watch_steps(&self.machine.clock, move || cancelled.cancel());
         }
         SUCCESS
     }
 
-    pub(super) fn create_timer(&self, clock_id: u64, event: u64, id_address: u64) -> SyscallResult {
-        if (clock_id as i32) < 0
-            || matches!(clock_id as i32, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID)
-        {
+    pub(super) fn create_timer(&self, clock_id: ClockId, event: Ptr, id_address: Ptr) -> SyscallResult {
+        if clock_id < 0 || matches!(clock_id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID) {
             return self.refuse("timer_create", Errno::EINVAL, false);
         }
         let id = self.process.timers.borrow().last_key_value().map_or(0, |(id, _)| id + 1);
@@ -170,48 +171,52 @@ impl Thread {
         SUCCESS
     }
 
-    pub(super) fn control_timer(&self, syscall: Sysno, [id, b, c, d, ..]: [u64; 6]) -> SyscallResult {
-        let timer = self.process.timers.borrow().get(&(id as i32)).cloned().ok_or(Errno::EINVAL)?;
+    pub(super) fn control_timer(&self, call: Call) -> SyscallResult {
+        decode!(call, id: i32);
+        let timer = self.process.timers.borrow().get(&id).cloned().ok_or(Errno::EINVAL)?;
         let (expiring, signals) = (Rc::downgrade(&timer), self.machine.signals.clone());
         let on_expiry = move |count| expiring.upgrade().into_iter().for_each(|timer| timer.expire(count, &signals));
-        match syscall {
-            Sysno::timer_settime => self.set_timer(&timer.timer, [timer.clock_id, b, c, d], on_expiry),
-            Sysno::timer_gettime => self.set_timer(&timer.timer, [timer.clock_id, 0, 0, b], on_expiry),
-            Sysno::timer_getoverrun => Ok(Outcome::Return(timer.overruns.get())),
-            _ => {
-                self.process.timers.borrow_mut().remove(&timer.id);
+        match_call!(call, {
+            timer_settime(_id: i32, flags: i32, new: Ptr, old: Ptr) =>
+                self.set_timer(&timer.timer, timer.clock_id, flags, new, old, on_expiry),
+            timer_gettime(_id: i32, old: Ptr) => self.set_timer(&timer.timer, timer.clock_id, 0, 0, old, on_expiry),
+            timer_getoverrun() => Ok(Outcome::Return(timer.overruns.get())),
+            timer_delete() => {
+                self.process.timers.borrow_mut().remove(&id);
                 SUCCESS
-            }
-        }
+            },
+        })
     }
 
     /// Reports a synchronized clock. See adjtimex(2).
-    pub(super) fn read_clock_status(&self, address: u64) -> SyscallResult {
+    pub(super) fn read_clock_status(&self, address: Ptr) -> SyscallResult {
         if self.tracee.read::<u32>(address)? != 0 {
             return Err(Errno::EPERM.into());
         }
         // These words of `struct timex` are `time` and `tick`.
         let mut status = [0u64; 26];
-        [status[9], status[10]] = Unit::Micros.split(self.machine.clock.read(libc::CLOCK_REALTIME as u64));
+        [status[9], status[10]] = Unit::Micros.split(self.machine.clock.read(libc::CLOCK_REALTIME));
         status[11] = 10_000;
         self.tracee.write(address, status)?;
         SUCCESS
     }
 
-    pub(super) fn alarm(&self, syscall: Sysno, a: u64, b: u64, c: u64) -> SyscallResult {
+    pub(super) fn alarm(&self, seconds: u32) -> SyscallResult {
+        let [_, remaining_ns] = self.timer_setting(&self.process.alarm.borrow());
+        self.set_alarm(0, u64::from(seconds) * NANOS_PER_SECOND);
+        Ok(Outcome::Return(remaining_ns.div_ceil(NANOS_PER_SECOND)))
+    }
+
+    /// Handles setitimer(2), or getitimer(2) if `new` is `None`.
+    pub(super) fn interval_timer(&self, which: i32, new: Option<Ptr>, old: Ptr) -> SyscallResult {
         let previous = self.timer_setting(&self.process.alarm.borrow());
-        if syscall == Sysno::alarm {
-            self.set_alarm(0, u64::from(a as u32) * NANOS_PER_SECOND);
-            return Ok(Outcome::Return(previous[1].div_ceil(NANOS_PER_SECOND)));
-        }
-        if a as i32 != libc::ITIMER_REAL {
+        if which != libc::ITIMER_REAL {
             return Err(unsupported("timers that measure CPU time"));
         }
-        if syscall == Sysno::setitimer {
-            let [interval, first] = self.tracee.read_optional::<[[u64; 2]; 2]>(b)?.unwrap_or_default();
+        if let Some(new) = new {
+            let [interval, first] = self.tracee.read_optional::<[[u64; 2]; 2]>(new)?.unwrap_or_default();
             self.set_alarm(Unit::Micros.to_nanos(interval)?, Unit::Micros.to_nanos(first)?);
         }
-        let old = if syscall == Sysno::setitimer { c } else { b };
         self.tracee.write_optional(old, previous.map(|nanos| Unit::Micros.split(nanos)))?;
         SUCCESS
     }

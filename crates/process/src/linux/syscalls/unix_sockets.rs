@@ -1,6 +1,7 @@
 //! The names of Unix sockets, and the descriptors that their messages carry.
 
 use super::files::proc_entry;
+use super::{Fd, Ptr};
 use crate::error::cannot;
 use crate::linux::descriptor::{Object, OpenFile, PassedFile};
 use crate::linux::sandbox::WRITABLE_ROOT;
@@ -26,38 +27,39 @@ fn path_of(address: &[u8]) -> Option<String> {
 }
 
 impl Thread {
-    fn read_unix_address(&self, address: u64, length: u64) -> Result<Vec<u8>, Errno> {
-        self.tracee.read_slice(address, (length as u32 as usize).min(size_of::<libc::sockaddr_un>()))
+    fn read_unix_address(&self, address: Ptr, length: u32) -> Result<Vec<u8>, Errno> {
+        self.tracee.read_slice(address, (length as usize).min(size_of::<libc::sockaddr_un>()))
     }
 
-    /// Binds a socket, given the arguments of bind(2), and returns its address. The kernel binds the placeholder, which
-    /// creates the file.
+    /// Binds a socket and returns its address. The kernel binds the placeholder, which creates the file.
     pub(super) fn bind_unix(
         &self,
         file: &Rc<OpenFile>,
-        args @ [fd, address, length]: [u64; 3],
+        fd: Fd,
+        address: Ptr,
+        length: u32,
     ) -> Result<Vec<u8>, SyscallError> {
-        let mut address = self.read_unix_address(address, length)?;
-        match path_of(&address) {
+        let mut name = self.read_unix_address(address, length)?;
+        match path_of(&name) {
             // The kernel would choose a random name.
-            _ if address.len() <= 2 => address.extend(format!("\0{:03x}{fd:02x}", self.tracee.sandbox_id()?).bytes()),
+            _ if name.len() <= 2 => name.extend(format!("\0{:03x}{fd:02x}", self.tracee.sandbox_id()?).bytes()),
             path => {
-                self.execute(Sysno::bind, &args)?;
-                address = path.map_or(address.clone(), |path| [&address[..2], path.as_bytes(), &[0]].concat());
+                self.execute(Sysno::bind, &[fd as u64, address, length.into()])?;
+                name = path.map_or(name.clone(), |path| [&name[..2], path.as_bytes(), &[0]].concat());
             }
         }
-        self.machine.unix_sockets.borrow_mut().insert(address.clone(), Rc::downgrade(file));
-        Ok(address)
+        self.machine.unix_sockets.borrow_mut().insert(name.clone(), Rc::downgrade(file));
+        Ok(name)
     }
 
     /// Returns the socket that `fd` reaches at a `sockaddr_un`. No service of the real machine is reachable.
-    pub(super) fn find_unix_socket(&self, fd: u64, address: u64, length: u64) -> Result<Weak<OpenFile>, SyscallError> {
+    pub(super) fn find_unix_socket(&self, fd: Fd, address: Ptr, length: u32) -> Result<Weak<OpenFile>, SyscallError> {
         let mut name = self.read_unix_address(address, length)?;
         match path_of(&name) {
             Some(path) if path.starts_with('/') && !path.starts_with(WRITABLE_ROOT) => return Err(Errno::ENOENT.into()),
             // Only the kernel can resolve a path. It connects the placeholders, and reports the name that was bound.
             Some(_) => {
-                self.execute(Sysno::connect, &[fd, address, length])?;
+                self.execute(Sysno::connect, &[fd as u64, address, length.into()])?;
                 let placeholder = self.process.leader.copy_descriptor(fd)?;
                 let peer =
                     net::getpeername(&placeholder).ok().flatten().and_then(|peer| SocketAddrUnix::try_from(peer).ok());
@@ -100,7 +102,7 @@ impl Thread {
             if files.len() + count > MAX_PASSED_FILES {
                 return Err(Errno::EINVAL.into());
             }
-            for fd in self.tracee.read_slice::<u32>(address + CONTROL_HEADER_BYTES, count)?.into_iter().map(u64::from) {
+            for fd in self.tracee.read_slice::<Fd>(address + CONTROL_HEADER_BYTES, count)? {
                 files.push((Rc::new(self.process.leader.copy_descriptor(fd)?), self.process.descriptor(fd)));
             }
             address += (bytes as u64).next_multiple_of(8);
@@ -114,28 +116,29 @@ impl Thread {
     /// Only the kernel can add a descriptor to a process, so the placeholder sends the files to itself.
     pub(super) fn install_passed_files(
         &self,
-        fd: u64,
+        fd: Fd,
         files: Vec<PassedFile>,
         control: [u64; 2],
         flags: i32,
     ) -> Result<(u64, bool), SyscallError> {
         self.send_to_placeholder(fd, &files).map_err(cannot("pass a descriptor"))?;
+        let flags = flags & libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT;
         let header = [0, 0, 0, 0, control[0], control[1], 0];
         let [.., length, result_flags] = self.with_scratch(bytemuck::cast_slice(&header), |address| {
-            self.execute(Sysno::recvmsg, &[fd, address, (flags & libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT) as u64])?;
+            self.execute(Sysno::recvmsg, &[fd as u64, address, flags as u64])?;
             Ok(self.tracee.read::<[u64; 7]>(address)?)
         })?;
         let control_bytes = self.tracee.read_optional::<u64>(if length > 0 { control[0] } else { 0 })?.unwrap_or(0);
         let count = control_bytes.saturating_sub(CONTROL_HEADER_BYTES) as usize / size_of::<i32>();
         for (fd, (_, descriptor)) in
-            self.tracee.read_slice::<u32>(control[0] + CONTROL_HEADER_BYTES, count)?.into_iter().zip(files)
+            self.tracee.read_slice::<Fd>(control[0] + CONTROL_HEADER_BYTES, count)?.into_iter().zip(files)
         {
-            self.process.set_descriptor(fd.into(), descriptor);
+            self.process.set_descriptor(fd, descriptor);
         }
         Ok((length, result_flags as i32 & libc::MSG_CTRUNC != 0))
     }
 
-    fn send_to_placeholder(&self, fd: u64, files: &[PassedFile]) -> std::io::Result<()> {
+    fn send_to_placeholder(&self, fd: Fd, files: &[PassedFile]) -> std::io::Result<()> {
         let placeholder = self.process.leader.copy_descriptor(fd)?;
         net::connect_unspec(&placeholder)?;
         // This changes nothing if the placeholder has a name.
