@@ -40,7 +40,7 @@ fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> 
         _ => *operation,
     };
     let unique: Vec<PackedOp> = rewritten.iter().enumerate().map(make_unique).collect();
-    let order = match check_with_zones::<0>(&unique, true) {
+    let order = match check_with_zones(&unique, true) {
         ZoneOutcome::Decided(verdict) => verdict.ok(),
         ZoneOutcome::NeedsPresence(layout) => key_existence_check::linearize(&unique, &layout).ok().flatten(),
         ZoneOutcome::NotApplicable => {

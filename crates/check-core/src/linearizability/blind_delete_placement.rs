@@ -58,10 +58,7 @@ struct Assignment {
 }
 
 /// Assigns linearization points to deletes and reads of absence, or returns the conflict that makes this impossible.
-pub(super) fn place<const MUTANT: u8>(
-    operations: &[PackedOp],
-    layout: &ZoneLayout,
-) -> Result<DeletePlacement, Conflict> {
+pub(super) fn place(operations: &[PackedOp], layout: &ZoneLayout) -> Result<DeletePlacement, Conflict> {
     let (mut deletes, mut reads) = (Vec::new(), Vec::new());
     for (at, operation) in operations.iter().enumerate() {
         let effect = operation.effect;
@@ -69,19 +66,19 @@ pub(super) fn place<const MUTANT: u8>(
         if !delete && (effect.writes() || !effect.observes_absent()) {
             continue;
         }
-        let window = clamp::<MUTANT>(layout, operation.start, operation.end, at as u32);
-        if window.low > window.high && MUTANT != 9 {
+        let window = clamp(layout, operation.start, operation.end, at as u32);
+        if window.low > window.high {
             return Err(within_zone_conflict(operations, layout, operation.start, at as u32));
         }
         if delete { deletes.push(window) } else { reads.push(window) }
     }
     let mut placement = DeletePlacement::default();
     for zone in &layout.backward {
-        let window = clamp::<MUTANT>(layout, zone.low, zone.high, zone.head);
-        assert!(window.low < window.high || MUTANT != 0, "a backward zone must not lie inside a forward zone");
+        let window = clamp(layout, zone.low, zone.high, zone.head);
+        assert!(window.low < window.high, "a backward zone must not lie inside a forward zone");
         placement.chains.push((window.low, window.high, zone.head));
     }
-    let sorted_barriers = barriers::<MUTANT>(layout, &placement);
+    let sorted_barriers = barriers(layout, &placement);
     reads.sort_unstable_by_key(|read| read.high);
     deletes.sort_unstable_by_key(|delete| delete.low);
     let mut greedy = GreedyScheduler {
@@ -93,15 +90,15 @@ pub(super) fn place<const MUTANT: u8>(
         open: BinaryHeap::new(),
         assignments: Vec::new(),
     };
-    greedy.run::<MUTANT>(&reads, &mut placement)?;
+    greedy.run(&reads, &mut placement)?;
     Ok(placement)
 }
 
 /// Trims the ends of an interval that extend into a forward zone.
-fn clamp<const MUTANT: u8>(layout: &ZoneLayout, low: EventTime, high: EventTime, index: u32) -> Window {
-    let past = |zone: Option<Zone>| zone.filter(|_| MUTANT != 10).map_or(low, |zone| zone.high);
-    let until = |zone: Option<Zone>| zone.filter(|_| MUTANT != 11).map_or(high, |zone| zone.low);
-    Window { low: past(layout.forward_zone_at(low)), high: until(layout.forward_zone_at(high)), index }
+fn clamp(layout: &ZoneLayout, low: EventTime, high: EventTime, index: u32) -> Window {
+    let low = layout.forward_zone_at(low).map_or(low, |zone| zone.high);
+    let high = layout.forward_zone_at(high).map_or(high, |zone| zone.low);
+    Window { low, high, index }
 }
 
 fn within_zone_conflict(operations: &[PackedOp], layout: &ZoneLayout, start: EventTime, operation: u32) -> Conflict {
@@ -111,15 +108,15 @@ fn within_zone_conflict(operations: &[PackedOp], layout: &ZoneLayout, start: Eve
 
 /// Returns one barrier per chain, sorted by `end`. Each barrier's `low` is the maximum over that chain and all earlier
 /// ones.
-fn barriers<const MUTANT: u8>(layout: &ZoneLayout, placement: &DeletePlacement) -> Vec<Barrier> {
+fn barriers(layout: &ZoneLayout, placement: &DeletePlacement) -> Vec<Barrier> {
     let forward = layout.forward.iter().map(|zone| Barrier { end: zone.high - 1, low: zone.high, zone: *zone });
     let backward = layout.backward.iter().zip(&placement.chains);
     let backward = backward.map(|(zone, (low, high, _))| Barrier { end: *high, low: *low, zone: *zone });
-    let mut barriers: Vec<Barrier> = forward.filter(|_| MUTANT != 12).chain(backward).collect();
+    let mut barriers: Vec<Barrier> = forward.chain(backward).collect();
     barriers.sort_unstable_by_key(|barrier| barrier.end);
     let mut greatest: Option<Barrier> = None;
     for barrier in &mut barriers {
-        if let Some(previous) = greatest.filter(|previous| previous.low > barrier.low && MUTANT != 13) {
+        if let Some(previous) = greatest.filter(|previous| previous.low > barrier.low) {
             (barrier.low, barrier.zone) = (previous.low, previous.zone);
         }
         greatest = Some(*barrier);
@@ -140,18 +137,16 @@ struct GreedyScheduler<'a> {
 }
 
 impl GreedyScheduler<'_> {
-    fn run<const MUTANT: u8>(&mut self, reads: &[Window], placement: &mut DeletePlacement) -> Result<(), Conflict> {
+    fn run(&mut self, reads: &[Window], placement: &mut DeletePlacement) -> Result<(), Conflict> {
         // The latest delete placed so far. The initial absence counts as a delete at instant 0.
         let mut latest: EventTime = 0;
         for read in reads {
-            while let Some(delete) = self.deletes.get(self.next).filter(|delete| delete.low < read.high || MUTANT == 16)
-            {
+            while let Some(delete) = self.deletes.get(self.next).filter(|delete| delete.low < read.high) {
                 self.open.push(Reverse((delete.high, delete.index)));
                 self.next += 1;
             }
             while let Some(Reverse((deadline, delete))) = self.open.peek().copied()
                 && deadline < read.high
-                && MUTANT != 14
             {
                 self.open.pop();
                 placement.deletes.push((deadline, delete));
@@ -160,7 +155,7 @@ impl GreedyScheduler<'_> {
             let passed = self.barriers.partition_point(|barrier| barrier.end < read.low);
             let barrier = passed.checked_sub(1).map(|at| self.barriers[at]);
             let low = barrier.map_or(0, |barrier| barrier.low);
-            if latest < low && MUTANT != 15 {
+            if latest < low {
                 let Some(Reverse((_, delete))) = self.open.pop() else {
                     return Err(self.hall_violation(*read, barrier, low));
                 };

@@ -88,7 +88,7 @@ pub(super) fn linearize(operations: &[PackedOp], layout: &ZoneLayout) -> Result<
 
 /// Returns whether `subset` has no linearization, or `None` if the zone algorithm does not apply.
 fn is_non_linearizable(subset: &[PackedOp]) -> Option<bool> {
-    let layout = match zone_algorithm::decide::<0>(subset) {
+    let layout = match zone_algorithm::decide(subset) {
         ZoneResult::NotApplicable => return None,
         ZoneResult::Conflict(_) => return Some(true),
         ZoneResult::Compatible(layout) if !layout.has_deletes => return Some(false),

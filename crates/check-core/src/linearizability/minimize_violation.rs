@@ -261,7 +261,7 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
 /// observed.
 fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Conflict> {
     let subset: Vec<PackedOp> = retained.iter().map(|(_, operation)| *operation).collect();
-    let ZoneResult::Conflict(conflict) = zone_algorithm::decide::<0>(&subset) else { return None };
+    let ZoneResult::Conflict(conflict) = zone_algorithm::decide(&subset) else { return None };
     let observed: SortedSet<Value> = subset.iter().filter_map(PackedOp::observed_value).collect();
     let writes = |operations: &[PackedOp], value: Value| {
         operations.iter().filter(|operation| operation.written_value() == Some(value)).count()

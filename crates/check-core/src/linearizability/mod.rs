@@ -216,7 +216,7 @@ struct KeySearchResult {
 }
 
 fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], options: CheckOptions) -> KeyReport {
-    let (algorithm, result) = match check_with_zones::<0>(operations, options.record_linearizations) {
+    let (algorithm, result) = match check_with_zones(operations, options.record_linearizations) {
         ZoneOutcome::Decided(verdict) => {
             (CheckAlgorithm::Zones, KeySearchResult { verdict: verdict.map(Some), steps: 0 })
         }
@@ -270,8 +270,8 @@ enum ZoneOutcome {
     NotApplicable,
 }
 
-fn check_with_zones<const MUTANT: u8>(operations: &[PackedOp], record_linearization: bool) -> ZoneOutcome {
-    let layout = match zone_algorithm::decide::<MUTANT>(operations) {
+fn check_with_zones(operations: &[PackedOp], record_linearization: bool) -> ZoneOutcome {
+    let layout = match zone_algorithm::decide(operations) {
         ZoneResult::NotApplicable => return ZoneOutcome::NotApplicable,
         ZoneResult::Conflict(conflict) => return ZoneOutcome::Decided(Err(conflict)),
         ZoneResult::Compatible(layout) if layout.has_deletes && layout.has_creates => {
@@ -280,7 +280,7 @@ fn check_with_zones<const MUTANT: u8>(operations: &[PackedOp], record_linearizat
         ZoneResult::Compatible(layout) => layout,
     };
     let placement = match layout.has_deletes {
-        true => match blind_delete_placement::place::<MUTANT>(operations, &layout) {
+        true => match blind_delete_placement::place(operations, &layout) {
             Ok(placement) => placement,
             Err(conflict) => return ZoneOutcome::Decided(Err(conflict)),
         },

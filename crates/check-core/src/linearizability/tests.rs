@@ -1,5 +1,4 @@
-//! Differential tests of the algorithms against brute force. Every verdict also goes through the verifier, and mutants
-//! confirm that the tests can fail.
+//! Differential tests of the algorithms against brute force. Every verdict also goes through the verifier.
 
 use super::*;
 use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
@@ -10,6 +9,7 @@ mod appends;
 mod corrupted_certificates;
 mod output_snapshot;
 mod random_histories;
+mod zone_rules;
 
 use random_histories::{contradictory_history, small_history, small_history_with};
 
@@ -74,59 +74,6 @@ fn presence_algorithm_matches_brute_force() {
         }
     });
     assert!(seeds(1).count() == 1 || decided.iter().all(|count| *count > 100), "{decided:?}");
-}
-
-/// Runs a mutant of the zone algorithm. Returns `None` if zones alone do not decide some key.
-fn run_mutant(mutant: u8, columns: &ColumnarHistory) -> Option<bool> {
-    let by_key = OperationsByKey::new(columns);
-    (0..by_key.len()).try_fold(true, |all_passed, index| {
-        let (_, operations) = by_key.get(index);
-        let verdict = match mutant {
-            1 => check_with_zones::<1>(operations, false),
-            2 => check_with_zones::<2>(operations, false),
-            3 => check_with_zones::<3>(operations, false),
-            4 => check_with_zones::<4>(operations, false),
-            5 => check_with_zones::<5>(operations, false),
-            6 => check_with_zones::<6>(operations, false),
-            7 => check_with_zones::<7>(operations, false),
-            8 => check_with_zones::<8>(operations, false),
-            9 => check_with_zones::<9>(operations, false),
-            10 => check_with_zones::<10>(operations, false),
-            11 => check_with_zones::<11>(operations, false),
-            12 => check_with_zones::<12>(operations, false),
-            13 => check_with_zones::<13>(operations, false),
-            14 => check_with_zones::<14>(operations, false),
-            15 => check_with_zones::<15>(operations, false),
-            16 => check_with_zones::<16>(operations, false),
-            _ => unreachable!("there are only 16 mutants"),
-        };
-        match verdict {
-            ZoneOutcome::Decided(verdict) => Some(all_passed && verdict.is_ok()),
-            ZoneOutcome::NeedsPresence(_) | ZoneOutcome::NotApplicable => None,
-        }
-    })
-}
-
-/// The only mutant that never changes a verdict. It clamps the start of each interval but not the end.
-///
-/// An operation that would start inside a forward zone is moved to the end of the zone, so ending inside the zone is
-/// equivalent to ending at its start. Clamping the ends is needed only to build the linearization.
-const EQUIVALENT_MUTANT: u8 = 11;
-
-/// Each mutant gives a wrong verdict on some fuzzed history, which shows that the fuzz test can fail.
-#[test]
-fn every_mutant_is_caught() {
-    let mut survivors: Vec<u8> = (1..=16).collect();
-    for seed in 0..30_000 {
-        let columns = small_history(seed);
-        let expected = brute_force(&columns);
-        let caught = |mutant: u8| match std::panic::catch_unwind(|| run_mutant(mutant, &columns)) {
-            Ok(verdict) => verdict.is_some_and(|verdict| verdict != expected),
-            Err(_) => true,
-        };
-        survivors.retain(|mutant| !caught(*mutant));
-    }
-    assert_eq!(survivors, vec![EQUIVALENT_MUTANT], "only the equivalent mutant should survive");
 }
 
 fn row(id: u32, client: u32, call: RegisterCall, start_ns: u64, end_ns: u64) -> OperationRow {

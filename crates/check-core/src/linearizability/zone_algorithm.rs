@@ -172,17 +172,14 @@ pub(super) enum ZoneResult {
 }
 
 /// Checks the chains of one key.
-///
-/// `MUTANT` is 0 except in mutation tests, where each non-zero value breaks one step of the algorithm. The parameter
-/// has no run-time cost.
-pub(super) fn decide<const MUTANT: u8>(operations: &[PackedOp]) -> ZoneResult {
+pub(super) fn decide(operations: &[PackedOp]) -> ZoneResult {
     let Some(mut layout) = (match build_clusters(operations) {
         Ok(layout) => layout,
         Err(conflict) => return ZoneResult::Conflict(conflict),
     }) else {
         return ZoneResult::NotApplicable;
     };
-    let steps = [assign_reads::<MUTANT>, link_chains::<MUTANT>, compute_zones::<MUTANT>, check_disjoint::<MUTANT>];
+    let steps = [assign_reads, link_chains, compute_zones, check_disjoint];
     for step in steps {
         if let Err(conflict) = step(operations, &mut layout) {
             return ZoneResult::Conflict(conflict);
@@ -322,7 +319,7 @@ fn start_of(operations: &[PackedOp], writer: u32) -> EventTime {
 }
 
 /// Assigns each acknowledged observation to its cluster, and marks the writes that must have taken effect.
-fn assign_reads<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
+fn assign_reads(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
     let mut proven = Vec::new();
     for (at, operation) in operations.iter().enumerate() {
         if !operation.effect.observes() || operation.effect.is_optional() {
@@ -351,7 +348,7 @@ fn assign_reads<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayo
     // that the cas expected.
     while let Some(seen) = proven.pop() {
         let writer = layout.clusters[seen as usize].writer;
-        if writer == NO_INDEX || MUTANT == 1 {
+        if writer == NO_INDEX {
             continue;
         }
         let operation = &operations[writer as usize];
@@ -370,7 +367,7 @@ fn assign_reads<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayo
 }
 
 /// Links each cas that took effect to the value that it replaced. Values are unique, so each can be replaced only once.
-fn link_chains<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
+fn link_chains(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
     for at in 1..layout.clusters.len() as u32 {
         let Cluster { writer, took_effect, .. } = layout.clusters[at as usize];
         let operation = &operations[writer as usize];
@@ -386,7 +383,7 @@ fn link_chains<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayou
         }
         layout.clusters[at as usize].previous = source;
         let previous_cas = std::mem::replace(&mut layout.clusters[source as usize].next, at);
-        if previous_cas != NO_INDEX && MUTANT != 2 {
+        if previous_cas != NO_INDEX {
             let first = layout.clusters[previous_cas as usize].writer;
             let source = layout.clusters[source as usize].writer;
             let writer_of = (source != NO_INDEX).then_some(source);
@@ -398,7 +395,7 @@ fn link_chains<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayou
 
 /// Walks each chain in value order (a write, its reads, the next cas, its reads, and so on) and computes its zone. No
 /// operation may complete before an earlier one in the chain is invoked.
-fn compute_zones<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
+fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
     let (mut effective, mut walked) = (0usize, 0usize);
     let (mut forward, mut backward) = (Vec::new(), Vec::new());
     for head in 0..layout.clusters.len() as u32 {
@@ -423,8 +420,8 @@ fn compute_zones<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLay
                 ),
                 (cluster.latest_start, cluster.latest_reader, cluster.earliest_end, cluster.earliest_reader),
             ];
-            for (group, (start, invoked, end, completed)) in groups.into_iter().enumerate() {
-                if end < latest && !(MUTANT == 3 && group == 0) && !(MUTANT == 4 && group == 1) {
+            for (start, invoked, end, completed) in groups {
+                if end < latest {
                     let links = layout.links(operations, latest_operation, completed);
                     return Err(Conflict::OutOfOrder { later: completed, earlier: latest_operation, links });
                 }
@@ -440,8 +437,7 @@ fn compute_zones<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLay
             false => backward.push(Zone { low: latest, high: earliest, head }),
         }
     }
-    // A fork (mutant 2) would also leave a cluster unvisited.
-    if walked < effective && MUTANT != 5 && MUTANT != 2 {
+    if walked < effective {
         return Err(cycle_conflict(layout, &forward, &backward));
     }
     (layout.forward, layout.backward) = (forward, backward);
@@ -467,7 +463,7 @@ fn cycle_conflict(layout: &ZoneLayout, forward: &[Zone], backward: &[Zone]) -> C
 }
 
 /// Checks that no two forward zones overlap and that no backward zone lies inside a forward zone.
-fn check_disjoint<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
+fn check_disjoint(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
     layout.forward.sort_unstable_by_key(|zone| zone.low);
     let overlap = |layout: &ZoneLayout, first: Zone, second: Zone| Conflict::Overlap {
         first: layout.bounds(operations, first),
@@ -475,15 +471,13 @@ fn check_disjoint<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLa
     };
     // After sorting by low end, any overlap implies an overlap between neighbours.
     for pair in layout.forward.windows(2) {
-        if pair[1].low < pair[0].high && MUTANT != 6 {
+        if pair[1].low < pair[0].high {
             return Err(overlap(layout, pair[0], pair[1]));
         }
     }
     for zone in &layout.backward {
         let lifetime = layout.forward_zone_at(zone.low);
-        if let Some(lifetime) = lifetime.filter(|lifetime| zone.high < lifetime.high || MUTANT == 7)
-            && MUTANT != 8
-        {
+        if let Some(lifetime) = lifetime.filter(|lifetime| zone.high < lifetime.high) {
             return Err(overlap(layout, lifetime, *zone));
         }
     }
