@@ -25,6 +25,7 @@ pub mod size_limits;
 pub mod swarm_testing;
 pub mod system_names;
 mod system_profile;
+mod toml_deserializer;
 mod validation;
 
 pub use coverage_points::CoveragePoint;

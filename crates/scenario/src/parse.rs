@@ -3,6 +3,7 @@
 use super::compact_row_format;
 use super::name_suggestions::allowed_names_help;
 use super::size_limits;
+use super::toml_deserializer::{TypeErrorKind, ValueDeserializer};
 use super::validation::{PathSegment, ValidationError, validate};
 use super::{ExplicitRun, FORMAT_VERSION, RecordedVerdict, Scenario};
 use schism_check_core::history::text_escaping::{escape_control_chars, mask_control_chars};
@@ -104,12 +105,9 @@ impl Scenario {
     /// # Errors
     /// Returns an error if [`Scenario::parse`] would, or if the scenario names a system that is not in `systems`.
     pub fn parse_for_systems(file: &str, text: &str, systems: Option<&[&str]>) -> Result<Scenario, ScenarioError> {
-        let document = TomlDocument { file, text };
-        document.check_size()?;
-        let root = DeTable::parse(text).map_err(|error| document.convert_serde_error(&error, None, 0..0))?;
-        let span = root.span();
-        let root = root.into_inner();
-        document.check_version(&root)?;
+        let document = TomlDocument::new(file, text);
+        let root = document.parse()?;
+        let (span, root) = (root.span(), root.into_inner());
         let scenario = document.parse_scenario(&root, span)?;
         validate(&scenario, systems)
             .map_err(|validation_error| document.convert_validation_error(&root, validation_error))?;
@@ -159,9 +157,31 @@ pub struct TomlDocument<'a> {
     pub file: &'a str,
     /// The file contents.
     pub text: &'a str,
+    /// The help text for an error that has no specific remedy.
+    pub format_help: &'a str,
+    /// The help text for a value that should be a list.
+    pub list_help: &'a str,
 }
 
-impl TomlDocument<'_> {
+impl<'a> TomlDocument<'a> {
+    /// Creates a document with the help texts for a scenario.
+    pub fn new(file: &'a str, text: &'a str) -> TomlDocument<'a> {
+        let format_help = "for examples of the format, see the scenarios shown by `schism list`";
+        TomlDocument { file, text, format_help, list_help: "write a list in square brackets" }
+    }
+
+    /// Parses the document into its root table.
+    ///
+    /// # Errors
+    /// Returns an error if the document is too large, is not valid TOML, or does not have the supported `version`.
+    pub fn parse(&self) -> Result<Spanned<DeTable<'a>>, ScenarioError> {
+        self.check_size()?;
+        let root = DeTable::parse(self.text)
+            .map_err(|error| self.error(error.span().unwrap_or(0..0), error.message(), self.format_help))?;
+        self.check_version(root.get_ref())?;
+        Ok(root)
+    }
+
     /// Validates the entry `name` of the `expect` table in `root`, for a file that is not a scenario.
     ///
     /// # Errors
@@ -181,11 +201,8 @@ impl TomlDocument<'_> {
         ScenarioError::with_span(self.file, self.text, span, problem.into(), Some(help.into()))
     }
 
-    /// Checks that the document is within the size limits.
-    ///
-    /// # Errors
-    /// Returns an error if the document has too many bytes or values.
-    pub fn check_size(&self) -> Result<(), ScenarioError> {
+    /// Checks that the document does not have too many bytes or values.
+    fn check_size(&self) -> Result<(), ScenarioError> {
         let values = size_limits::estimate_value_count(self.text);
         if self.text.len() as u64 <= size_limits::MAX_FILE_BYTES && values <= size_limits::MAX_TOML_VALUES {
             return Ok(());
@@ -195,11 +212,8 @@ impl TomlDocument<'_> {
         Err(ScenarioError::without_location(self.file, problem, help))
     }
 
-    /// Checks the `version` field.
-    ///
-    /// # Errors
-    /// Returns an error if the field is missing or is not [`FORMAT_VERSION`].
-    pub fn check_version(&self, root: &DeTable) -> Result<(), ScenarioError> {
+    /// Checks that the `version` field is [`FORMAT_VERSION`].
+    fn check_version(&self, root: &DeTable) -> Result<(), ScenarioError> {
         let help = format!(
             "this build supports version {FORMAT_VERSION}; write `version = {FORMAT_VERSION}`, or upgrade schism"
         );
@@ -221,8 +235,7 @@ impl TomlDocument<'_> {
         for (key, value) in root.iter().filter(|(key, _)| !parsed_separately.contains(&key.get_ref().as_ref())) {
             rest.insert(key.clone(), value.clone());
         }
-        let mut scenario = Scenario::deserialize(toml::de::Deserializer::from(Spanned::new(span.clone(), rest)))
-            .map_err(|error| self.convert_serde_error(&error, Some(root), span))?;
+        let mut scenario: Scenario = self.deserialize(&Spanned::new(span, DeValue::Table(rest)))?;
         if let Some(faults) = root.get("faults") {
             scenario.faults = self.parse_faults(faults)?;
         }
@@ -236,7 +249,25 @@ impl TomlDocument<'_> {
         let Some(faults) = value.get_ref().as_array() else {
             return Err(self.error(value.span(), "expected a list of faults", "write each fault as `[[faults]]`"));
         };
-        faults.iter().map(|fault| self.deserialize(fault)).collect()
+        let parse = |fault| self.deserialize(fault).map_err(|error| self.find_unknown_name(fault).unwrap_or(error));
+        faults.iter().map(parse).collect()
+    }
+
+    /// Returns the error for an unknown kind or field in `fault`, if it has one. For a flattened type, serde reports
+    /// neither the location nor all of the allowed names.
+    fn find_unknown_name(&self, fault: &Spanned<DeValue>) -> Option<ScenarioError> {
+        let table = fault.get_ref().as_table()?;
+        let tag = table.get("fault")?;
+        let kind = tag.get_ref().as_str()?;
+        let Some(descriptor) = FaultKind::DESCRIPTORS.iter().find(|descriptor| descriptor.name == kind) else {
+            let help = allowed_names_help(kind, FaultKind::NAMES.to_vec());
+            return Some(self.error(tag.span(), format!("unknown fault `{kind}`"), help));
+        };
+        let mut allowed = vec!["at_ms", "for_ms", "when", "fault"];
+        allowed.extend(descriptor.fields.iter().map(|field| field.name));
+        let key = table.keys().find(|key| !allowed.contains(&key.get_ref().as_ref()))?;
+        let name = key.get_ref();
+        Some(self.error(key.span(), format!("unknown field `{name}`"), allowed_names_help(name, allowed)))
     }
 
     /// Deserializes a value from the document.
@@ -244,9 +275,15 @@ impl TomlDocument<'_> {
     /// # Errors
     /// Returns an error that points to the value if it is not a valid `T`.
     pub fn deserialize<T: for<'de> Deserialize<'de>>(&self, value: &Spanned<DeValue>) -> Result<T, ScenarioError> {
-        let deserializer = toml::de::ValueDeserializer::from(value.clone());
-        T::deserialize(deserializer)
-            .map_err(|error| self.convert_serde_error(&error, value.get_ref().as_table(), value.span()))
+        T::deserialize(ValueDeserializer(value.clone())).map_err(|error| {
+            let help = match error.kind {
+                TypeErrorKind::UnknownName(name, allowed) => allowed_names_help(&name, allowed.to_vec()),
+                TypeErrorKind::MissingField(name) => format!("write `{name} = ...` here"),
+                TypeErrorKind::NotAList => self.list_help.to_owned(),
+                TypeErrorKind::Other => self.format_help.to_owned(),
+            };
+            self.error(error.span.unwrap_or(value.span()), error.message, help)
+        })
     }
 
     fn parse_explicit(&self, value: &Spanned<DeValue>, scenario: &Scenario) -> Result<ExplicitRun, ScenarioError> {
@@ -315,51 +352,6 @@ impl TomlDocument<'_> {
         }
     }
 
-    /// Converts a serde error into one that lists the allowed values, recovering the location if serde lost it.
-    pub fn convert_serde_error(
-        &self,
-        error: &toml::de::Error,
-        table: Option<&DeTable>,
-        fallback_span: Range<usize>,
-    ) -> ScenarioError {
-        let message = error.message();
-        let mut span = error.span().unwrap_or(fallback_span);
-        let mut quoted = message.split('`').skip(1).step_by(2);
-        let (problem, help) = if let Some(rest) = message.strip_prefix("unknown field ") {
-            let field = quoted.next().unwrap_or(rest);
-            let mut names: Vec<&str> = quoted.collect();
-            if let Some(table) = table {
-                if table.contains_key("fault") {
-                    // The fields common to all faults are consumed before the kind-specific ones, so serde does not
-                    // list them.
-                    names.splice(0..0, ["at_ms", "for_ms", "when", "fault"]);
-                }
-                // The span of a table header covers only the header line, not the fault's fields.
-                let anywhere = 0..self.text.len();
-                let key = find_key(table, field, &span).or_else(|| find_key(table, field, &anywhere));
-                span = key.unwrap_or(span);
-            }
-            (format!("unknown field `{field}`"), allowed_names_help(field, names))
-        } else if let Some(rest) = message.strip_prefix("unknown variant ") {
-            let name = quoted.next().unwrap_or(rest);
-            let names: Vec<&str> = quoted.collect();
-            let tag = table.and_then(|table| table.get("fault"));
-            match tag.filter(|_| names.contains(&FaultKind::NAMES[0])) {
-                Some(tag) => {
-                    span = tag.span();
-                    (format!("unknown fault `{name}`"), allowed_names_help(name, names))
-                }
-                None => (format!("unknown name `{name}`"), allowed_names_help(name, names)),
-            }
-        } else if let Some(rest) = message.strip_prefix("missing field ") {
-            let field = quoted.next().unwrap_or(rest);
-            (format!("missing field `{field}`"), format!("write `{field} = ...` here"))
-        } else {
-            (message.to_string(), "for examples of the format, see the scenarios shown by `schism list`".to_string())
-        };
-        self.error(span, problem, help)
-    }
-
     fn convert_validation_error(&self, root: &DeTable, error: ValidationError) -> ScenarioError {
         self.error(span_of_path(root, &error.path), error.problem, error.help)
     }
@@ -391,17 +383,4 @@ fn span_of_path(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
         array = value.get_ref().as_array();
     }
     span
-}
-
-/// Returns the span of a key called `name` within `span`, at any depth.
-fn find_key(table: &DeTable, name: &str, span: &Range<usize>) -> Option<Range<usize>> {
-    fn within(value: &DeValue, name: &str, span: &Range<usize>) -> Option<Range<usize>> {
-        match value {
-            DeValue::Table(table) => find_key(table, name, span),
-            DeValue::Array(array) => array.iter().find_map(|value| within(value.get_ref(), name, span)),
-            _ => None,
-        }
-    }
-    let own = table.iter().map(|(key, _)| key).find(|key| key.get_ref() == name && span.contains(&key.span().start));
-    own.map(Spanned::span).or_else(|| table.iter().find_map(|(_, value)| within(value.get_ref(), name, span)))
 }

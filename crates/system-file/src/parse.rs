@@ -13,19 +13,20 @@ use schism::scenario::{FaultAssumptions, SystemExpectation, TomlDocument, find_b
 use schism::trace::HostId;
 use schism_process::{DATA_DIR, Placeholders, TEMP_DIR, UnknownPlaceholder};
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml::de::DeValue;
 
 /// The maximum of any duration, in milliseconds: one day.
 const MAX_DURATION_MS: u64 = 86_400_000;
 /// The placeholders of HTTP requests.
 const OPERATION_PLACEHOLDERS: [&str; 3] = ["key", "value", "expected"];
 const FORMAT_HELP: &str = "docs/reference/system-files.md describes the fields";
+const LIST_HELP: &str = r#"write a list, such as command = ["./server", "--port", "8080"] or refused = [503]"#;
 
 type Value<'a> = Spanned<DeValue<'a>>;
 type Checked<T = ()> = Result<T, SystemFileError>;
@@ -112,14 +113,10 @@ impl SystemSpec {
 
     /// Parses and validates a system file. `file` is the name used in errors.
     fn parse(file: &str, text: &str, path: Option<PathBuf>) -> Checked<SystemSpec> {
-        let document = TomlDocument { file, text };
-        document.check_size()?;
-        let table =
-            DeTable::parse(text).map_err(|error| with_format_help(document.convert_serde_error(&error, None, 0..0)))?;
-        document.check_version(table.get_ref())?;
-        let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
+        let document = TomlDocument { file, text, format_help: FORMAT_HELP, list_help: LIST_HELP };
+        let root = Spanned::new(0..0, DeValue::Table(document.parse()?.into_inner()));
         let parser = Parser { document, root: &root };
-        let fields: Fields = parser.deserialize(&root)?;
+        let fields: Fields = document.deserialize(&root)?;
         let directory = path.as_deref().and_then(Path::parent);
         let to_text = |value: toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let stem = || Path::new(file).file_stem().unwrap_or_default().to_string_lossy().into_owned();
@@ -155,17 +152,6 @@ impl SystemSpec {
     }
 }
 
-/// Replaces the general help of the scenario parser.
-fn with_format_help(mut error: SystemFileError) -> SystemFileError {
-    if error.problem.ends_with("expected a sequence") {
-        error.help =
-            Some(r#"write a list, such as command = ["./server", "--port", "8080"] or refused = [503]"#.into());
-    } else if error.help.as_ref().is_some_and(|help| help.contains("the scenarios shown")) {
-        error.help = Some(FORMAT_HELP.to_owned());
-    }
-    error
-}
-
 /// Returns the entries of a table, or none.
 fn entries<'v, 'a>(
     table: Option<&'v Value<'a>>,
@@ -189,10 +175,6 @@ struct Parser<'v, 'a> {
 }
 
 impl<'v, 'a> Parser<'v, 'a> {
-    fn deserialize<T: DeserializeOwned>(&self, value: &Value<'_>) -> Checked<T> {
-        self.document.deserialize(value).map_err(with_format_help)
-    }
-
     /// Returns an error at the field `name` of `table`, or at the table if it lacks that field.
     fn error_at<T>(&self, table: &Value<'_>, name: &str, problem: impl Into<String>, help: &str) -> Checked<T> {
         Err(self.document.error(field(table, name).unwrap_or(table).span(), problem, help))
@@ -208,11 +190,11 @@ impl<'v, 'a> Parser<'v, 'a> {
         let settings = settings.map(|(key, value)| (key.clone(), value.clone())).collect();
         let settings = &Spanned::new(table.span(), DeValue::Table(settings));
         match field(table, "kind").and_then(|kind| kind.get_ref().as_str()) {
-            Some("http") => self.deserialize(settings).map(ClientProtocol::Http),
-            Some("etcd") => self.deserialize(settings).map(ClientProtocol::Etcd),
-            Some("redis") => self.deserialize(settings).map(ClientProtocol::Redis),
+            Some("http") => self.document.deserialize(settings).map(ClientProtocol::Http),
+            Some("etcd") => self.document.deserialize(settings).map(ClientProtocol::Etcd),
+            Some("redis") => self.document.deserialize(settings).map(ClientProtocol::Redis),
             Some("adapter") => {
-                let config: AdapterConfig = self.deserialize(settings)?;
+                let config: AdapterConfig = self.document.deserialize(settings)?;
                 let directory = directory.map(|base| base.join(config.directory.clone().unwrap_or_default()));
                 Ok(ClientProtocol::Adapter(AdapterConfig { directory, ..config }))
             }
@@ -263,7 +245,7 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     /// Checks that the integer `name`, if `table` has it, is within the bounds.
     fn validate_assumptions(&self, table: &Value<'_>) -> Checked {
-        let FaultAssumptions { nodes: [min, max], excluded_faults, .. } = self.deserialize(table)?;
+        let FaultAssumptions { nodes: [min, max], excluded_faults, .. } = self.document.deserialize(table)?;
         if min == 0 || min > max || max > 15 {
             return self.error_at(table, "nodes", "`nodes` is out of range", "allowed: [min, max], both from 1 to 15");
         }
@@ -276,7 +258,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     fn check_range(&self, table: &Value<'_>, name: &str, min: u64, max: u64) -> Checked {
-        match field(table, name).map(|value| self.deserialize::<u64>(value)).transpose()? {
+        match field(table, name).map(|value| self.document.deserialize::<u64>(value)).transpose()? {
             Some(number) if number < min || number > max => {
                 self.error_at(table, name, format!("`{name}` is out of range"), &format!("allowed: {min} to {max}"))
             }
@@ -431,7 +413,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     /// Checks a list of status codes, none of which may be in `seen`, and adds them to it.
     fn check_statuses(&self, table: &Value<'_>, name: &str, seen: &mut Vec<u16>) -> Checked {
         for element in elements(field(table, name)) {
-            let status: u16 = self.deserialize(element)?;
+            let status: u16 = self.document.deserialize(element)?;
             let (problem, help) = match status {
                 ..200 | 600.. => ("is not the status code of a response", "allowed: 200 to 599"),
                 _ if seen.contains(&status) => ("is listed twice", "give each status code one meaning"),

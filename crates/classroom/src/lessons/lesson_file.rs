@@ -96,11 +96,9 @@ impl LessonFile {
     /// # Errors
     /// Returns an error if the text is not valid TOML, has an unsupported version, or does not describe a valid lesson.
     pub fn parse(file: &str, text: &str) -> Result<LessonFile, ScenarioError> {
-        let document = TomlDocument { file, text };
-        document.check_size()?;
-        let root = DeTable::parse(text).map_err(|error| document.convert_serde_error(&error, None, 0..0))?;
+        let document = TomlDocument::new(file, text);
+        let root = document.parse()?;
         let span = root.span();
-        document.check_version(root.get_ref())?;
         let raw: RawLessonFile = document.deserialize(&Spanned::new(span, DeValue::Table(root.get_ref().clone())))?;
         let span_of = |field: &str| root.get_ref().get(field).map_or(0..0, Spanned::span);
         let Some(builtin) = find_builtin_lesson(&raw.model) else {

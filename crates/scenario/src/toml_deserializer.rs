@@ -1,0 +1,138 @@
+//! Deserializes parsed TOML, with errors that keep their structure.
+//!
+//! The deserializer of the `toml` crate reduces an error to a message, which is not enough to suggest a name.
+
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{self, DeserializeSeed, Error as _, IntoDeserializer, Visitor};
+use std::ops::Range;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+/// A mismatch between a TOML value and the type that it is read as.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct TypeError {
+    pub message: String,
+    pub kind: TypeErrorKind,
+    /// The byte range of the innermost key or value that contains the error, unless that is the outermost value.
+    pub span: Option<Range<usize>>,
+}
+
+#[derive(Debug)]
+pub(crate) enum TypeErrorKind {
+    /// The name of a field or variant is not one of the allowed names.
+    UnknownName(String, &'static [&'static str]),
+    MissingField(&'static str),
+    NotAList,
+    Other,
+}
+
+impl de::Error for TypeError {
+    fn custom<T: std::fmt::Display>(message: T) -> TypeError {
+        TypeError { message: message.to_string(), kind: TypeErrorKind::Other, span: None }
+    }
+
+    fn unknown_field(name: &str, allowed: &'static [&'static str]) -> TypeError {
+        let kind = TypeErrorKind::UnknownName(name.to_owned(), allowed);
+        TypeError { message: format!("unknown field `{name}`"), kind, span: None }
+    }
+
+    fn unknown_variant(name: &str, allowed: &'static [&'static str]) -> TypeError {
+        TypeError { message: format!("unknown name `{name}`"), ..TypeError::unknown_field(name, allowed) }
+    }
+
+    fn missing_field(name: &'static str) -> TypeError {
+        TypeError { message: format!("missing field `{name}`"), kind: TypeErrorKind::MissingField(name), span: None }
+    }
+}
+
+/// A deserializer for a value or a key. It reads a date or time as a string.
+pub(crate) struct ValueDeserializer<'i>(pub Spanned<DeValue<'i>>);
+
+/// The elements of an array, or the keys and values of a table in turn.
+struct Children<'i>(std::vec::IntoIter<Spanned<DeValue<'i>>>);
+
+impl<'i> Children<'i> {
+    fn from_table(table: DeTable<'i>) -> Children<'i> {
+        let entries = table.into_iter();
+        let children =
+            entries.flat_map(|(key, value)| [Spanned::new(key.span(), DeValue::String(key.into_inner())), value]);
+        Children(Vec::from_iter(children).into_iter())
+    }
+}
+
+impl<'de> de::SeqAccess<'de> for Children<'_> {
+    type Error = TypeError;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, TypeError> {
+        let Some(child) = self.0.next() else { return Ok(None) };
+        let span = child.span();
+        seed.deserialize(ValueDeserializer(child))
+            .map(Some)
+            .map_err(|error| TypeError { span: error.span.or(Some(span)), ..error })
+    }
+}
+
+impl<'de> de::MapAccess<'de> for Children<'_> {
+    type Error = TypeError;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, TypeError> {
+        de::SeqAccess::next_element_seed(self, seed)
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, TypeError> {
+        Ok(de::SeqAccess::next_element_seed(self, seed)?.expect("a value should follow each key"))
+    }
+}
+
+impl<'de> de::Deserializer<'de> for ValueDeserializer<'_> {
+    type Error = TypeError;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TypeError> {
+        match self.0.into_inner() {
+            DeValue::String(text) => visitor.visit_str(&text),
+            DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
+                Ok(number) => visitor.visit_i64(number),
+                Err(_) => u64::from_str_radix(number.as_str(), number.radix())
+                    .map_err(|_| TypeError::custom("the integer does not fit in 64 bits"))
+                    .and_then(|number| visitor.visit_u64(number)),
+            },
+            DeValue::Float(number) => {
+                number.as_str().parse().map_err(TypeError::custom).and_then(|number| visitor.visit_f64(number))
+            }
+            DeValue::Boolean(value) => visitor.visit_bool(value),
+            DeValue::Datetime(time) => visitor.visit_str(&time.to_string()),
+            DeValue::Array(array) => visitor.visit_seq(Children(Vec::from_iter(array).into_iter())),
+            DeValue::Table(table) => visitor.visit_map(Children::from_table(table)),
+        }
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TypeError> {
+        let is_list = self.0.get_ref().is_array();
+        let result = self.deserialize_any(visitor);
+        result.map_err(|error| if is_list { error } else { TypeError { kind: TypeErrorKind::NotAList, ..error } })
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TypeError> {
+        visitor.visit_some(self)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, TypeError> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, TypeError> {
+        match self.0.into_inner() {
+            DeValue::String(name) => visitor.visit_enum(name.as_ref().into_deserializer()),
+            DeValue::Table(table) if table.len() == 1 => {
+                visitor.visit_enum(MapAccessDeserializer::new(Children::from_table(table)))
+            }
+            _ => Err(TypeError::custom("expected a string, or a table with one entry")),
+        }
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit unit_struct tuple tuple_struct
+        map struct identifier ignored_any
+    }
+}
