@@ -6,6 +6,8 @@ use crate::history::{History, Operation};
 use crate::run::{CompletedRun, RunTarget};
 use crate::systems::OperationText;
 use crate::systems::client_protocol::ClientReply;
+use schism_viewer::TerminalStyle;
+use schism_viewer::text_table::{Column, format_rows};
 use std::collections::BTreeMap;
 
 /// An operation and its attempts.
@@ -142,15 +144,7 @@ pub(super) fn format_table(
             format!("{node}  {} to {}", format_seconds(operation.start_ns), format_seconds(operation.end_ns)),
         ]
     });
-    let cells: Vec<[String; 4]> = cells.collect();
-    let width = |column: usize| cells.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let [first, second, third] = [0, 1, 2].map(width);
-    cells
-        .iter()
-        .map(|[client, request, result, timing]| {
-            format!("{client:first$}  {request:second$}  {result:third$}  {timing}")
-        })
-        .collect()
+    format_rows(&[Column::Left], cells, TerminalStyle::PLAIN)
 }
 
 /// Shortens `text` by removing the middle, because the end of a list is usually the most informative.

@@ -1,6 +1,7 @@
 //! Builds the shell command that reproduces a test run.
 
 use super::test_settings::TestSettings;
+use schism_viewer::shell_quote;
 use std::path::Path;
 
 /// Returns a shell command that runs only this test, with the environment variable `variable` set to `value`.
@@ -19,7 +20,11 @@ pub(super) fn repro_command(test: &TestSettings, variable: &str, value: &str) ->
         (false, false) => format!("cargo test -p {package} {target} -- --exact {name}"),
         (false, true) => format!("cargo test -p {package} {target} -- --include-ignored --exact {name}"),
     };
-    if cfg!(windows) { format!("$env:{variable}='{value}'; {run}") } else { format!("{variable}={value} {run}") }
+    if cfg!(windows) {
+        format!("$env:{variable}='{value}'; {run}")
+    } else {
+        format!("{variable}={} {run}", shell_quote(value))
+    }
 }
 
 /// Returns the cargo flag that selects the test's target.

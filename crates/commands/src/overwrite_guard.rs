@@ -47,7 +47,7 @@ pub fn scenario_inputs(argument: &str, scenario: &Scenario, systems: &[System]) 
         .map(|system| system.name())
         .filter(|name| is_system_file(name))
         .map(|name| split_parameters(name).0);
-    let named = commands.flat_map(str::split_whitespace).chain(system_files);
+    let named = commands.flat_map(shlex::Shlex::new).chain(system_files.map(str::to_owned));
     let programs = systems.iter().filter_map(|system| system.program()).flat_map(|program| program.inputs.clone());
     file.into_iter().chain(trace).chain(named.map(PathBuf::from)).chain(programs).collect()
 }

@@ -7,6 +7,7 @@ use schism_core::rng;
 use schism_core::run::{CompletedRun, SimulatorKind};
 use schism_core::scenario::{ExplicitRun, Scenario, is_system_file};
 use schism_viewer::command_name;
+pub use schism_viewer::shell_quote;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -122,29 +123,4 @@ pub(crate) fn format_shrink_command(path: &Path, system: &str) -> String {
 /// Returns the option, with a leading space, that a recording of a system file needs. It is empty for other systems.
 pub(crate) fn system_file_option(system: &str) -> String {
     if is_system_file(system) { format!(" --system {}", shell_quote(system)) } else { String::new() }
-}
-
-/// Quotes `word` for the shell, if necessary.
-pub fn shell_quote(word: &str) -> String {
-    let is_safe =
-        |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@+,".contains(&byte) || cfg!(windows) && byte == b'\\';
-    if !word.is_empty() && word.bytes().all(is_safe) {
-        return word.to_string();
-    }
-    if cfg!(windows) { format!("\"{word}\"") } else { format!("'{}'", word.replace('\'', "'\\''")) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quotes_only_when_necessary() {
-        assert_eq!(shell_quote("sims/a-b.toml"), "sims/a-b.toml");
-        if !cfg!(windows) {
-            assert_eq!(shell_quote("my file's"), "'my file'\\''s'");
-            assert_eq!(shell_quote(""), "''");
-            assert_eq!(shell_quote(r"a\b"), r"'a\b'");
-        }
-    }
 }

@@ -16,6 +16,7 @@ use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::recording_files;
 use schism_commands::{CliError, CommandStatus, Terminal};
 use schism_viewer::command_name;
+use schism_viewer::text_table::{Column, format_rows};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -251,15 +252,15 @@ impl GradeArgs {
             summary.insert("files", rows.len());
             return terminal.line(&json_lines::to_json_line("grades", summary));
         }
-        let width = rows.iter().map(|row| row.file.chars().count()).max().unwrap_or(0) + 2;
-        for row in rows {
+        let cells = rows.iter().map(|row| {
             let score = row
                 .score
                 .zip(row.max_score)
                 .map_or(row.state.name().to_string(), |(score, total)| format!("{score} of {total}"));
             let reason = row.reason.as_ref().map_or(String::new(), |reason| format!(": {reason}"));
-            terminal.line(&format!("{:width$}{score}{reason}", row.file))?;
-        }
+            [row.file.clone(), score + &reason]
+        });
+        format_rows(&[Column::Left], cells, terminal.style).iter().try_for_each(|line| terminal.line(line))?;
         let ok = count(SubmissionStatus::Ok);
         terminal.line(&format!("{} files, {ok} scored, {} rejected", rows.len(), rows.len() - ok))
     }

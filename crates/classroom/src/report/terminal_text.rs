@@ -5,6 +5,7 @@ use crate::lessons::network_diagram::{DiagramSite, NetworkDiagram};
 use crate::lessons::predictions::{CheckedClaim, format_quantity};
 use crate::lessons::{LessonFile, VariantComparison};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
+use schism_viewer::text_table::{Column, format_rows};
 
 /// The width of the claim names, in columns.
 const LABEL_WIDTH: usize = 34;
@@ -152,21 +153,11 @@ pub(super) fn format_diagram(diagram: &NetworkDiagram) -> String {
 
 /// Formats an evidence table with aligned columns.
 pub(crate) fn format_table(table: &EvidenceTable) -> String {
-    let cells = |index: usize| table.rows.iter().map(move |row| row[index].as_str());
-    let widths: Vec<usize> = (0..table.header.len())
-        .map(|index| {
-            cells(index).map(|cell| cell.chars().count()).max().unwrap_or(0).max(table.header[index].chars().count())
-        })
-        .collect();
-    let format_row = |row: &[String]| {
-        let cells = row.iter().zip(&widths).enumerate().map(|(index, (cell, width))| {
-            // Left-align the names and right-align the numbers.
-            if index == 0 { format!("{cell:width$}") } else { format!("{cell:>width$}") }
-        });
-        format!("  {}", cells.collect::<Vec<_>>().join("  ")).trim_end().to_string()
-    };
-    let mut text = vec![wrap_text(&format!("{}:", table.title), LINE_WIDTH, 2), format_row(&table.header)];
-    text.extend(table.rows.iter().map(|row| format_row(row)));
+    let rows = std::iter::once(&table.header).chain(&table.rows).cloned();
+    // The first column has names, and the others have numbers.
+    let lines = format_rows(&[Column::Left, Column::Right], rows, TerminalStyle::PLAIN);
+    let mut text = vec![wrap_text(&format!("{}:", table.title), LINE_WIDTH, 2)];
+    text.extend(lines.iter().map(|line| format!("  {line}").trim_end().to_owned()));
     text.join("\n")
 }
 

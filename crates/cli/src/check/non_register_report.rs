@@ -6,6 +6,8 @@ use schism::check::models::{ConsistencyModel, NamedModel};
 use schism::check::{ModelVerdict, SearchBudget, ViolationEvidence};
 use schism::history::columnar::{CompletionType, NEVER_NS};
 use schism::history::formats::{Edn, FormatError, RawHistory, RawOperation};
+use schism_viewer::TerminalStyle;
+use schism_viewer::text_table::{Column, format_rows};
 use std::time::Instant;
 
 /// The maximum number of characters of a value to print.
@@ -91,13 +93,8 @@ fn violation_figure(
     let limit = if detail == TimelineDetail::All { usize::MAX } else { TimelineDetail::MAX_OPERATIONS };
     let mut shown: Vec<usize> = evidence.operations.iter().copied().take(limit).collect();
     shown.sort_unstable();
-    let rows: Vec<[String; 4]> =
-        shown.iter().map(|index| operation_row(history, &history.operations[*index])).collect();
-    let [line, client_width, call_width] =
-        [0, 1, 2].map(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
-    let lines = rows.iter().map(|[index, client, call, times]| {
-        format!("{index:line$}  {client:client_width$}  {call:call_width$}  {times}\n")
-    });
+    let rows = shown.iter().map(|index| operation_row(history, &history.operations[*index]));
+    let lines = format_rows(&[Column::Left], rows, TerminalStyle::PLAIN).into_iter().map(|line| line + "\n");
     let key = key.map_or(String::new(), |key| format!("{key}: "));
     Figure {
         caption: format!("{key}{}.", evidence.message),

@@ -7,6 +7,7 @@ use schism::check::linearizability::{self, CheckOptions, KeyVerdict, SearchBudge
 use schism::history::ColumnarHistory;
 use schism::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
 use schism::history::formats::{InitialValue, InitialValueError};
+use schism_viewer::shell_quote;
 use schism_viewer::terminal_style::{LINE_WIDTH, pluralize};
 use std::time::Instant;
 
@@ -76,7 +77,7 @@ impl RegisterCheck {
         if initial.is_empty()
             && let Some(value) = infer_initial_value(&columns, &result, options).map(|value| value.to_string())
         {
-            let option = if value.starts_with('"') { format!("'{value}'") } else { value.clone() };
+            let option = shell_quote(&value);
             report.notes.push(format!(
                 "the history is linearizable with --initial {option}, which sets the initial value of every key"
             ));

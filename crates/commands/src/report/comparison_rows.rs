@@ -8,6 +8,7 @@ use schism_core::report::availability::{
 use schism_core::run::compare::unmet_expectations;
 use schism_core::run::{CompletedRun, PropertyStatus, Verdict, WriteOutage};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_name, wrap_text};
+use schism_viewer::text_table::{Column, TextCell, format_rows};
 
 /// The width of the label column.
 const LABEL_WIDTH: usize = 28;
@@ -76,17 +77,10 @@ struct Table<'a> {
 impl Table<'_> {
     fn add_row(&mut self, label: &str, cell: impl Fn(&CompletedRun) -> Cell) {
         let cells = self.runs.iter().map(|run| (cell(run), self.column_width));
-        let columns = [(Cell::plain(label), LABEL_WIDTH)].into_iter().chain(cells);
-        let columns: Vec<_> = columns.map(|(cell, width)| (cell.wrap(width - GAP), cell.1, width)).collect();
-        for index in 0..columns.iter().map(|(lines, ..)| lines.len()).max().unwrap_or(0) {
-            let mut line = String::new();
-            for (lines, highlight, width) in &columns {
-                let text = lines.get(index).map_or("", String::as_str);
-                line += &highlight.map_or(text.to_string(), |highlight| self.style.paint(highlight, text));
-                line += &" ".repeat(width - text.chars().count());
-            }
-            self.lines.push(line.trim_end().to_string());
-        }
+        let cells = [(Cell::plain(label), LABEL_WIDTH)].into_iter().chain(cells);
+        let row = cells.map(|(cell, width)| TextCell { lines: cell.wrap(width - GAP), highlight: cell.1 });
+        let columns = [LABEL_WIDTH, self.column_width].map(Column::Fixed);
+        self.lines.extend(format_rows(&columns, [row], self.style));
     }
 
     /// Adds a row that only a key-value store has.

@@ -55,7 +55,8 @@ impl Submission {
     /// Returns the manifest and the paths that its command lines may refer to.
     pub(crate) fn files(&self) -> impl Iterator<Item = PathBuf> {
         let commands = self.manifest.iter().flat_map(|manifest| manifest.steps.values().chain(&manifest.node));
-        commands.flat_map(|command| command.split_whitespace()).chain([MANIFEST_FILE]).map(|name| self.dir.join(name))
+        let words = commands.flat_map(|command| shlex::Shlex::new(command));
+        words.chain([MANIFEST_FILE.to_owned()]).map(|name| self.dir.join(name))
     }
 }
 

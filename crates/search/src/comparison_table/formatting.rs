@@ -3,6 +3,7 @@
 use super::ComparisonTable;
 use super::metrics::{Metric, TableCell};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, pluralize, wrap_name, wrap_text};
+use schism_viewer::text_table::{Column, TextCell, format_rows};
 use std::fmt::Write;
 
 /// The width of the row labels, in columns.
@@ -49,33 +50,24 @@ impl ComparisonTable {
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
         let grid = self.grid();
         let width = (LINE_WIDTH - LABEL_WIDTH) / grid.columns.len().max(1);
-        let names: Vec<Vec<String>> = grid.columns.iter().map(|name| wrap_name(name, width - 1)).collect();
-        let height = names.iter().map(Vec::len).max().unwrap_or(1);
-        let header_line = |line: usize| {
+        let columns = [LABEL_WIDTH, width].map(Column::Fixed);
+        let heading = |name: &str| {
             // Drop the trailing hyphen if the name fills its column.
-            let part = |name: &Vec<String>| {
-                let part = name.get(line).map_or("", String::as_str);
-                format!("{:width$}", if part.len() < width { part } else { part.trim_end_matches('-') })
-            };
-            let parts = names.iter().map(part);
-            format!("{:LABEL_WIDTH$}{}", "", parts.collect::<String>()).trim_end().to_owned() + "\n"
+            let fit = |part: &String| if part.len() < width { part } else { part.trim_end_matches('-') }.to_owned();
+            TextCell { lines: wrap_name(name, width - 1).iter().map(fit).collect(), highlight: None }
         };
+        let header: Vec<TextCell> = [""].iter().chain(&grid.columns).map(|name| heading(name)).collect();
         let mut text =
             format!("{}, {}\n", style.paint(Highlight::Strong, &self.spec.title), pluralize(self.seeds, "seed"));
         for metric in &self.spec.metrics {
             let (name, description) = metric.name_and_description();
             let _ = writeln!(text, "\n{}\n", wrap_text(&format!("{name}: {description}."), LINE_WIDTH, 2));
-            (0..height).for_each(|line| text += &header_line(line));
-            for (name, cells) in &grid.rows {
-                let name = wrap_name(name, LABEL_WIDTH - 1);
-                let height = cells.iter().map(|cell| cell.format_metric(*metric).len()).fold(name.len(), usize::max);
-                for line in 0..height {
-                    let label = name.get(line).map_or("", String::as_str);
-                    let cells: String =
-                        cells.iter().map(|cell| terminal_cell(cell, *metric, line, width, style)).collect();
-                    let _ = writeln!(text, "{}", format!("{label:LABEL_WIDTH$}{cells}").trim_end());
-                }
-            }
+            let rows = grid.rows.iter().map(|(name, cells)| {
+                let label = TextCell { lines: wrap_name(name, LABEL_WIDTH - 1), highlight: None };
+                [label].into_iter().chain(cells.iter().map(|cell| terminal_cell(cell, *metric))).collect()
+            });
+            let _ =
+                writeln!(text, "{}", format_rows(&columns, [header.clone()].into_iter().chain(rows), style).join("\n"));
         }
         text += &self.sample_note(LINE_WIDTH);
         style.replace_unsupported_chars(&text)
@@ -119,13 +111,7 @@ fn markdown_cell(cell: &TableCell, metric: Metric) -> String {
     if metric == Metric::Anomalies && !cell.anomalies.is_empty() { format!("**{value}**") } else { value }
 }
 
-/// Formats the item on line `line` of a cell.
-fn terminal_cell(cell: &TableCell, metric: Metric, line: usize, width: usize, style: TerminalStyle) -> String {
-    let value = cell.format_metric(metric).into_iter().nth(line).unwrap_or_default();
-    let padding = " ".repeat(width.saturating_sub(value.chars().count()).max(1));
+fn terminal_cell(cell: &TableCell, metric: Metric) -> TextCell {
     let highlight = if cell.anomalies.is_empty() { Highlight::Good } else { Highlight::Bad };
-    format!(
-        "{}{padding}",
-        if metric == Metric::Anomalies && !value.is_empty() { style.paint(highlight, &value) } else { value }
-    )
+    TextCell { lines: cell.format_metric(metric), highlight: (metric == Metric::Anomalies).then_some(highlight) }
 }
