@@ -76,7 +76,7 @@ where
         let scenario = reconstruct_scenario(scenario, target, &mut plan, &history, sim_output.ended_ns);
         let invalid_response = target.cluster.invalid_response();
         let report = ClientReport { invalid_response, is_scripted: true, ..ClientReport::default() };
-        let run = check_run(&scenario, target, plan, (sim_output, history, report), options);
+        let run = check_run(&scenario, target, plan, (sim_output, history, report), options)?;
         Ok(CompletedRun { attempts: state.attempts.take(), ..run })
     };
     TestInstance { target, driver: Some(Box::new(driver)) }

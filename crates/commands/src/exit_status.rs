@@ -121,3 +121,13 @@ impl From<RunError> for CliError {
         if error.is_external() { CliError::Harness(error.to_string()) } else { CliError::input(error) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejected_witness_is_an_internal_error() {
+        assert_eq!(CliError::from(RunError::InvalidWitness("k1".into())).status(), CommandStatus::Harness);
+    }
+}

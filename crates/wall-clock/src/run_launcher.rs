@@ -87,7 +87,8 @@ pub(crate) fn run_on_real_processes(
         bytes_between_nodes: output.bytes_between_nodes,
     };
     let run_target = run_target_for_service(&spec.name, RunningStore { spec: spec.clone(), clients: None }, &scenario);
-    let mut run = check_run(&scenario, &run_target, plan, (sim_output, output.history, output.clients), options);
+    let mut run = check_run(&scenario, &run_target, plan, (sim_output, output.history, output.clients), options)
+        .map_err(|error| RealRunError::Harness(error.to_string()))?;
     run.outcome.system_version = Some(output.version);
     for message in output.restart_failures {
         run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Liveness), message));

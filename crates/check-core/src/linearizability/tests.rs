@@ -1,8 +1,10 @@
 //! Differential tests of the algorithms against brute force. Every verdict also goes through the verifier.
 
 use super::*;
+use crate::history::OperationStatus;
 use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
 use rand::RngExt;
+use schism_trace::kv::{Op, RequestId};
 use schism_trace::rng;
 
 mod appends;
@@ -74,6 +76,56 @@ fn presence_algorithm_matches_brute_force() {
         }
     });
     assert!(seeds(1).count() == 1 || decided.iter().all(|count| *count > 100), "{decided:?}");
+}
+
+/// Converts a history of puts, gets, deletes and cas operations to the form that simulated clients record. Every other
+/// failed cas does not report the value that it found.
+fn to_client_history(columns: &ColumnarHistory) -> History {
+    let operation = |row: OperationRow| {
+        let key = Key(row.key);
+        let (op, outcome) = match row.call {
+            RegisterCall::Get(value) => (Op::Get { key }, Response::Value(value)),
+            RegisterCall::Put(value) => (Op::Put { key, value }, Response::Done),
+            RegisterCall::Cas { expected, new } => (Op::Cas { key, expected, new }, Response::Swapped),
+            RegisterCall::CasMismatch { expected, new, found: Some(found) } if row.id.is_multiple_of(2) => {
+                (Op::Cas { key, expected, new }, Response::Mismatch { found })
+            }
+            RegisterCall::CasMismatch { expected, new, .. } => (Op::Cas { key, expected, new }, Response::Unmatched),
+            _ => (Op::Delete { key }, Response::Done),
+        };
+        let OperationRow { id, client, start_ns, end_ns, completion, .. } = row;
+        let status = if completion == CompletionType::Ok {
+            OperationStatus::Ok { outcome, by: None }
+        } else {
+            OperationStatus::Info
+        };
+        // A client records when it gave up.
+        let end_ns = if end_ns == NEVER_NS { start_ns + 1 } else { end_ns };
+        let request_id = RequestId { session: id.into(), sequence: 1 };
+        Operation { id, client, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+    };
+    History { operations: columns.rows().map(operation).collect() }
+}
+
+#[test]
+fn violations_in_client_histories_are_verified() {
+    for seed in seeds(30_000) {
+        let history = to_client_history(&small_history(seed));
+        let report = check(&history, SearchBudget::default());
+        assert_eq!(verify::verify_violations(&history, &report), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn violation_is_rejected_for_a_linearizable_history() {
+    let history = |read| {
+        let rows = [row(0, 1, RegisterCall::Put(1), 0, 1), row(1, 2, RegisterCall::Get(read), 2, 3)];
+        to_client_history(&rows.into_iter().collect())
+    };
+    let report = check(&history(None), SearchBudget::default());
+    assert_eq!(verify::verify_violations(&history(None), &report), Ok(()));
+    let reason = verify::verify_violations(&history(Some(1)), &report).unwrap_err();
+    assert_eq!(reason, "k7: the operations of the witness do not contradict each other");
 }
 
 fn row(id: u32, client: u32, call: RegisterCall, start_ns: u64, end_ns: u64) -> OperationRow {

@@ -86,13 +86,24 @@ pub enum RunError {
     /// The system's external processes failed for a reason that does not depend on the seed.
     #[error("{0}")]
     ExternalFailure(String),
+    /// The checker reported a linearizability violation, but the independent verifier rejected its witness.
+    #[error(
+        "internal error: the verifier rejected the witness of a linearizability violation ({0}); please \
+         report this as a bug in schism, with the command and the seed"
+    )]
+    InvalidWitness(String),
 }
 
 impl RunError {
-    /// Returns `true` if the cause is a limit of the simulator or an external program that does not work, as opposed
-    /// to the scenario.
+    /// Returns `true` if the cause is outside the scenario: a limit of the simulator, an external program that does not
+    /// work, or a bug in the checker.
     pub fn is_external(&self) -> bool {
-        matches!(self, RunError::ExternalFailure(_) | RunError::Simulation(SimulationError::Aborted(_)))
+        matches!(
+            self,
+            RunError::ExternalFailure(_)
+                | RunError::InvalidWitness(_)
+                | RunError::Simulation(SimulationError::Aborted(_))
+        )
     }
 }
 
@@ -284,7 +295,7 @@ fn run_plan(
     let (mut output, history) = simulated?;
     plan.spec.schedule = std::mem::take(&mut output.schedule);
     let refused_calls = process_failures::suspect_calls(&output, &history);
-    let run = verdict_checks::check_run(scenario, target, plan, (output, history, report), options);
+    let run = verdict_checks::check_run(scenario, target, plan, (output, history, report), options)?;
     check_external_failure()?;
     process_failures::check_blame(&run.outcome.violations, &refused_calls).map_err(RunError::ExternalFailure)?;
     Ok(CompletedRun { attempts, ..run })

@@ -7,7 +7,7 @@ use super::plan::RunPlan;
 use super::promised_properties::{self, RecoveryEvidence};
 use super::property_table::{PropertyTable, Verdict};
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use super::{connected_majorities, coverage_counts, metrics, process_failures, write_outages};
+use super::{RunError, connected_majorities, coverage_counts, metrics, process_failures, write_outages};
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
 use crate::clients::ClientReport;
 use crate::executor::process_table::NodePanic;
@@ -20,13 +20,16 @@ use crate::trace::{EventKind, HostId, Trace, digest};
 use std::collections::BTreeMap;
 
 /// Runs all checks on the output of a simulation and returns the checked run.
+///
+/// # Errors
+/// Returns [`RunError::InvalidWitness`] if the verifier rejects the witness of a linearizability violation.
 pub fn check_run(
     scenario: &Scenario,
     target: &RunTarget,
     plan: RunPlan,
     (output, history, clients): (SimOutput, History, ClientReport),
     options: &RunOptions,
-) -> CompletedRun {
+) -> Result<CompletedRun, RunError> {
     let input = CheckInput {
         scenario,
         target,
@@ -36,7 +39,7 @@ pub fn check_run(
         history: &history,
         clients: &clients,
     };
-    let mut results = input.run_checks(options);
+    let mut results = input.run_checks(options)?;
     let coverage = input.count_coverage_points();
     let mut reasons = if clients.has_ended_early {
         results.violations.retain(|violation| violation.check.is_safety());
@@ -66,7 +69,7 @@ pub fn check_run(
             Some((operation.id, target.cluster.describe_operation(operation.id, operation.op)?.request))
         })
         .collect();
-    CompletedRun {
+    Ok(CompletedRun {
         scenario,
         plan,
         outcome,
@@ -79,7 +82,7 @@ pub fn check_run(
         bytes_between_nodes,
         programs,
         program_output,
-    }
+    })
 }
 
 struct CheckResults {
@@ -92,12 +95,13 @@ struct CheckResults {
 }
 
 impl CheckInput<'_> {
-    fn run_checks(&self, options: &RunOptions) -> CheckResults {
+    fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
         let (history, trace) = (self.history, &self.output.trace);
         let ModelCheckResult { linearizable, mut violations } = match &self.target.checker {
             Some(checker) => checker.check(history, options.budget),
             None => {
                 let report = linearizability::check(history, options.budget);
+                linearizability::verify::verify_violations(history, &report).map_err(RunError::InvalidWitness)?;
                 let mut violations = client_visible_violations(history, trace, &report);
                 if self.uses_node_protocol() {
                     violations.iter_mut().for_each(use_node_protocol_names);
@@ -148,7 +152,7 @@ impl CheckInput<'_> {
             conforms_to_model: linearizable == Some(true) && self.clients.invalid_response.is_none(),
         };
         let is_model_checked = linearizable.is_some();
-        CheckResults { is_model_checked, is_majority_checked, evidence, violations, liveness, recovered_ms }
+        Ok(CheckResults { is_model_checked, is_majority_checked, evidence, violations, liveness, recovered_ms })
     }
 
     /// Counts the coverage points that can be observed for the system.

@@ -12,8 +12,9 @@ mod precedence_cycle;
 mod too_few_deletes;
 
 use super::{KeyVerdict, LinearizabilityReport, Witness, WitnessReason};
-use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::{ColumnarHistory, History, Operation};
+use schism_trace::kv::Response;
 use std::borrow::Cow;
 
 /// The reason that a verdict could not be verified. Only [`VerifyError::Invalid`] is evidence against the verdict.
@@ -61,6 +62,27 @@ pub fn verify_report(columns: &ColumnarHistory, report: &LinearizabilityReport) 
         }
     }
     budget_error.map_or(Ok(()), Err)
+}
+
+/// Verifies the witnesses in `report`, which [`check`](super::check) has returned for `history`. A witness that exceeds
+/// the verifier's budget is accepted.
+///
+/// # Errors
+/// Returns the reason why the first invalid witness does not prove a violation.
+pub fn verify_violations(history: &History, report: &LinearizabilityReport) -> Result<(), String> {
+    for witness in report.witnesses() {
+        // The checker may have ignored each cas that failed without reporting a value. Such a cas writes nothing, so a
+        // history that is not linearizable without it is not linearizable with it.
+        let is_relevant = |operation: &Operation| {
+            operation.key() == witness.key
+                && (operation.outcome() != Some(Response::Unmatched) || witness.operations.contains(&operation.id))
+        };
+        let operations = history.operations.iter().copied().filter(is_relevant).collect();
+        if let Err(VerifyError::Invalid(reason)) = verify_witness(&(&History { operations }).into(), witness) {
+            return Err(format!("{}: {reason}", witness.key));
+        }
+    }
+    Ok(())
 }
 
 /// Verifies that `order`, a list of operation IDs, is a linearization of the operations on `key`.
