@@ -27,7 +27,8 @@ pub(crate) use state_machine::State;
 
 use events::SocketId;
 use schism::trace::HostId;
-use schism::host::{Host, datagram_socket};
+use schism_core::host::Host;
+use schism_core::network::datagram_socket;
 use schism_core::network::ip_address::{host_address, host_at_address};
 use stack::TcpStack;
 use std::cell::RefCell;

@@ -9,7 +9,7 @@ use crate::systems::{Deployment, SiteNodes};
 use std::time::Duration;
 
 /// The recovery deadline after the last fault, as a multiple of the maximum election timeout.
-pub const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
+pub(crate) const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
 
 /// The attempts by which that deadline is extended if the scenario gives a failover time.
 const RECOVERY_ATTEMPTS: u64 = 4;
