@@ -10,7 +10,6 @@ use schism_core::fault::nemesis_ranges::NemesisRanges;
 use schism_core::fault::sampler::FaultParameterSampler;
 use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism_core::fault::trigger::TriggerEvent;
-use schism_core::history::list_append::ConsistencyLevel;
 use schism_core::kv::{Key, Op};
 use schism_core::scenario::{
     AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, ExplicitRun, LatencyConfig, Nemesis, NodeProgram,
@@ -349,7 +348,6 @@ prop_compose! {
         let (local_ms, wan_ms, between) = latency;
         let between = between.map(|ms| SitePairLatency { a: "b".into(), b: "a".into(), ms }).into_iter().collect();
         let (tick_ms, heartbeat_ms, election_min_ms, election_max_ms, takeover_after_ms) = timing;
-        let consistency = if witness { ConsistencyLevel::Serializable } else { ConsistencyLevel::default() };
         let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
         let availability = vec![bound("a", Some(shares.0), Some(shares.1)), bound("b", None, Some(1.0))];
         let strands_majority = live == Some(true);
@@ -382,7 +380,7 @@ requires_raft_state: false,
                 takeover_after_ms,
                 ..TimingConfig::default()
             },
-            workload: WorkloadConfig { start_ms: 0, consistency, ..workload },
+            workload: WorkloadConfig { start_ms: 0, ..workload },
             names: DisplayNames { clients: vec!["Ana".into()], keys: vec!["14C".into()] },
             messages,
             faults,

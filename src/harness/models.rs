@@ -6,8 +6,8 @@
 //! [`crate::check::models`].
 
 pub use crate::check::models::{
-    Bank, BankOp, BankResponse, Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, LockState, Log, LogOp,
-    LogResponse, PerKey, Queue, QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,
+    Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, LockState, Log, LogOp, LogResponse, PerKey, Queue,
+    QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,
 };
 
 use super::service_traits::WorkloadModel;
@@ -76,17 +76,6 @@ impl WorkloadModel for Log {
     fn map_operation_after(&self, op: &Op, last: Option<&LogResponse>) -> LogOp {
         let start_index = if let Some(LogResponse::Appended(Some(index))) = last { *index } else { 0 };
         op.written_value().map_or(LogOp::Read { from: start_index }, LogOp::Append)
-    }
-}
-
-impl WorkloadModel for Bank {
-    /// Derives the accounts and the amount from the written value. The amount is at most a third of the opening
-    /// balance.
-    fn map_operation(&self, op: &Op) -> BankOp {
-        let (accounts, Some(value)) = (self.accounts as u64, op.written_value()) else { return BankOp::Read };
-        let from = value % accounts;
-        let to = (from + 1 + value / accounts % (accounts - 1)) % accounts;
-        BankOp::Transfer { from: from as usize, to: to as usize, amount: 1 + value % (self.initial_balance / 3).max(1) }
     }
 }
 

@@ -7,8 +7,8 @@ pub use crate::check::linearizability::sequential_model::{Model, OperationTimes}
 #[cfg(feature = "process")]
 pub use crate::harness::Program;
 pub use crate::harness::models::{
-    Bank, BankOp, BankResponse, Counter, CounterOp, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue,
-    QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,
+    Counter, CounterOp, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue, QueueOp, QueueResponse,
+    Register, Set, SetOp, SetResponse,
 };
 pub use crate::harness::{
     CallRequest, CallResult, ClientError, Cluster, Consistency, KeyValue, Service, WorkloadModel,

@@ -1,6 +1,6 @@
 //! The checkers that every simulated run needs: histories, linearizability, and the checks of a trace.
 //!
-//! Use the `schism-check` crate, which re-exports them and adds file formats, models and transactions.
+//! Use the `schism-check` crate, which re-exports them and adds file formats and models.
 
 #[doc(hidden)]
 pub mod cold_sort;
@@ -157,10 +157,9 @@ pub enum CheckName {
     Panic,
     /// A service other than the built-in key-value store conforms to its model.
     Service,
-    /// Transactions satisfy the isolation level that the store promises.
-    Transactions,
     /// In an idle cluster, every member applies all committed entries within a bounded time.
-    CatchUp,
+    // Digests include the discriminant, so the number of a removed variant stays unused.
+    CatchUp = 20,
     /// A node's storage returns the data that was written to it (Raft paper, figure 2 and section 7).
     StorageContract,
     /// In a leaderless system, every version returned to a client is durable on a majority (Attiya, Bar-Noy and Dolev,

@@ -2,7 +2,6 @@
 
 pub mod history;
 pub mod models;
-pub mod transactions;
 
 pub use models::check_typed_history::check;
 #[doc(inline)]

@@ -40,8 +40,7 @@ pub(crate) struct CheckArgs {
     /// Model to check against [default: inferred from the operations, if unambiguous].
     #[arg(long, value_name = "MODEL", value_parser = model_name_parser())]
     model: Option<String>,
-    /// Consistency model to check. The isolation levels apply to transactions, and `eventual` to sets and counters
-    /// [default: snapshot-isolation for a bank, otherwise the strongest].
+    /// Consistency model to check. `eventual` applies to sets and counters [default: linearizable].
     #[arg(long, value_enum, value_name = "LEVEL", ignore_case = true)]
     consistency: Option<ConsistencyArg>,
     #[command(flatten)]
@@ -77,8 +76,12 @@ pub(crate) struct CheckArgs {
 }
 
 /// Well-known models that are not supported, each with the tool that checks it.
-const UNSUPPORTED_MODELS: [(&str, &str); 2] =
-    [("rw-register", "Elle (github.com/jepsen-io/elle)"), ("kafka", "Maelstrom (github.com/jepsen-io/maelstrom)")];
+const UNSUPPORTED_MODELS: [(&str, &str); 4] = [
+    ("list-append", "Elle (github.com/jepsen-io/elle)"),
+    ("rw-register", "Elle (github.com/jepsen-io/elle)"),
+    ("bank", "Elle's command line (github.com/ligurio/elle-cli)"),
+    ("kafka", "Maelstrom (github.com/jepsen-io/maelstrom)"),
+];
 
 /// Returns a parser for the names of all models.
 fn model_name_parser() -> PossibleValuesParser {
@@ -110,7 +113,7 @@ impl CheckArgs {
     /// Checks each file in turn. An unreadable file does not prevent the others from being checked.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if let Some((name, tool)) = UNSUPPORTED_MODELS.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
-            return Err(CliError::Usage(format!(
+            return Err(CliError::input(format!(
                 "the model {name} is not supported: check such histories with {tool}"
             )));
         }
@@ -221,7 +224,7 @@ impl CheckArgs {
             None => model.consistency_models[0],
         };
         // `--consistency linearizable` rules out an eventually consistent set or counter. No level says whether a lock
-        // is a semaphore or a bank allows overdrafts.
+        // is a semaphore.
         let rules_out_eventual = self.consistency.is_some()
             && consistency != ConsistencyModel::Eventual
             && model.consistency_models.contains(&ConsistencyModel::Eventual);

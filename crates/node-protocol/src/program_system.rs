@@ -84,7 +84,7 @@ pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
         _ => return Err(ParseProgramError::MissingPrefix),
     };
     let unknown = |service: &str| match service {
-        "kafka" | "txn-rw-register" => ParseProgramError::UnsupportedWorkload(service.to_owned()),
+        "kafka" | "txn-list-append" | "txn-rw-register" => ParseProgramError::UnsupportedWorkload(service.to_owned()),
         _ => ParseProgramError::UnknownService(service.to_owned()),
     };
     let service = service.map(|name| name.parse().map_err(|_| unknown(name))).transpose()?;
@@ -100,7 +100,7 @@ fn intern(program: NodeProgram) -> System {
         return *system;
     }
     let program: &'static NodeProgram = Box::leak(Box::new(program));
-    let factory = move |scenario: &Scenario, deployment: &Deployment| instantiate(program, scenario, deployment);
+    let factory = move |_: &Scenario, deployment: &Deployment| instantiate(program, deployment);
     let check_startup = move || program.check_startup();
     let system = System::new(Box::leak(Box::new(SystemDescriptor {
         name: &program.name,
@@ -117,12 +117,12 @@ fn intern(program: NodeProgram) -> System {
 }
 
 /// Creates a cluster and, for services other than the key-value store, its checker.
-fn instantiate(program: &'static NodeProgram, scenario: &Scenario, deployment: &Deployment) -> SystemInstance {
+fn instantiate(program: &'static NodeProgram, deployment: &Deployment) -> SystemInstance {
     let Some(workload) = workloads::find_checked_workload(program.service) else {
         return NodesCluster::new(program, Arc::new(LinKvWorkload), deployment).into();
     };
     let cluster = NodesCluster::new(program, workload.clone(), deployment);
-    let checker = WorkloadChecker { cluster: cluster.clone(), workload, consistency: scenario.workload.consistency };
+    let checker = WorkloadChecker { cluster: cluster.clone(), workload };
     SystemInstance { checker: Some(Arc::new(checker)), ..cluster.into() }
 }
 

@@ -174,7 +174,6 @@ fn choose_operation(workload: &WorkloadConfig, key: Key, value: u64, random: u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_check_core::history::list_append::ConsistencyLevel;
     use std::collections::BTreeSet;
 
     const WORKLOAD: WorkloadConfig = WorkloadConfig {
@@ -188,7 +187,6 @@ mod tests {
         clients: ClientBehaviour { read_only: 0, pinned: 0, burst: 0, quiet_ms: 0, chained_cas: false, cold_keys: 0 },
         script: Vec::new(),
         reads_at_leaders: false,
-        consistency: ConsistencyLevel::StrictSerializable,
         sale: false,
     };
 

@@ -40,7 +40,6 @@ pub use swarm_testing::SwarmConfig;
 pub use system_names::{is_program, is_system_file};
 pub use system_profile::SystemProfile;
 
-use schism_check_core::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
 use schism_sim::fault::topology::{SiteSpec, Topology};
@@ -252,9 +251,6 @@ pub struct WorkloadConfig {
     /// separate this client from its node. Applies only to systems that replicate a log.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub reads_at_leaders: bool,
-    /// The consistency model to check for a transactional service. Ignored for other services.
-    #[serde(skip_serializing_if = "is_default_consistency")]
-    pub consistency: ConsistencyLevel,
     /// Whether to run the ticket sale workload. Each key is a seat that can be sold once. Seats go on sale one at a
     /// time, and a client at each site tries to buy each seat. Only `keys` and `start_ms` apply.
     ///
@@ -306,10 +302,6 @@ pub struct TimedOp {
     /// The node that receives the first attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-}
-
-fn is_default_consistency(consistency: &ConsistencyLevel) -> bool {
-    *consistency == ConsistencyLevel::default()
 }
 
 /// The expected result of running a scenario on a particular system.
@@ -552,7 +544,6 @@ impl Default for WorkloadConfig {
             clients: ClientBehaviour::default(),
             script: Vec::new(),
             reads_at_leaders: false,
-            consistency: ConsistencyLevel::default(),
             sale: false,
         }
     }

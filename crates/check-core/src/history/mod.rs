@@ -5,7 +5,6 @@
 //! networks and faults.
 
 pub mod columnar;
-pub mod list_append;
 #[doc(hidden)]
 pub mod text_escaping;
 

@@ -1,4 +1,4 @@
-//! Built-in models: registers, queues, sets, counters, logs, locks and banks.
+//! Built-in models: registers, queues, sets, counters, logs and locks.
 //!
 //! Each data type has one module with its typed [`Model`](crate::Model), its specialized checker, and its parser for
 //! events from a file. The specialized checkers decide the histories that tests usually produce. The search in
@@ -9,7 +9,6 @@
 //! [`infer_model`].
 
 mod append_only_log;
-mod bank;
 mod check_by_model_name;
 pub(crate) mod check_typed_history;
 mod consistency_model;
@@ -17,7 +16,6 @@ mod counter;
 mod fallback_search;
 mod fenced_lock;
 mod grow_only_set;
-mod list_append;
 mod mutex;
 mod operation_intervals;
 mod per_key;
@@ -28,7 +26,6 @@ mod tests;
 mod versioned_register;
 
 pub use append_only_log::{Log, LogOp, LogResponse};
-pub use bank::{Bank, BankOp, BankResponse};
 pub use check_by_model_name::{KeyModelVerdict, NamedModel};
 pub use consistency_model::ConsistencyModel;
 pub use counter::{Counter, CounterOp, PnCounter, PnCounterOp};
@@ -48,8 +45,6 @@ pub static MODELS: &[NamedModel] = &[
     queue::MODEL,
     append_only_log::MODEL,
     mutex::MODEL,
-    bank::MODEL,
-    list_append::MODEL,
 ];
 
 /// Infers the model from the operations of a history. Returns `None` unless exactly one model matches.

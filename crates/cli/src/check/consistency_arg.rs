@@ -2,24 +2,15 @@
 
 use clap::ValueEnum;
 use schism::check::models::ConsistencyModel;
-use schism::history::list_append::ConsistencyLevel;
 use schism_commands::CliError;
 
-/// A consistency model that can be selected with `--consistency`. The names and aliases are those of Elle and Adya.
+/// A consistency model that can be selected with `--consistency`.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum ConsistencyArg {
+    // Strict serializability is the same property if every transaction is a single operation on one object (Herlihy
+    // and Wing 1990, section 3.3).
+    #[value(alias = "strict-serializable")]
     Linearizable,
-    #[value(aliases = ["strong-serializable", "PL-SS"])]
-    StrictSerializable,
-    // Repeatable read differs only in predicate reads, which no model has.
-    #[value(aliases = ["PL-3", "repeatable-read", "PL-2.99"])]
-    Serializable,
-    #[value(alias = "PL-SI")]
-    SnapshotIsolation,
-    #[value(alias = "PL-2")]
-    ReadCommitted,
-    #[value(alias = "PL-1")]
-    ReadUncommitted,
     Eventual,
 }
 
@@ -34,11 +25,6 @@ impl ConsistencyArg {
     ) -> Result<ConsistencyModel, CliError> {
         let selected = match self {
             Self::Linearizable => ConsistencyModel::Linearizable,
-            Self::StrictSerializable => ConsistencyModel::Isolation(ConsistencyLevel::StrictSerializable),
-            Self::Serializable => ConsistencyModel::Isolation(ConsistencyLevel::Serializable),
-            Self::SnapshotIsolation => ConsistencyModel::Isolation(ConsistencyLevel::SnapshotIsolation),
-            Self::ReadCommitted => ConsistencyModel::Isolation(ConsistencyLevel::ReadCommitted),
-            Self::ReadUncommitted => ConsistencyModel::Isolation(ConsistencyLevel::ReadUncommitted),
             Self::Eventual => ConsistencyModel::Eventual,
         };
         if supported.contains(&selected) {

@@ -117,10 +117,10 @@ fn exported_history_has_same_verdict_in_every_format() {
 #[test]
 fn unsupported_export_suggests_alternative() {
     let dir = TestDir::new();
-    let event = |kind: &str| format!("{{:type :{kind}, :process 0, :f :txn, :value [[:append :x 1]]}}\n");
-    dir.write("lists.edn", &(event("invoke") + &event("ok")));
-    let output = dir.run("export lists.edn --to json");
-    let expected = ":f :txn is an operation of transactions, not of a register; use schism check with --model list-append; \
+    let event = |kind: &str| format!("{{:type :{kind}, :process 0, :f :enqueue, :value 1}}\n");
+    dir.write("queue.edn", &(event("invoke") + &event("ok")));
+    let output = dir.run("export queue.edn --to json");
+    let expected = ":f :enqueue is an operation of a queue, not of a register; use schism check with --model queue; \
                 only register histories can be converted";
     assert!(output.code == 65 && collapse_whitespace(&output.err).contains(expected), "{}", output.err);
 }

@@ -50,7 +50,6 @@ fn ambiguous_violation_requires_model_option() {
         ("queue", enqueued.clone() + &returned("dequeue", "2")),
         ("queue", enqueued.clone() + &returned("dequeue", "1") + &returned("dequeue", "1")),
         ("set", added + &returned("read", "[1 1]")),
-        ("bank", returned("read", "{0 -5, 1 25}")),
         // Maelstrom's counter may show additions late.
         ("counter", completed(0, "add", ", :value 1") + &returned("read", "0") + &returned("read", "1")),
         ("mutex", fenced(0, 4) + &release(0) + &fenced(1, 3)),
@@ -112,16 +111,19 @@ fn other_models_have_json_output_and_reject_register_options() {
 #[test]
 fn unsupported_workload_suggests_another_checker() {
     let dir = TestDir::new();
-    for (model, f, value, checker) in
-        [("rw-register", "txn", "[[:w :x 1]]", "Elle"), ("kafka", "send", "[[:send 1 7]]", "Maelstrom")]
-    {
+    for (model, f, value, checker) in [
+        ("list-append", "txn", "[[:append :x 1]]", "Elle"),
+        ("rw-register", "txn", "[[:w :x 1]]", "Elle"),
+        ("bank", "transfer", "{:from 0, :to 1, :amount 5}", "Elle"),
+        ("kafka", "send", "[[:send 1 7]]", "Maelstrom"),
+    ] {
         let event = |kind| format!("{{:type :{kind}, :process 0, :f :{f}, :value {value}}}\n");
         dir.write("other.edn", &(event("invoke") + &event("ok")));
         let named = format!("--model {model}");
-        for (option, code) in [("", 65), ("--model list-append", 65), ("--model register", 65), (&named, 64)] {
+        for option in ["", "--model queue", "--model register", &named] {
             let output = dir.run(&format!("check other.edn {option}"));
             assert!(
-                output.code == code && output.err.contains(checker),
+                output.code == 65 && output.err.contains(checker),
                 "{model} {option}: {} {}",
                 output.code,
                 output.err
@@ -130,60 +132,42 @@ fn unsupported_workload_suggests_another_checker() {
     }
 }
 
-/// Formats transactions that run one after another. Each is given by its result.
-fn transactions(results: &[&str]) -> String {
-    let event = |kind, value| format!("{{:type :{kind}, :process 0, :f :txn, :value [{value}]}}\n");
-    results.iter().map(|value| event("invoke", value) + &event("ok", value)).collect()
-}
-
 #[test]
-fn each_isolation_level_allows_only_its_own_anomalies() {
+fn balances_without_transfers_are_not_checked_as_another_model() {
     let dir = TestDir::new();
-    let levels = ["PL-1", "read-committed", "snapshot-isolation", "serializable", "strict-serializable"];
-    // The history at index `n` satisfies exactly the first `n` levels.
-    let histories: [&[&str]; 6] = [
-        &["[:append 1 1] [:append 2 1]", "[:append 1 2] [:append 2 2]", "[:r 1 [1 2]] [:r 2 [2 1]]"],
-        &["[:append 1 1] [:append 1 2]", "[:r 1 [1]]"],
-        &["[:r 1 []] [:append 1 1]", "[:r 1 []] [:append 1 2]"],
-        &["[:r 1 []] [:append 2 1]", "[:r 2 []] [:append 1 1]"],
-        &["[:append 1 1]", "[:r 1 []]"],
-        &["[:append 1 1]", "[:r 1 [1]]"],
-    ];
-    for (satisfied, history) in histories.into_iter().enumerate() {
-        dir.write("lists.edn", &transactions(history));
-        for (at, level) in levels.into_iter().enumerate() {
-            let output = dir.run(&format!("check lists.edn --consistency {level}"));
-            assert_eq!(output.code, i32::from(at >= satisfied), "{level}: {}{}", output.out, output.err);
-        }
+    let balances = "{:type :invoke, :process 1, :f :read}\n{:type :ok, :process 1, :f :read, :value {0 -5, 1 25}}\n";
+    dir.write("bank.edn", balances);
+    for option in ["", "--model bank"] {
+        let output = dir.run(&format!("check bank.edn {option}"));
+        assert!(output.code == 65 && output.err.contains("Elle"), "{option}: {} {}", output.code, output.err);
     }
-    assert_eq!(dir.run("check lists.edn --consistency pl-2 --format json").last()["verdict"], "read-committed");
 }
 
 #[test]
 fn consistency_option_does_not_select_the_model() {
     let dir = TestDir::new();
-    let overdraft = "{:type :invoke, :process 1, :f :read}\n{:type :ok, :process 1, :f :read, :value {0 -5, 1 25}}\n";
-    dir.write("bank.edn", overdraft);
-    assert_eq!(dir.run("check bank.edn --consistency snapshot-isolation").code, 65);
-    assert_eq!(dir.run("check bank.edn --consistency snapshot-isolation --model bank").code, 1);
+    let completed = |(process, f): (u32, &str)| {
+        ["invoke", "ok"].map(|kind| format!("{{:type :{kind}, :process {process}, :f :{f}}}\n")).concat()
+    };
+    dir.write("held.edn", &[(0, "acquire"), (1, "acquire"), (0, "release"), (1, "release")].map(completed).concat());
+    assert_eq!(dir.run("check held.edn --consistency linearizable").code, 65);
+    assert_eq!(dir.run("check held.edn --consistency linearizable --model mutex").code, 1);
 }
 
 #[test]
 fn unknown_or_undecidable_consistency_is_a_usage_error() {
     let dir = TestDir::new();
-    dir.write("lists.edn", &transactions(&["[:append 1 1] [:r 1 [1]]"]));
     dir.write("queue.edn", LOST);
     dir.write("register.txt", "0 :invoke :read nil\n0 :ok :read nil\n");
     for (file, level, code) in [
-        ("lists.edn", "causal", 64),
-        ("lists.edn", "eventual", 64),
-        ("queue.edn", "serializable", 64),
+        ("queue.edn", "causal", 64),
+        ("queue.edn", "eventual", 64),
         ("queue.edn", "linearizable", 1),
-        ("register.txt", "read-committed", 64),
+        ("register.txt", "eventual", 64),
         ("register.txt", "strict-serializable", 0),
     ] {
         let output = dir.run(&format!("check {file} --consistency {level}"));
         assert_eq!(output.code, code, "{file} {level}: {}{}", output.out, output.err);
-        assert!(code != 64 || output.err.contains("strict-serializable"), "{}", output.err);
+        assert!(code != 64 || output.err.contains("linearizable"), "{}", output.err);
     }
 }

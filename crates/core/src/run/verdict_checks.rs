@@ -459,7 +459,7 @@ fn run_digest(outcome: &RunOutcome, trace: &Trace, history: &History) -> digest:
     history.operations.iter().for_each(|operation| hasher.add(operation));
     hasher.add(&outcome.verdict);
     for violation in &outcome.violations {
-        hasher.add(&violation.check);
+        hasher.add(&(violation.check as u32));
         hasher.add(&violation.certificate.explanation);
     }
     hasher.add(&outcome.counters);

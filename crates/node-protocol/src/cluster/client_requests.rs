@@ -149,7 +149,6 @@ impl RequestTracker {
         let exchange = state.exchanges.entry(invocation.operation);
         let exchange = exchange.or_insert_with(|| RequestExchange {
             request: self.workload.request(invocation),
-            is_update: invocation.op.is_write(),
             outcome: None,
             response: None,
         });

@@ -39,8 +39,6 @@ pub enum NodeService {
     GCounter,
     /// Like `g-counter`, but deltas may be negative.
     PnCounter,
-    /// A `txn` atomically reads and appends to lists. The scenario's workload sets the isolation level to check.
-    TxnListAppend,
     /// Leaders report their term, and each term has at most one leader. This is not a Maelstrom workload.
     Leader,
 }
@@ -103,7 +101,7 @@ impl NodeProgram {
             (NodeService::LinKv, Op::Cas { key, expected: None, new }) if is_maelstrom => {
                 Op::Cas { key, expected: Some(0), new }
             }
-            (NodeService::LinKv | NodeService::TxnListAppend, _) => op,
+            (NodeService::LinKv, _) => op,
             // The other services have no keys, and at most one kind of update.
             _ => op.written_value().map_or(Op::Get { key: Key(0) }, |value| Op::Put { key: Key(0), value }),
         }

@@ -12,8 +12,6 @@ pub(super) fn find_unsuccessful_requests(exchanges: &BTreeMap<u32, RequestExchan
     for exchange in exchanges.values() {
         let (kind, is_success) = match exchange.request_type() {
             "cas" => ("`cas`".to_owned(), exchange.outcome == Some(Response::Swapped)),
-            "txn" if exchange.is_update => ("appending `txn`".to_owned(), exchange.outcome.is_some()),
-            "txn" => ("read-only `txn`".to_owned(), exchange.outcome.is_some()),
             other => (format!("`{other}`"), exchange.outcome.is_some()),
         };
         *has_succeeded.entry(kind).or_default() |= is_success;

@@ -64,8 +64,6 @@ pub(crate) trait NodeWorkload: Send + Sync {
 pub(crate) struct RequestExchange {
     /// The request body.
     pub request: Value,
-    /// Whether the request is an update, as opposed to a read.
-    pub is_update: bool,
     /// The result recorded in the history, if the operation completed.
     pub outcome: Option<Response>,
     /// The responding node and the response body.

@@ -8,8 +8,7 @@ use serde_json::json;
 /// take half a second. A call without a response has an unknown outcome. The last call is the final read.
 fn violations(service: NodeService, calls: &[(Value, Option<Value>)]) -> Vec<String> {
     let final_reads = BTreeMap::from([(calls.len() as u32 - 1, "n1".to_owned())]);
-    let context =
-        CheckContext { leaders: BTreeMap::new(), final_reads, consistency: ConsistencyLevel::StrictSerializable };
+    let context = CheckContext { leaders: BTreeMap::new(), final_reads };
     violations_with(service, calls, &context)
 }
 
@@ -27,7 +26,7 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
             .push(Operation { id, ..Operation::new(0, Op::Get { key: Key(0) }, start_ns..end_ns, status) });
         let response = response.as_ref().map(|response| (HostId(1), response.to_string().into()));
         let request = request.clone();
-        exchanges.insert(id, RequestExchange { request, is_update: false, outcome: None, response });
+        exchanges.insert(id, RequestExchange { request, outcome: None, response });
     }
     let workload = find_checked_workload(service).expect("the service has its own checker");
     workload
@@ -105,45 +104,10 @@ fn each_term_has_at_most_one_leader() {
     let context = |by_term: &[(u64, &[u16])]| CheckContext {
         leaders: by_term.iter().map(|(term, nodes)| (*term, nodes.iter().copied().map(HostId).collect())).collect(),
         final_reads: BTreeMap::new(),
-        consistency: ConsistencyLevel::StrictSerializable,
     };
     let calls = [(json!({ "type": "leader" }), Some(json!({ "term": 2 }))), (json!({ "type": "leader" }), None)];
     let check = |by_term| violations_with(NodeService::Leader, &calls, &context(by_term));
     assert!(check(&[(1, &[2]), (2, &[1])]).is_empty());
     assert!(check(&[(1, &[2])])[0].contains("had not reported"));
     assert!(check(&[(2, &[1, 3])])[0].contains("n1 and n3 were leaders in the same term (2)"));
-}
-
-#[test]
-fn transaction_responses_must_match_the_requested_steps() {
-    let put = crate::cluster::workload_trait::ClientInvocation {
-        client: 3,
-        operation: 7,
-        op: Op::Put { key: Key(3), value: 1 },
-    };
-    let (service, append, valid_result, invalid_result) = (NodeService::TxnListAppend, "append", json!([8]), json!(8));
-    let workload = find_checked_workload(service).unwrap();
-    let has_append = |request: Value| request["txn"].as_array().unwrap().iter().any(|step| step[0] == append);
-    assert!(has_append(workload.request(put)), "{service:?}");
-    let request = json!({ "type": "txn", "txn": [["r", 3, null], [append, 3, 8], ["r", 3, null]] });
-    assert!(!workload.is_idempotent(&request));
-    assert!(workload.is_idempotent(&json!({ "txn": [["r", 3, null]] })));
-    let parse = |txn: Value| workload.parse_response(put, &request, &json!({ "txn": txn }));
-    assert!(parse(json!([["r", 3, null], [append, 3, 8], ["r", 3, valid_result]])).is_ok());
-    let invalid = [
-        json!([["r", 3, valid_result], [append, 3, 8]]),
-        json!([["r", 4, valid_result], [append, 3, 8], ["r", 3, valid_result]]),
-        json!([["r", 3, valid_result], [append, 3, 9], ["r", 3, valid_result]]),
-        json!([["r", 3, invalid_result], [append, 3, 8], ["r", 3, valid_result]]),
-        json!([["r", 3], [append, 3, 8], ["r", 3, valid_result]]),
-        json!("done"),
-    ];
-    for txn in invalid {
-        assert!(parse(txn.clone()).is_err(), "{txn}");
-    }
-    let read_call =
-        |read: Value| (json!({ "type": "txn", "txn": [["r", 3, null]] }), Some(json!({ "txn": [["r", 3, read]] })));
-    let append_call = (json!({ "type": "txn", "txn": [[append, 3, 8]] }), Some(json!({ "txn": [[append, 3, 8]] })));
-    assert_violation(service, &[append_call.clone(), read_call(valid_result)], "");
-    assert_violation(service, &[append_call, read_call(json!(null))], "G-single-realtime");
 }

@@ -9,14 +9,12 @@ mod checker_tests;
 mod counters;
 mod echo;
 mod leader_election;
-mod list_append_transactions;
 mod unique_ids;
 
 use crate::cluster::NodesCluster;
 use crate::cluster::node_program::NodeService;
 use crate::cluster::workload_trait::{NodeWorkload, RequestExchange};
 use schism::check::{Certificate, CheckName, Invocation, SearchBudget, Violation, ViolationEvidence, format_seconds};
-use schism::history::list_append::ConsistencyLevel;
 use schism::history::{History, Operation, OperationStatus};
 use schism::run::{ModelCheckResult, ModelChecker};
 use schism::trace::HostId;
@@ -36,7 +34,6 @@ pub(crate) fn find_checked_workload(service: NodeService) -> Option<Arc<dyn Chec
         NodeService::GSet => Arc::new(broadcast_and_set::G_SET),
         NodeService::GCounter => Arc::new(counters::CounterWorkload { allows_decrement: false }),
         NodeService::PnCounter => Arc::new(counters::CounterWorkload { allows_decrement: true }),
-        NodeService::TxnListAppend => Arc::new(list_append_transactions::ListAppendWorkload),
         NodeService::Leader => Arc::new(leader_election::LeaderWorkload),
     })
 }
@@ -45,11 +42,6 @@ pub(crate) fn find_checked_workload(service: NodeService) -> Option<Arc<dyn Chec
 pub(crate) trait CheckedWorkload: NodeWorkload {
     /// Returns the first violation of each kind, in history order.
     fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation>;
-
-    /// Returns the property that [`CheckedWorkload::check`] decides.
-    fn property(&self) -> CheckName {
-        CheckName::Service
-    }
 }
 
 /// The information that a checker needs in addition to the responses.
@@ -58,8 +50,6 @@ pub(crate) struct CheckContext {
     pub leaders: BTreeMap<u64, BTreeSet<HostId>>,
     /// The name of the node that answered each final read, by operation ID.
     pub final_reads: BTreeMap<u32, String>,
-    /// The consistency model that transactions must satisfy.
-    pub consistency: ConsistencyLevel,
 }
 
 /// Checks the responses of a cluster's nodes against their workload.
@@ -68,18 +58,16 @@ pub(crate) struct WorkloadChecker {
     pub cluster: NodesCluster,
     /// The workload that checks them.
     pub workload: Arc<dyn CheckedWorkload>,
-    /// The consistency model that transactions must satisfy.
-    pub consistency: ConsistencyLevel,
 }
 
 impl ModelChecker for WorkloadChecker {
     fn property(&self) -> CheckName {
-        self.workload.property()
+        CheckName::Service
     }
 
     fn check(&self, history: &History, _budget: SearchBudget) -> ModelCheckResult {
         let (leaders, final_reads) = (self.cluster.leaders(), self.cluster.final_reads());
-        let context = CheckContext { leaders, final_reads, consistency: self.consistency };
+        let context = CheckContext { leaders, final_reads };
         let mut violations = self.workload.check(&recorded_calls(history, &self.cluster.exchanges()), &context);
         let linearizable = Some(violations.is_empty());
         violations.extend(self.cluster.unanswered_final_reads().into_iter().map(|(read, node)| {

@@ -77,7 +77,7 @@ node.run()"#
 
 #[test]
 fn unsupported_workload_is_a_usage_error_that_mentions_maelstrom() {
-    for workload in ["kafka", "txn-rw-register"] {
+    for workload in ["kafka", "txn-list-append", "txn-rw-register"] {
         let system = format!("nodes/{workload}:true");
         let mut command = std::process::Command::new(schism_commands::launcher::complete_executable());
         let output = command.args(["run", "chaos", "--system", &system]).output().unwrap();

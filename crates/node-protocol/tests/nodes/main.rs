@@ -10,7 +10,7 @@ mod raft_reports;
 mod test_attribute;
 mod untested_requests;
 
-use schism::check::{Certificate, CheckName};
+use schism::check::CheckName;
 use schism::run::System;
 use schism::run::{CompletedRun, RunError, RunOptions, UnmetRequirement, Verdict, run};
 use schism::scenario::Scenario;
@@ -154,7 +154,7 @@ fn only_key_value_histories_can_be_exported() {
     assert_eq!(export("nodes", COURSE_RAFT, "jepsen").0, Some(0));
     assert_eq!(schism(&["check", "history"]).0, Some(0));
     for format in ["jepsen", "json", "porcupine"] {
-        let (code, stderr) = export("nodes/txn-list-append", "python/transactions.py", format);
+        let (code, stderr) = export("nodes/echo", "python/echo.py", format);
         assert!(code == Some(64) && stderr.contains("is not a key-value store"), "{format}: {stderr}");
     }
     assert_eq!(export("nodes/echo", "python/echo.py", "perfetto").0, Some(0));
@@ -398,25 +398,6 @@ fn each_service_is_checked_against_its_own_model() {
         assert_eq!(failed.is_empty(), is_correct, "{service:?}: {:?}\n{code}", run.outcome.violations);
         assert!(is_correct || failed.contains(&CheckName::Service), "{failed:?}");
     }
-}
-
-/// A replica that serves reads locally may lag. Whether that is a violation depends on the consistency model.
-#[test]
-fn transactions_are_checked_against_the_scenario_consistency() {
-    let violations = |file: &str, consistency: &str| {
-        let command = format!("python3 '{}'", example_path(file));
-        let text = format!("{THREE_NODES}{consistency}{PARTITION}");
-        let run = run_program(&text, &command, NodeService::TxnListAppend, 3).expect("the run failed");
-        assert!(run.reasons.is_empty(), "{file}: {:?}", run.reasons);
-        run.outcome.violations
-    };
-    assert_eq!(violations("python/transactions.py", ""), []);
-    assert_eq!(violations("python/transactions_local_reads.py", "consistency = \"serializable\"\n"), []);
-    let stale = violations("python/transactions_local_reads.py", "");
-    assert_eq!(stale.iter().map(|violation| violation.check).collect::<Vec<_>>(), [CheckName::Transactions]);
-    let Certificate { explanation, operations, .. } = &stale[0].certificate;
-    assert!(explanation.contains("G-single-realtime") && explanation.contains(" without "), "{explanation}");
-    assert!(operations.len() >= 2, "{operations:?}");
 }
 
 /// Regression test: with clock drift, the remaining time of a timer could round to zero and loop forever.

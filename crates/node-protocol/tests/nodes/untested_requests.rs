@@ -99,16 +99,16 @@ fn workload_without_an_answered_read_does_not_pass() {
     let scenario =
         format!("{ONE_NODE}get = 1\n[[faults]]\nat_ms = 500\nfault = \"clock\"\ntarget = \"n1\"\noffset_ms = 9\n");
     let code = "
-@node.on('txn')
-def txn(message):
-    steps = message['body']['txn']
-    if any(step[0] == 'r' for step in steps):
-        raise Error(Error.NOT_SUPPORTED)
-    node.reply(message, type='txn_ok', txn=steps)
+@node.on('add')
+def add(message):
+    node.reply(message, type='add_ok')
+@node.on('read')
+def read(message):
+    raise Error(Error.NOT_SUPPORTED)
 node.run()";
-    let outcome = run_code(&scenario, NodeService::TxnListAppend, code).outcome;
+    let outcome = run_code(&scenario, NodeService::GCounter, code).outcome;
     assert_eq!(outcome.verdict, Verdict::Inconclusive);
-    assert!(outcome.inconclusive.contains(&"no read-only `txn` request succeeded".to_owned()), "{outcome:?}");
+    assert!(outcome.inconclusive.contains(&"no `read` request succeeded".to_owned()), "{outcome:?}");
 }
 
 #[test]

@@ -39,7 +39,6 @@ pub(super) fn sync_workload(base: &Scenario) -> Scenario {
         delete: count(|op| matches!(op, Op::Delete { .. })),
         cas: count(|op| matches!(op, Op::Cas { .. })),
         reads_at_leaders: base.workload.reads_at_leaders,
-        consistency: base.workload.consistency,
         sale: base.workload.sale,
         ..WorkloadConfig::default()
     };

@@ -9,8 +9,7 @@ use crate::history::columnar::CompletionType;
 use std::mem::discriminant;
 
 /// Operations whose invocation or completion must have a value.
-pub(super) const UPDATE_OPS: [&str; 10] =
-    ["write", "put", "w", "cas", "compare-and-set", "append", "add", "enqueue", "transfer", "txn"];
+pub(super) const UPDATE_OPS: [&str; 8] = ["write", "put", "w", "cas", "compare-and-set", "append", "add", "enqueue"];
 
 /// Returns an error message if the `result` of the operation `f` contradicts its `argument` or its `completion` type.
 pub(super) fn find_mismatch(f: &str, argument: &Edn, result: &Edn, completion: CompletionType) -> Option<String> {
@@ -30,10 +29,6 @@ pub(super) fn find_mismatch(f: &str, argument: &Edn, result: &Edn, completion: C
         (_, Edn::Nil, _) | (_, _, Edn::Nil) => true,
         // Clients may report an error in place of the value.
         _ if !is_ok && !has_same_form(argument, result) => true,
-        ("txn", Edn::Vector(requested), Edn::Vector(returned)) => {
-            requested.len() == returned.len() && requested.iter().zip(returned).all(is_same_micro_op)
-        }
-        ("txn", ..) => false,
         // The models interpret a counter's total, a log's index and a lock's fencing token.
         ("add" | "append", _, Edn::Integer(_)) => true,
         ("append", _, Edn::Vector(pair)) if pair.len() == 2 && pair[0] == *argument => true,
@@ -73,16 +68,6 @@ fn has_same_form(argument: &Edn, result: &Edn) -> bool {
     match (argument, result) {
         (Edn::Vector(left), Edn::Vector(right)) => left.first().map(discriminant) == right.first().map(discriminant),
         _ => matches!((argument, result), (Edn::Integer(_), Edn::Integer(_))),
-    }
-}
-
-/// Returns `true` if two micro-operations are equal, except for the value of a read.
-fn is_same_micro_op((requested, returned): (&Edn, &Edn)) -> bool {
-    match (requested, returned) {
-        (Edn::Vector(read), Edn::Vector(other)) if read.first().and_then(Edn::name) == Some("r") => {
-            read.get(..2) == other.get(..2)
-        }
-        _ => fills_in(requested, returned),
     }
 }
 

@@ -54,7 +54,7 @@ pub struct RawOperation {
     pub line: usize,
     /// The process that invoked the operation.
     pub process: u32,
-    /// The operation name (Jepsen's `:f`) without the colon, such as `enqueue`. Defaults to `txn`.
+    /// The operation name (Jepsen's `:f`) without the colon, such as `enqueue`.
     pub f: Arc<str>,
     /// The key that the operation accesses, if any. It comes from the event's key field. Alternatively, if every value
     /// is a `[key value]` pair, as with Jepsen's independent keys, the key is split off from the value.
@@ -89,8 +89,8 @@ impl RawOperation {
         };
     }
 
-    /// Returns `true` if this is a transaction with a micro-operation of the given name, such as `[[:append :x 1]]`.
-    pub(crate) fn has_micro_op(&self, name: &str) -> bool {
+    /// Returns `true` if this is a transaction with a micro-operation of the given name, such as `[[:send 1 7]]`.
+    fn has_micro_op(&self, name: &str) -> bool {
         let is_step =
             |step: &Edn| matches!(step, Edn::Vector(parts) if parts.first().and_then(Edn::name) == Some(name));
         matches!(&self.argument, Edn::Vector(steps) if steps.iter().any(is_step))
@@ -99,11 +99,12 @@ impl RawOperation {
     /// Returns an error if the operation belongs to a well-known workload that no built-in model supports.
     fn unsupported_workload_error(&self) -> Option<FormatError> {
         let reason = match &*self.f {
-            "txn" if self.has_micro_op("w") => {
-                "transactions on registers (rw-register) are not supported: check them with Elle (github.com/jepsen-io/elle)"
-            }
             "txn" | "send" | "poll" if self.has_micro_op("send") || self.has_micro_op("poll") => {
                 "the kafka workload is not supported: check it with Maelstrom (github.com/jepsen-io/maelstrom)"
+            }
+            "txn" => "transactions are not supported: check them with Elle (github.com/jepsen-io/elle)",
+            "transfer" => {
+                "the bank workload is not supported: check it with Elle's command line (github.com/ligurio/elle-cli)"
             }
             _ => return None,
         };
@@ -172,7 +173,9 @@ impl RawEvent<'_> {
 }
 
 /// Operations whose completion must have a value.
-const QUERY_OPS: [&str; 6] = ["read", "get", "r", "dequeue", "drain", "txn"];
+const QUERY_OPS: [&str; 5] = ["read", "get", "r", "dequeue", "drain"];
+/// Operations that no model supports. They must be recognized in a log, so that the history is rejected.
+const UNSUPPORTED_OPS: [&str; 2] = ["txn", "transfer"];
 
 /// Pairs invocations with completions.
 ///
@@ -278,7 +281,10 @@ impl HistoryBuilder {
 
     /// Returns `true` if `f` is a well-known operation name or has occurred in an earlier event.
     pub(crate) fn is_known_op(&self, f: &str) -> bool {
-        QUERY_OPS.contains(&f) || UPDATE_OPS.contains(&f) || self.names.iter().any(|known| **known == *f)
+        QUERY_OPS.contains(&f)
+            || UPDATE_OPS.contains(&f)
+            || UNSUPPORTED_OPS.contains(&f)
+            || self.names.iter().any(|known| **known == *f)
     }
 
     /// Returns the history. Operations that are still pending are indeterminate.
@@ -369,14 +375,11 @@ fn canonicalize(operation: &mut RawOperation) {
 ///
 /// The value of a cas is always a pair, so it has a key only if its second element is also a pair.
 fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), FormatError> {
-    // Detect keys that are themselves vectors: `[[:row 3] nil]` is a query of the key `[:row 3]`. Exclude transactions,
-    // whose micro-operations have a similar shape.
+    // Detect keys that are themselves vectors: `[[:row 3] nil]` is a query of the key `[:row 3]`.
     let has_vector_key = |operation: &RawOperation| {
         let is_open =
             matches!(&operation.argument, Edn::Vector(pair) if matches!(pair[..], [Edn::Vector(_), Edn::Nil]));
-        is_open
-            && &*operation.f != "txn"
-            && (QUERY_OPS.contains(&&*operation.f) || ["acquire", "lock"].contains(&&*operation.f))
+        is_open && (QUERY_OPS.contains(&&*operation.f) || ["acquire", "lock"].contains(&&*operation.f))
     };
     let has_vectors = operations.iter().any(has_vector_key);
     let is_key = |value: &Edn| match value {

@@ -166,8 +166,6 @@ fn unknown_op_message(f: &str) -> String {
         "add" => ("a set or a counter", "set or --model counter"),
         "enqueue" | "dequeue" | "drain" => ("a queue", "queue"),
         "acquire" | "release" => ("a mutex", "mutex"),
-        "transfer" => ("a bank", "bank"),
-        "txn" => ("transactions", "list-append"),
         _ => {
             return format!(
                 ":f :{f} is not a known operation; if it is an alias, rename it: registers have :read, :write, \
@@ -214,7 +212,7 @@ fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
             return reason(format!(
                 "{} could be the value of a register or of another model ({}); choose one with --model{pair}",
                 collection.abbreviate(),
-                if matches!(collection, Edn::Map(_)) { "bank" } else { "versioned-register, set" },
+                if matches!(collection, Edn::Map(_)) { "a bank, which needs Elle" } else { "versioned-register, set" },
             ));
         }
         let echoes = [&Edn::Nil, argument, &Edn::Bool(true)].contains(&response) || *argument == Edn::Nil;

@@ -1,64 +1,18 @@
-//! Tests of bank histories and of eventual consistency, in both directions.
+//! Tests of eventual consistency, in both directions.
 
 use super::super::{ConsistencyModel, infer_model};
 use super::handwritten_histories::{events, read};
 use crate::{ModelVerdict, SearchBudget};
 
 /// Returns whether the events are valid, or `None` if the check is inconclusive.
-fn is_valid(text: &str, consistency: Option<ConsistencyModel>, budget: SearchBudget) -> Option<bool> {
+fn is_valid(text: &str, consistency: ConsistencyModel) -> Option<bool> {
     let history = read(&events(text, false));
     let model = infer_model(&history).unwrap_or_else(|| panic!("cannot infer a model: {text}"));
-    let consistency = consistency.unwrap_or(model.consistency_models[0]);
-    match model.check(&history, consistency, budget).unwrap().remove(0).verdict {
+    match model.check(&history, consistency, SearchBudget::default()).unwrap().remove(0).verdict {
         ModelVerdict::Valid => Some(true),
         ModelVerdict::Invalid(_) => Some(false),
         ModelVerdict::Inconclusive(_) => None,
     }
-}
-
-fn transfer(outcome: &str, amount: i64) -> String {
-    let value = format!("{{:from 0, :to 1, :amount {amount}}}");
-    format!("invoke 0 transfer {value}; {outcome} 0 transfer {value}")
-}
-
-/// Returns a read of two accounts that started with 5000 each.
-fn balances(moved: i64) -> String {
-    format!("invoke 1 read nil; ok 1 read {{0 {}, 1 {}}}", 5000 - moved, 5000 + moved)
-}
-
-#[test]
-fn transfers_must_explain_balances() {
-    // Each case has the verdicts for snapshot isolation and for strict serializability.
-    for (operations, expected) in [
-        (vec![balances(0), transfer("ok", 5), transfer("fail", 3), balances(5)], [true, true]),
-        (vec![balances(0), transfer("info", 5), balances(0), balances(5)], [true, true]),
-        (vec![transfer("ok", 5), balances(5), transfer("ok", 2), balances(7)], [true, true]),
-        // A stale snapshot.
-        (vec![balances(0), transfer("ok", 5), balances(5), balances(0)], [true, false]),
-        // A failed transfer is visible.
-        (vec![balances(0), transfer("fail", 5), balances(5)], [false, false]),
-        (vec![transfer("ok", 5), balances(5), transfer("fail", 3), balances(8)], [false, false]),
-        // A transfer is applied twice, or before it was invoked.
-        (vec![balances(0), transfer("info", 5), balances(5), balances(10)], [false, false]),
-        (vec![balances(0), balances(5), transfer("info", 5)], [false, false]),
-        // A long fork: each snapshot has one transfer but not the other.
-        (vec![balances(0), transfer("ok", 5), transfer("ok", 3), balances(5), balances(3)], [false, false]),
-    ] {
-        let text = operations.join("; ");
-        let verdicts = [None, Some(ConsistencyModel::STRICT_SERIALIZABLE)]
-            .map(|consistency| is_valid(&text, consistency, SearchBudget::default()));
-        assert_eq!(verdicts, expected.map(Some), "{text}");
-    }
-}
-
-#[test]
-fn bank_with_many_indeterminate_transfers_is_decided_within_budget() {
-    let mut operations = vec![balances(0)];
-    for round in 1..=60 {
-        operations.extend([transfer("info", 100 + round), transfer("info", 2), transfer("ok", 1), balances(3 * round)]);
-    }
-    let within = |steps| is_valid(&operations.join("; "), None, SearchBudget { steps, ..SearchBudget::default() });
-    assert_eq!((within(50_000), within(10)), (Some(true), None));
 }
 
 #[test]
@@ -76,8 +30,8 @@ fn eventual_consistency_depends_on_final_reads() {
             ("invoke 0 add 2; ok 0 add 2".to_owned(), None),
         ] {
             let text = format!("{stale}; {rest}");
-            assert_eq!(is_valid(&text, Some(ConsistencyModel::Eventual), SearchBudget::default()), expected, "{text}");
-            assert_eq!(is_valid(&text, None, SearchBudget::default()), Some(false), "{text}");
+            assert_eq!(is_valid(&text, ConsistencyModel::Eventual), expected, "{text}");
+            assert_eq!(is_valid(&text, ConsistencyModel::Linearizable), Some(false), "{text}");
         }
     }
 }

@@ -12,7 +12,7 @@ type Case = (&'static str, Option<&'static str>, Option<bool>, &'static str);
 
 /// Each event is a type, a process, an operation name and a value.
 const CASES: &[Case] = &[
-    // The formats of Jepsen's etcd and bank tests.
+    // The format of Jepsen's etcd test.
     (
         "invoke 0 write [7 [nil 3]]; ok 0 write [7 [1 3]]; invoke 0 cas [7 [nil [3 4]]]; ok 0 cas [7 [2 [3 4]]]; \
          invoke 1 read [7 [nil nil]]; ok 1 read [7 [2 4]]",
@@ -25,22 +25,6 @@ const CASES: &[Case] = &[
         None,
         Some(false),
         "client 0 (line 3) had created version 2, but afterwards client 1 (line 5) saw version 1",
-    ),
-    ("invoke 0 read nil; ok 0 read {:alice 10, :bob 10}", None, Some(true), "bank"),
-    (
-        "invoke 0 transfer {:from 0, :to 1, :amount 5}; ok 0 transfer {:from 0, :to 1, :amount 5}; invoke 1 read nil; \
-         ok 1 read {0 5, 1 10}; invoke 1 read nil; ok 1 read {0 5, 1 15}",
-        None,
-        Some(false),
-        "read a total balance of",
-    ),
-    ("invoke 0 read nil; ok 0 read {0 -5, 1 25}", Some("bank"), Some(false), "it was overdrawn"),
-    (
-        "invoke 0 transfer {:from 0, :to 1, :amount 5}; ok 0 transfer {:from 0, :to 1, :amount 5}; invoke 1 read nil; \
-         ok 1 read {}",
-        None,
-        Some(false),
-        "read a total balance of 0, which is too low: client 0 (line 1) had transferred 5",
     ),
     // Logs.
     (
@@ -260,29 +244,6 @@ const CASES: &[Case] = &[
     ("invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; info 1 read nil", None, None, "no read was"),
     ("invoke 0 write [nil 3]; ok 0 write [1 3]; invoke 1 read [nil nil]", None, None, "no read was"),
     ("invoke 0 write [nil 3]; ok 0 write [nil 3]", Some("versioned-register"), None, "no response reveals"),
-    ("invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]; invoke 1 txn [[:r :x nil]]", None, None, "that reads"),
-    // Transactions.
-    (
-        "invoke 0 txn [[:append :x 1] [:r :y nil]]; ok 0 txn [[:append :x 1] [:r :y []]]; invoke 1 txn [[:r :x nil]]; \
-         ok 1 txn [[:r :x [1]]]",
-        None,
-        Some(true),
-        "list-append",
-    ),
-    (
-        "invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]; invoke 1 txn [[:r :x nil]]; ok 1 txn [[:r :x []]]",
-        None,
-        Some(false),
-        "client 1 (line 3) read :x without 1, which client 0 (line 1) appended",
-    ),
-    (
-        "invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]; invoke 1 txn [[:append :x 2]]; \
-         ok 1 txn [[:append :x 2]]; invoke 2 txn [[:r :x nil]]; ok 2 txn [[:r :x [2]]]; invoke 2 txn [[:r :x nil]]; \
-         ok 2 txn [[:r :x [2]]]",
-        None,
-        Some(false),
-        "client 2 (line 5) read that order",
-    ),
 ];
 
 /// Formats the events as Jepsen EDN or as JSON.
@@ -295,8 +256,7 @@ pub(super) fn events(text: &str, json: bool) -> String {
             false => format!("{{:type :{kind}, :process {process}, :f :{f}, :value {value}}}\n"),
             true => {
                 let value = value.replace("nil", "null").replace("] [", "], [").replace(" ", ", ").replace(",,", ",");
-                let value = value.replace(":append", "\"append\"").replace(":r", "\"r\"");
-                let value = value.replace(":x", "\"x\"").replace(":y", "\"y\"").replace("#{1}", "[1]");
+                let value = value.replace("#{1}", "[1]");
                 format!("{{\"type\": \"{kind}\", \"process\": {process}, \"f\": \"{f}\", \"value\": {value}}}\n")
             }
         }
@@ -316,7 +276,7 @@ fn each_model_gives_expected_verdict_and_explanation() {
     for &(text, model_name, expected, fragment) in CASES {
         for json in [false, true] {
             // Maps cannot be translated to JSON by simple substitution.
-            if json && [":alice", ":amount", "{0", ":fence"].iter().any(|part| text.contains(part)) {
+            if json && text.contains(":fence") {
                 continue;
             }
             let history = read(&events(text, json));
@@ -365,15 +325,21 @@ fn set_rejects_add_that_returns_another_element() {
 #[test]
 fn unsupported_workloads_suggest_another_checker() {
     for (text, line, checker) in [
-        ("invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]; invoke 0 txn [[:w :x 1]]", 3, "Elle"),
+        ("invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]", 1, "Elle"),
+        ("invoke 0 write 1; ok 0 write 1; invoke 0 txn [[:w :x 1]]", 3, "Elle"),
+        ("invoke 0 read nil; ok 0 read {0 5, 1 5}; invoke 0 transfer {:from 0, :to 1, :amount 5}", 3, "Elle"),
         ("invoke 0 send [[:send 1 7]]; ok 0 send [[:send 1 [0 7]]]", 1, "Maelstrom"),
         ("invoke 0 poll [[:poll]]; ok 0 poll [[:poll {1 [[0 7]]}]]", 1, "Maelstrom"),
     ] {
         let error = parse_history(events(text, false).as_bytes(), None).unwrap_err();
         assert!(error.line == line && error.reason.contains(checker), "{text}: {error}");
     }
-    // The history has no writes, so the value that was read is the only sign that the keys are registers.
-    let reads = read(&events("invoke 0 txn [[:r :x nil]]; ok 0 txn [[:r :x 1]]", false));
-    let lists = MODELS.iter().find(|model| model.name == "list-append").unwrap();
-    assert!(lists.check(&reads, Linearizable, SearchBudget::default()).unwrap_err().reason.contains("Elle"));
+    for text in [
+        "{:process 3, :type :invoke, :value [[:r 1 nil] [:append 2 3]]}\n",
+        "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :txn [[:append 1 2]]\n",
+        "0 invoke write 1\n0 ok write 1\n1 invoke transfer {:from 0, :to 1, :amount 5}\n",
+    ] {
+        let error = parse_history(text.as_bytes(), None).unwrap_err();
+        assert!(error.reason.contains("Elle"), "{text}: {error}");
+    }
 }

@@ -147,20 +147,7 @@ fn built_in_models_detect_corrupted_histories() {
 }
 
 #[test]
-fn bank_and_lock_are_checked_by_search() {
-    let transfer: RequestFn<Bank> = |value, _| match value {
-        Some(value) => BankOp::Transfer { from: value as usize % 2, to: 2 + value as usize % 3, amount: 9 * value },
-        None => BankOp::Read,
-    };
-    check_random_histories(Bank::default(), transfer, |balances, op| match *op {
-        BankOp::Transfer { from, amount, .. } if balances[from] < amount => BankResponse::InsufficientFunds,
-        BankOp::Transfer { from, to, amount } => {
-            balances[from] -= amount;
-            balances[to] += amount;
-            BankResponse::Transferred
-        }
-        BankOp::Read => BankResponse::Balances(balances.clone()),
-    });
+fn lock_is_checked_by_search() {
     let request: RequestFn<Lock> = |_, last| match last {
         Some(LockResponse::Granted { token }) => LockOp::Release { token: *token },
         _ => LockOp::Acquire,

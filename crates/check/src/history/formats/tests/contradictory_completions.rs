@@ -19,14 +19,7 @@ fn operation(f: &str, argument: &str, kind: &str, result: &str) -> String {
 
 #[test]
 fn completion_must_repeat_the_arguments() {
-    let txn = "[[:r 4 nil] [:append 4 70]]";
-    let transfer = "{:from 0, :to 1, :amount 5}";
     for (f, argument, kind, consistent, contradictory) in [
-        ("txn", txn, "ok", "[[:r 4 [1]] [:append 4 70]]", "[[:r 4 nil]]"),
-        ("txn", txn, "ok", txn, "[[:r 5 nil] [:append 4 70]]"),
-        ("txn", txn, "ok", txn, "[[:r 4 nil] [:append 4 71]]"),
-        ("txn", txn, "ok", txn, "[[:append 4 70] [:r 4 [70]]]"),
-        ("txn", txn, "fail", "[:abort \"conflict\"]", "[[:append 4 70]]"),
         ("write", "1", "ok", "\"OK\"", "2"),
         ("write", "1", "info", ":timeout", "2"),
         ("write", "[7 1]", "ok", "[7 1]", "[7 2]"),
@@ -37,7 +30,7 @@ fn completion_must_repeat_the_arguments() {
         ("add", ":a", "ok", "nil", ":b"),
         ("enqueue", "1", "ok", "1", "2"),
         ("acquire", "\"a\"", "ok", "{:fence 4}", "\"b\""),
-        ("transfer", transfer, "ok", "{:from 0, :to 1, :amount 5, :ts 9}", "{:from 0, :to 1, :amount 6}"),
+        ("write", "{:a 5}", "ok", "{:a 5, :ts 9}", "{:a 6}"),
     ] {
         assert_parsed(&operation(f, argument, kind, consistent), "");
         assert_parsed(&operation(f, argument, kind, contradictory), "completion");

@@ -288,8 +288,7 @@ fn ambiguous_history_is_not_checked_as_a_register() {
     for (text, line, model) in [
         (events(":enqueue", "1", "1"), 1, "--model queue"),
         (write.clone() + &events(":add", "1", "1"), 3, "--model set or --model counter"),
-        (events(":txn", "[[:r 1 nil]]", "[[:r 1 [2]]]"), 1, "--model list-append"),
-        (events(":read", "nil", "{:alice 10, :bob 10}"), 1, "bank"),
+        (events(":read", "nil", "{:alice 10, :bob 10}"), 1, "Elle"),
         (write.clone() + &events(":read", "nil", "#{1 2}"), 3, "set"),
         (events(":read", "nil", "5"), 1, "counter"),
         (events(":write", "[7 [nil 3]]", "[7 [1 3]]"), 1, "versioned-register"),
@@ -367,10 +366,6 @@ fn raw_history_keeps_arguments_and_results() {
         (&enqueue.argument, enqueue.completion, enqueue.end_ns),
         (&Edn::Integer(8), CompletionType::Info, NEVER_NS)
     );
-    // A transaction with two micro-operations is not a key-value pair.
-    let txn = "{:process 3, :type :invoke, :value [[:r 1 nil] [:append 2 3]]}";
-    let history = raw(txn);
-    assert_eq!((&*history.operations[0].f, history.operations[0].key.as_ref()), ("txn", None));
 }
 
 #[test]
