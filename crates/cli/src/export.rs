@@ -6,12 +6,11 @@ use schism::history::ColumnarHistory;
 use schism::history::formats::{self, FormatError, HistoryFileContents};
 use schism::report::atomic_file::write_atomic;
 use schism::run::System;
-use schism::run::{CompletedRun, RunOptions, create_target, run};
+use schism::run::{RunOptions, create_target, run};
 use schism_commands::Terminal;
 use schism_commands::help::with_system_names;
 use schism_commands::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use schism_commands::report::perfetto_export::to_perfetto;
-use schism_commands::report::shiviz_export::to_shiviz;
 use schism_commands::{CliError, CommandStatus};
 use schism_commands::{ParameterArgs, SeedArg, SimArg, SystemArg, load_scenario, parse_system};
 use std::path::PathBuf;
@@ -51,8 +50,6 @@ enum ExportFormat {
     Json,
     /// The entire run as a Chrome trace, for ui.perfetto.dev; requires --system.
     Perfetto,
-    /// The entire run as a log with vector clocks, for ShiViz; requires --system.
-    Shiviz,
 }
 
 impl ExportFormat {
@@ -84,7 +81,7 @@ impl ExportArgs {
             if self.to.is_history() && create_target(&scenario, system, seed).checker.is_some() {
                 return Err(CliError::Usage(format!(
                     "{system} is not a key-value store, so its history cannot be exported; use `run` to check \
-                     it, or --to perfetto or --to shiviz to export the entire run"
+                     it, or --to perfetto to export the entire run"
                 )));
             }
             Ok::<_, CliError>(run(&scenario, system, seed, &RunOptions::default())?)
@@ -103,21 +100,16 @@ impl ExportArgs {
                 }
             },
         };
-        let export_run = |format: fn(&CompletedRun) -> String| {
-            let run = simulated.as_ref();
-            run.map(format).ok_or_else(|| {
-                CliError::Usage(
-                    "this format requires a simulated run, not a history; pass a recording, or a scenario and --system"
-                        .into(),
-                )
-            })
-        };
         let text = match self.to {
             ExportFormat::Jepsen => formats::write_jepsen(&columns()?),
             ExportFormat::Porcupine => formats::write_porcupine(&columns()?),
             ExportFormat::Json => formats::write_json(&columns()?),
-            ExportFormat::Perfetto => export_run(to_perfetto)?,
-            ExportFormat::Shiviz => export_run(|run| to_shiviz(&run.trace))?,
+            ExportFormat::Perfetto => simulated.as_ref().map(to_perfetto).ok_or_else(|| {
+                CliError::Usage(
+                    "this format requires a simulated run, not a history; pass a recording, or a scenario and --system"
+                        .into(),
+                )
+            })?,
         };
         match &self.out {
             Some(path) => write_atomic(path, text)?,

@@ -5,7 +5,7 @@
 //! * [`text_timeline`]: runs as a text diagram.
 //! * `run_outcome`, `sweep_summary`, `replay_result`, `shrink_result`, `fault_table`: the results of the other
 //!   commands.
-//! * `perfetto_export`, `shiviz_export`: traces for external viewers.
+//! * `perfetto_export`: traces for an external viewer.
 
 mod comparison_rows;
 pub(crate) mod fault_table;
@@ -14,7 +14,6 @@ pub mod perfetto_export;
 pub(crate) mod replay_result;
 mod report_trait;
 mod run_outcome;
-pub mod shiviz_export;
 pub(crate) mod shrink_result;
 pub(crate) mod sweep_summary;
 pub mod system_comparison;

@@ -54,7 +54,7 @@ fn violation_is_explained_in_text_and_svg() {
 
 #[test]
 fn format_that_needs_a_run_is_refused_for_a_history() {
-    let output = TestDir::new().run("export history.jsonl --to shiviz");
+    let output = TestDir::new().run("export history.jsonl --to perfetto");
     assert!(output.code == 64 && output.err.contains("requires a simulated run"), "{}", output.err);
 }
 

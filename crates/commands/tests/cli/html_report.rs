@@ -29,17 +29,10 @@ fn html_report_keeps_stdout_json_only() {
 }
 
 #[test]
-fn run_is_exported_to_perfetto_and_shiviz() {
+fn run_is_exported_to_perfetto() {
     let dir = TestDir::new();
     let output = dir.run("export small.toml --system raft --to perfetto --out trace.json");
     assert_eq!(output.code, 0, "{}{}", output.out, output.err);
     let trace: serde_json::Value = serde_json::from_str(&dir.read("trace.json")).unwrap();
     assert!(trace["traceEvents"].as_array().unwrap().len() > 1000);
-    let output = dir.run("export small.toml --system raft --to shiviz");
-    // Skip ShiViz's two header lines.
-    let mut lines = output.out.lines().skip(2);
-    while let (Some(event), Some(clock)) = (lines.next(), lines.next()) {
-        let (host, clock) = clock.split_once(" {").unwrap_or_else(|| panic!("{clock}"));
-        assert!(clock.contains(&format!("\"{host}\":")) && event.contains(host), "{clock}\n{event}");
-    }
 }
