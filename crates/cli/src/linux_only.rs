@@ -7,8 +7,6 @@ use schism_commands::CliError;
 pub(crate) enum LinuxCommand {
     /// Run a scenario against real processes, such as third-party stores, in real time.
     Real(AnyArgs),
-    /// Run commands on a simulated disk, with a power loss between them.
-    Mount(AnyArgs),
 }
 
 #[derive(Args)]
@@ -21,7 +19,6 @@ impl LinuxCommand {
     pub(crate) fn error(self) -> CliError {
         CliError::Usage(match self {
             LinuxCommand::Real(_) => "`real` requires Linux, because it uses namespaces and TUN devices".into(),
-            LinuxCommand::Mount(_) => "`mount` requires Linux, because it uses namespaces and FUSE".into(),
         })
     }
 }

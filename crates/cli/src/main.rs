@@ -1,4 +1,4 @@
-//! The `schism` command, with all subcommands and all systems. It implements `check`, `export` and `mount` itself.
+//! The `schism` command, with all subcommands and all systems. It implements `check` and `export` itself.
 //!
 //! `crates/commands/src/catalogue.rs` lists the same subcommands and systems, in the same order, for `cargo run`.
 
@@ -7,8 +7,6 @@ mod export;
 mod history_input;
 #[cfg(not(target_os = "linux"))]
 mod linux_only;
-#[cfg(target_os = "linux")]
-mod mount_command;
 
 use clap::Subcommand;
 use schism_commands::help::example;
@@ -32,10 +30,6 @@ enum Command {
     #[cfg(target_os = "linux")]
     #[command(flatten)]
     Real(schism_wall_clock::cli::RealCommands),
-    /// Run commands on a simulated disk, with a power loss between them.
-    #[cfg(target_os = "linux")]
-    #[command(after_help = example("mount /mnt 'echo one > /mnt/a' 'ls /mnt'"))]
-    Mount(mount_command::MountArgs),
     #[cfg(not(target_os = "linux"))]
     #[command(flatten)]
     LinuxOnly(linux_only::LinuxCommand),
@@ -51,8 +45,6 @@ impl CliExtension for Command {
             Command::Course(command) => command.run(terminal),
             #[cfg(target_os = "linux")]
             Command::Real(command) => command.run(terminal),
-            #[cfg(target_os = "linux")]
-            Command::Mount(command) => command.run(),
             #[cfg(not(target_os = "linux"))]
             Command::LinuxOnly(command) => Err(command.error()),
         }

@@ -19,7 +19,6 @@ pub(crate) const SUBCOMMANDS: &[(&str, Option<&str>)] = &[
     ("course-grader", None),
     ("real", Some("Run a scenario against real processes, such as third-party stores, in real time")),
     ("real-supervisor", None),
-    ("mount", Some("Run commands on a simulated disk, with a power loss between them")),
 ];
 
 const ENGINES: &str = "raft-rs raft-rs-fixed-timeout raft-paper raft-paper-figure-8 omnipaxos";

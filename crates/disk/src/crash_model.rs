@@ -38,9 +38,6 @@ impl CrashModel {
     const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
     const WRITEBACK_DELAY: Duration = Duration::from_secs(30);
 
-    /// All crash models with their names.
-    pub const ALL: [(&str, CrashModel); 2] = [("ext4", CrashModel::Ext4), ("posix", CrashModel::Posix)];
-
     /// Returns the journal time of a metadata change made at `time`. The change becomes durable once the journal has
     /// been committed up to the returned time.
     pub fn metadata_journal_time(self, time: u64) -> u64 {

@@ -12,13 +12,11 @@
 //! * `network_namespaces`: the network namespace of a host.
 //! * `packet_router`: forwards packets according to the simulator's links and faults.
 //! * `node_processes`: node processes.
-//! * `disk_faults`: the nodes' storage in scenarios with disk faults.
 //! * `unsupported_faults`: faults that have no effect on real processes.
 //! * `error`: the error type.
 #![cfg(target_os = "linux")]
 
 pub mod cli;
-mod disk_faults;
 mod error;
 mod network_namespaces;
 mod node_processes;
@@ -33,6 +31,5 @@ mod scheduling_delay;
 mod supervisor;
 mod unsupported_faults;
 
-use disk_faults::{CrashModelArg, DiskFaultStats};
 use packet_router::DeliveryLag;
 use run_launcher::{NamedStore, RealRun, run_on_real_processes};

@@ -2,17 +2,15 @@
 //!
 //! The driver is single-threaded. The router has its own thread so that packets are not delayed.
 
-use super::disk_faults::{self, DiskFaultStats};
 use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
-use super::node_processes::{NodePollResult, NodeProcesses};
+use super::node_processes::NodeProcesses;
 use super::packet_router::PacketRouter;
 use super::run_clock::RunClock;
 use schism::clients::ClusterSimulation;
-use schism::fault::active_faults::{ActiveFaults, FaultTransition, ProcessState};
+use schism::fault::active_faults::{FaultTransition, ProcessState};
 use schism::host::Host;
 use schism::host::sim_state::SimState;
-use schism::rng;
 use schism::sim::{SimWorkload, SimulationSpec};
 use schism::trace::{EventKind, HostId, MAX_EVENTS};
 use schism_system_file::role_monitor::RoleMonitor;
@@ -46,8 +44,6 @@ pub(crate) struct RunDriver<'a> {
     pub nodes: RefCell<Vec<NodeProcesses>>,
     /// The monitor of the nodes' status.
     pub monitor: RoleMonitor,
-    /// Statistics on disk faults.
-    pub disk_stats: RefCell<DiskFaultStats>,
 }
 
 impl RunDriver<'_> {
@@ -56,7 +52,6 @@ impl RunDriver<'_> {
     /// # Errors
     /// Returns an error if a process cannot be started or exits unexpectedly, or if the nodes do not become ready.
     pub(crate) async fn run(self: Rc<Self>, clients: &ClusterSimulation) -> Result<(), RealRunError> {
-        self.update_disk_faults();
         self.start_nodes(clients).await?;
         for node in self.spec.topology.node_ids() {
             self.sim_state.recorder().record(node, EventKind::Start);
@@ -79,9 +74,6 @@ impl RunDriver<'_> {
     async fn start_nodes(&self, clients: &ClusterSimulation) -> Result<(), RealRunError> {
         self.nodes.borrow_mut().iter_mut().for_each(NodeProcesses::start);
         self.wait_until_ready(clients).await?;
-        // Sync the disks as if the store had been installed long ago. Stores do not sync the directory entry of
-        // their own data directory.
-        self.nodes.borrow().iter().for_each(NodeProcesses::sync_disk);
         self.clock.start();
         Ok(())
     }
@@ -130,7 +122,6 @@ impl RunDriver<'_> {
             while let Some(transition) = transitions.next_if(|transition| transition.t_ns <= now_ns) {
                 self.apply_transition(&transition);
             }
-            self.apply_triggered_power_losses();
             self.poll_nodes(true)?;
             // A majority can serve the clients before a node that cannot restart has even exited, so wait for it.
             if now_ns >= limit_ns || now_ns >= quiet_ns && self.restarting_nodes().is_empty() && clients.is_done(now_ns)
@@ -158,28 +149,14 @@ impl RunDriver<'_> {
     /// Returns an error if a process cannot be started or has exited unexpectedly.
     fn poll_nodes(&self, has_started: bool) -> Result<(), RealRunError> {
         self.monitor.store.check_health()?;
-        let recorder = self.sim_state.recorder();
         for (node, host) in self.nodes.borrow_mut().iter_mut().zip(self.spec.topology.node_ids()) {
-            let result = node.poll(&self.networks, has_started);
-            if result.as_ref().is_ok_and(|result| result.has_disk_failed) {
-                self.sim_state.report_disk_failure(host);
-            }
-            match result {
+            match node.poll(&self.networks) {
                 Err(reason) if self.is_starting(host) => {
                     let verb = if has_started { "restart" } else { "start" };
                     return Err(RealRunError::Node(format!("{host} could not {verb}: {reason}")));
                 }
                 Err(reason) => return Err(RealRunError::Node(format!("{host}: {reason}"))),
-                Ok(NodePollResult { exit: Some(reason), .. }) => {
-                    self.disk_stats.borrow_mut().exits.push(format!("{host}: {reason}"));
-                    self.monitor.forget(host);
-                    recorder.record(host, EventKind::Crash);
-                    recorder.record(host, EventKind::Start);
-                }
-                Ok(NodePollResult { has_synced: true, .. }) if has_started => {
-                    recorder.record(host, EventKind::Sync { writes: 1 })
-                }
-                Ok(_) => {}
+                Ok(()) => {}
             }
         }
         Ok(())
@@ -205,48 +182,18 @@ impl RunDriver<'_> {
         self.restarting_nodes().into_iter().map(describe).collect()
     }
 
+    /// Starts or ends a fault, and applies the consequences to the router and the processes.
     fn apply_transition(&self, transition: &FaultTransition) {
         let role_holders = self.sim_state.record_transition(transition);
-        self.update_faults(|active| active.apply(transition, role_holders));
-    }
-
-    /// Modifies the set of active faults and applies the consequences to the router, disks and processes.
-    fn update_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
         let states = || -> Vec<ProcessState> {
             let nodes = self.spec.topology.node_ids();
             self.sim_state.with_active_faults(|active| nodes.map(|node| active.process_state(node)).collect())
         };
         let before = states();
-        self.sim_state.with_active_faults(change);
+        self.sim_state.with_active_faults(|active| active.apply(transition, role_holders));
         self.router.update_links();
-        self.update_disk_faults();
         for (index, (old, new)) in before.into_iter().zip(states()).enumerate() {
             self.change_process_state(index, old, new);
-        }
-    }
-
-    /// Applies the active disk faults to all disks.
-    fn update_disk_faults(&self) {
-        for (node, host) in self.nodes.borrow().iter().zip(self.spec.topology.node_ids()) {
-            node.set_faults(self.sim_state.with_active_faults(|active| disk_faults::active_disk_faults(active, host)));
-        }
-    }
-
-    /// Applies the power losses that a disk operation has triggered.
-    fn apply_triggered_power_losses(&self) {
-        for (index, host) in self.spec.topology.node_ids().enumerate() {
-            if !self.nodes.borrow()[index].has_pending_power_loss() {
-                continue;
-            }
-            match self.sim_state.with_active_faults(|active| active.disk_state(host).power_loss_at) {
-                Some(at) => self.update_faults(|active| active.apply_deferred_power_loss(at.fault_id)),
-                // The fault has ended in the meantime.
-                None => {
-                    let state = self.sim_state.with_active_faults(|active| active.process_state(host));
-                    self.change_process_state(index, state, ProcessState::PoweredOff);
-                    self.change_process_state(index, ProcessState::PoweredOff, state);
-                }
-            }
         }
     }
 
@@ -260,16 +207,6 @@ impl RunDriver<'_> {
         if old == ProcessState::Paused {
             node.resume();
             self.sim_state.recorder().record(host, EventKind::Resume);
-        }
-        if new == ProcessState::PoweredOff {
-            let mut disks = self.disk_stats.borrow_mut();
-            let seed = rng::hash(self.spec.seed, &[0x7465_6172, u64::from(host.0), u64::from(disks.power_losses)]);
-            let lost = node.power_off(seed);
-            disks.power_losses += 1;
-            (disks.lost_writes, disks.lost_names) =
-                (disks.lost_writes + lost.writes, disks.lost_names + lost.dir_entries);
-            let lost = (lost.writes + lost.dir_entries) as u32;
-            self.sim_state.recorder().record(host, EventKind::PowerOff { lost });
         }
         match (old.is_down(), new.is_down()) {
             (false, true) => {

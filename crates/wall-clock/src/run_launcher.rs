@@ -1,6 +1,5 @@
 //! Starts the supervisor of a run in its own namespaces, without privileges, and checks the result.
 
-use super::disk_faults::{CrashModelArg, DiskFaultStats};
 use super::error::RealRunError;
 use super::overload;
 use super::packet_router::DeliveryLag;
@@ -35,8 +34,6 @@ pub(crate) struct RealRun {
     pub delivery_lag: DeliveryLag,
     /// The time for which the processes waited for a CPU.
     pub scheduling_delay: SchedulingDelay,
-    /// Disk statistics, if the scenario has disk faults.
-    pub disks: Option<DiskFaultStats>,
     /// The reason for each nemesis fault that was skipped.
     pub skipped_faults: Vec<String>,
 }
@@ -49,13 +46,12 @@ pub(crate) fn run_on_real_processes(
     scenario: &Scenario,
     target: &NamedStore,
     seed: u64,
-    crash_model: CrashModelArg,
     options: &RunOptions,
 ) -> Result<RealRun, RealRunError> {
     let spec = &target.spec;
     let scenario = spec.with_expectations(scenario);
     spec.check_node_count(&ClusterLayout::new(&scenario)).map_err(RealRunError::Node)?;
-    let request = RunRequest { scenario: scenario.to_toml(), seed, system: target.argument.clone(), crash_model };
+    let request = RunRequest { scenario: scenario.to_toml(), seed, system: target.argument.clone() };
     let output = run_supervisor(&request).map_err(with_remedy)?;
     let plan = plan_run(spec, &scenario, seed);
     let topology = &plan.spec.topology;
@@ -79,7 +75,7 @@ pub(crate) fn run_on_real_processes(
             .into_iter()
             .filter(|fault| !skipped.iter().any(|known| known.kind == fault.kind))
             .collect(),
-        disk_failures: output.disk_failures,
+        disk_failures: Vec::new(),
         panics: Vec::new(),
         limits: Default::default(),
         exits: Vec::new(),
@@ -94,10 +90,10 @@ pub(crate) fn run_on_real_processes(
     }
     let session = spec.protocol.lock_session();
     let lease_ms = session.map_or(scenario.takeover_timeout_ms(), |session| session.as_millis() as u64);
-    let SupervisorOutput { delivery_lag, scheduling_delay, disks, .. } = output;
+    let SupervisorOutput { delivery_lag, scheduling_delay, .. } = output;
     overload::excuse_delayed_results(&mut run, &scheduling_delay, lease_ms);
     let skipped_faults = skipped.into_iter().map(|reason| reason.reason).collect();
-    Ok(RealRun { run, delivery_lag, scheduling_delay, disks, skipped_faults })
+    Ok(RealRun { run, delivery_lag, scheduling_delay, skipped_faults })
 }
 
 /// Adds a remedy to known errors.
@@ -107,12 +103,6 @@ fn with_remedy(error: RealRunError) -> RealRunError {
             RealRunError::NamespacesForbidden(format!(
                 "{reason}. Most distributions let all users open this device, because it gives access only to \
                  the user's own networks. Run: sudo chmod 666 /dev/net/tun"
-            ))
-        }
-        RealRunError::Node(reason) if reason.contains("/dev/fuse: Permission denied") => {
-            RealRunError::NamespacesForbidden(format!(
-                "{reason}. Most distributions let all users open this device, since its mounts are only visible to the \
-             user's own processes. Run: sudo chmod 666 /dev/fuse"
             ))
         }
         error => error,

@@ -3,7 +3,6 @@
 //! The supervisor is the first process in its PID namespace. When the supervisor exits for any reason, the kernel
 //! therefore kills all other processes of the run.
 
-use super::disk_faults::{CrashModelArg, DiskFaultStats};
 use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
 use super::node_processes::NodeProcesses;
@@ -55,8 +54,6 @@ pub(crate) struct RunRequest {
     pub seed: u64,
     /// The name or path of the system file.
     pub system: String,
-    /// The model of which unsynced data a power loss discards.
-    pub crash_model: CrashModelArg,
 }
 
 /// Generates the plan of a run. All systems get the same faults and operations, but one with a longer election timeout
@@ -78,8 +75,6 @@ pub(crate) struct SupervisorOutput {
     pub message_faults: String,
     /// The faults that could not take effect.
     pub ineffective: Vec<IneffectiveFault>,
-    /// The time in nanoseconds and the host of each injected disk failure.
-    pub disk_failures: Vec<(u64, HostId)>,
     /// What the clients have observed apart from the history.
     pub clients: ClientReport,
     /// The time at which the run ended, in nanoseconds.
@@ -94,8 +89,6 @@ pub(crate) struct SupervisorOutput {
     pub restart_failures: Vec<String>,
     /// The version of the system.
     pub version: String,
-    /// Disk statistics, if the scenario has disk faults.
-    pub disks: Option<DiskFaultStats>,
 }
 
 /// Reads a request from standard input, performs the run and writes the result to standard output. Exits the process
@@ -125,16 +118,11 @@ fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
         .enable_all()
         .build()
         .map_err(|error| RealRunError::Harness(error.to_string()))?;
-    tokio::task::LocalSet::new().block_on(&runtime, run(request, &spec, &scenario, &plan))
+    tokio::task::LocalSet::new().block_on(&runtime, run(&spec, &scenario, &plan))
 }
 
-async fn run(
-    request: &RunRequest,
-    spec: &SystemSpec,
-    scenario: &Scenario,
-    plan: &RunPlan,
-) -> Result<SupervisorOutput, RealRunError> {
-    let (driver, cluster) = set_up(request, spec, scenario, plan).await?;
+async fn run(spec: &SystemSpec, scenario: &Scenario, plan: &RunPlan) -> Result<SupervisorOutput, RealRunError> {
+    let (driver, cluster) = set_up(spec, scenario, plan).await?;
     let clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster, None);
     let (sim_state, router) = (driver.sim_state.clone(), driver.router.clone());
     for reason in unsupported_faults::classify_unsupported(scenario, &plan.spec).0 {
@@ -143,9 +131,7 @@ async fn run(
     let driver = Rc::new(driver);
     let sampler = DelaySampler::start(driver.clock.clone());
     driver.clone().run(&clients).await?;
-    let disks = has_disk_faults(plan).then(|| driver.disk_stats.take());
-    let output =
-        SupervisorOutput { clients: clients.take_report(), disks, ..collect_output(&sim_state, &router, &clients) };
+    let output = SupervisorOutput { clients: clients.take_report(), ..collect_output(&sim_state, &router, &clients) };
     let (scheduling_delay, restart_failures) = (sampler.finish(), driver.describe_restart_failures());
     // Without this check, an adapter that hangs would look like a store that never recovers.
     for host in all_hosts(&plan.spec.topology) {
@@ -158,7 +144,6 @@ async fn run(
 /// Creates the networks, the router and the nodes without starting any node process. Returns the driver and the
 /// clients' view of the cluster.
 async fn set_up<'a>(
-    request: &RunRequest,
     spec: &SystemSpec,
     scenario: &Scenario,
     plan: &'a RunPlan,
@@ -181,16 +166,12 @@ async fn set_up<'a>(
     clients.store.start(&all_hosts(topology)).await?;
     let monitor = RoleMonitor::new(clients.store.clone(), topology.node_ids());
     let store = RunningStore { spec: spec.clone(), clients: Some(clients) };
-    let is_posix = plan.spec.crash_model == schism::disk::CrashModel::Posix;
-    let crash_model = if is_posix { CrashModelArg::Posix } else { request.crash_model };
-    let disk = has_disk_faults(plan).then(|| crash_model.to_crash_model());
     let nodes = topology.node_ids().map(|node| {
-        let result = NodeProcesses::new(node, &data_dir(node), expand_programs(spec, &layout, node), disk);
+        let result = NodeProcesses::new(node, &data_dir(node), expand_programs(spec, &layout, node));
         result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
     });
     let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
-    let disk_stats = RefCell::new(DiskFaultStats { crash_model, ..DiskFaultStats::default() });
-    let driver = RunDriver { spec: &plan.spec, sim_state, networks, router, clock, nodes, monitor, disk_stats };
+    let driver = RunDriver { spec: &plan.spec, sim_state, networks, router, clock, nodes, monitor };
     Ok((driver, run_target_for_service(&spec.name, store, scenario).cluster))
 }
 
@@ -220,12 +201,6 @@ fn all_hosts(topology: &Topology) -> Vec<HostId> {
     topology.node_ids().chain(topology.client_hosts().map(|(_, host)| host)).collect()
 }
 
-/// Returns `true` if the plan has disk faults. Each node then gets its own fault-injecting disk instead of plain
-/// memory.
-fn has_disk_faults(plan: &RunPlan) -> bool {
-    plan.spec.schedule.faults.iter().any(|fault| fault.kind.is_disk_fault())
-}
-
 fn build_sim_state(plan: &RunPlan, clock: Arc<RunClock>) -> Result<Arc<SimState>, RealRunError> {
     let sim_spec = &plan.spec;
     let names = sim_spec.topology.host_names.clone();
@@ -247,7 +222,6 @@ fn collect_output(sim_state: &SimState, router: &PacketRouter, clients: &Cluster
         history,
         message_faults: serde_json::to_string(&message_faults).expect("message faults serialize to JSON"),
         ineffective: sim_state.ineffective_faults(),
-        disk_failures: sim_state.take_disk_failures(),
         ended_ns,
         bytes_between_nodes: sim_state.bytes_between_nodes(),
         delivery_lag,

@@ -17,22 +17,18 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec) -> Vec<Ineffect
         let name = fault.kind.name();
         let reason = match fault.kind.descriptor().family {
             _ if fault.when.is_some() => "faults with a `when` trigger are only supported in simulated runs",
-            _ if matches!(fault.kind, FaultKind::Wipe(_)) => "disks can only be wiped in simulated runs",
             _ if matches!(fault.kind, FaultKind::ElectionTimeout(_)) => "timers can only be expired in simulated runs",
-            _ if matches!(fault.kind, FaultKind::Stop(_) | FaultKind::Reset(_) | FaultKind::CorruptFile(_)) => {
+            _ if matches!(fault.kind, FaultKind::Stop(_) | FaultKind::Reset(_)) => {
                 "it is only supported in simulated runs"
             }
+            FaultFamily::Disk => unreachable!("a run with a disk fault is refused before it starts"),
             FaultFamily::Clock => "real processes share the machine's clock",
             FaultFamily::Members => "the membership of a third-party cluster can only be changed with its own tools",
             FaultFamily::Messages if !targets_packets(&fault.kind) => {
                 "only packets are visible outside the simulator, so a message fault must target `segment` or \
                  `other` messages"
             }
-            FaultFamily::Partition
-            | FaultFamily::Delay
-            | FaultFamily::Messages
-            | FaultFamily::Process
-            | FaultFamily::Disk => continue,
+            FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages | FaultFamily::Process => continue,
         };
         reasons
             .push(IneffectiveFault { reason: format!("{name} cannot take effect: {reason}"), kind: name.to_owned() });

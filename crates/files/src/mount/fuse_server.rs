@@ -11,12 +11,8 @@ use std::collections::BTreeMap;
 pub(crate) const MAX_WRITE_BYTES: u32 = 1 << 20;
 /// `FUSE_BIG_WRITES | FUSE_PARALLEL_DIROPS | FUSE_MAX_PAGES`.
 const INIT_FLAGS: u32 = 1 << 5 | 1 << 18 | 1 << 22;
-/// Lets the kernel read ahead in the background.
-const FUSE_ASYNC_READ: u32 = 1;
 /// Keeps cached pages after a file is closed.
 const FOPEN_KEEP_CACHE: u64 = 1 << 1;
-/// Makes `close(2)` return without sending a flush.
-const FOPEN_NOFLUSH: u64 = 1 << 5;
 
 /// The action to take after handling a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,27 +21,21 @@ pub(crate) enum RequestDisposition {
     Reply,
     /// The request takes no reply.
     NoReply,
-    /// Perform a sync, which may be delayed. See [`SimFileSystem::sync`] for `data_only`.
-    Sync { id: InodeId, data_only: bool },
 }
 
 /// The FUSE request handler and its open directory handles.
+///
+/// Only requests for which a system call waits have an effect, so that results do not depend on when asynchronous
+/// requests arrive. The kernel does not read ahead in the background, and a file counts as closed on `Flush` instead of
+/// on the asynchronous `Release`.
 #[derive(Default)]
 pub(crate) struct FuseServer {
-    /// Whether only requests for which a system call waits may have an effect. The kernel then does not read ahead in
-    /// the background, and a file counts as closed on `Flush` instead of on the asynchronous `Release`.
-    is_synchronous: bool,
     /// A snapshot of each directory that is being listed, by handle.
     listings: BTreeMap<u64, Vec<(FileName, InodeId, u32)>>,
     last_handle: u64,
 }
 
 impl FuseServer {
-    /// Creates a handler whose results do not depend on when asynchronous requests arrive.
-    pub(crate) fn synchronous() -> FuseServer {
-        FuseServer { is_synchronous: true, ..FuseServer::default() }
-    }
-
     /// Handles a request and writes the body of the reply.
     ///
     /// # Errors
@@ -57,12 +47,8 @@ impl FuseServer {
         reply_buffer: &mut FuseReply,
     ) -> Result<RequestDisposition, Errno> {
         let id = request.id;
-        let (init_flags, open_flags, close) = match self.is_synchronous {
-            true => (INIT_FLAGS, FOPEN_KEEP_CACHE, Operation::Flush),
-            false => (INIT_FLAGS | FUSE_ASYNC_READ, FOPEN_KEEP_CACHE | FOPEN_NOFLUSH, Operation::Release),
-        };
         match request.operation {
-            Operation::Init => init(request, reply_buffer, init_flags),
+            Operation::Init => init(request, reply_buffer),
             Operation::Forget => {
                 files.forget_inode(id, request.read_u64());
                 return Ok(RequestDisposition::NoReply);
@@ -74,17 +60,17 @@ impl FuseServer {
             }
             Operation::FSync | Operation::FSyncDir => {
                 let (_, flags) = (request.read_u64(), request.read_u32());
-                return Ok(RequestDisposition::Sync { id, data_only: flags & 1 != 0 });
+                files.sync(id, flags & 1 != 0)?;
             }
             Operation::GetAttr => reply_buffer.push_stat(&files.stat(id)?),
             Operation::SetAttr => set_attributes(files, request, reply_buffer)?,
             Operation::ReadLink => reply_buffer.0.extend(files.read_link(id)?),
-            Operation::Open => reply_buffer.push_u64s(&[0, open_flags]),
+            Operation::Open => reply_buffer.push_u64s(&[0, FOPEN_KEEP_CACHE]),
             Operation::Create => {
                 handle_namespace_op(files, request, reply_buffer)?;
-                reply_buffer.push_u64s(&[0, open_flags]);
+                reply_buffer.push_u64s(&[0, FOPEN_KEEP_CACHE]);
             }
-            operation if operation == close => files.close(id),
+            Operation::Flush => files.close(id),
             Operation::Read | Operation::Write | Operation::FAllocate | Operation::LSeek => {
                 handle_data_op(files, request, reply_buffer)?;
             }
@@ -99,7 +85,7 @@ impl FuseServer {
             }
             Operation::ReadDir => self.read_dir(files, request, reply_buffer)?,
             Operation::ReleaseDir => drop(self.listings.remove(&request.read_u64())),
-            Operation::Flush | Operation::Release | Operation::Destroy => {}
+            Operation::Release | Operation::Destroy => {}
             // After `ENOSYS`, the kernel stops sending this request and uses its fallback.
             Operation::Interrupt | Operation::Unknown => return Err(Errno::ENOSYS),
             _ => handle_namespace_op(files, request, reply_buffer)?,
@@ -128,10 +114,10 @@ impl FuseServer {
     }
 }
 
-fn init(request: &mut FuseRequest, reply_buffer: &mut FuseReply, flags: u32) {
+fn init(request: &mut FuseRequest, reply_buffer: &mut FuseReply) {
     let (_, minor, read_ahead, offered) =
         (request.read_u32(), request.read_u32(), request.read_u32(), request.read_u32());
-    reply_buffer.push_u32s(&[7, minor.min(38), read_ahead, offered & flags]);
+    reply_buffer.push_u32s(&[7, minor.min(38), read_ahead, offered & INIT_FLAGS]);
     // `max_background` and `congestion_threshold` are packed as two 16-bit numbers.
     reply_buffer.push_u32s(&[
         64 | 48 << 16,

@@ -9,18 +9,15 @@
 //! `unshare --user --map-root-user --mount`. The kernel unmounts any remaining disks when the last process in the
 //! namespace exits.
 //!
-//! A disk's [`DiskClient`] is either a set of OS processes or a simulation. A simulation's operations are applied in
-//! order, because it runs one thread at a time, which blocks in each system call until the serving thread responds.
-//! The exception is unsynced writes to shared mappings, which the kernel writes back on its own after about
-//! 30 seconds of real time.
+//! A simulation's operations are applied in order, because it runs one thread at a time, which blocks in each system
+//! call until the serving thread responds. The exception is unsynced writes to shared mappings, which the kernel writes
+//! back on its own after about 30 seconds of real time.
 
 mod fuse_protocol;
 mod fuse_server;
-mod serve_processes;
 mod serve_simulation;
 
 use crate::file_system::SimFileSystem;
-use crate::sync_and_power_loss::LostChanges;
 use fuse_protocol::FuseReply;
 use fuse_server::MAX_WRITE_BYTES;
 use nix::errno::Errno;
@@ -41,9 +38,6 @@ const FUSE_DEVICE: &str = "/dev/fuse";
 /// The kind of client that uses a mounted disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskClient {
-    /// OS processes. The disk uses the real clock, slow syncs take real time, and requests block while the power is
-    /// off.
-    Processes,
     /// A simulation on the thread with this ID. The simulation sets the time with [`SimFileSystem::set_time`], and
     /// operations take no time. While the power is off, requests fail instead of blocking, because the simulated host's
     /// destructors still have to run.
@@ -64,7 +58,8 @@ impl DiskClient {
 pub struct MountedDisk {
     mount_point: PathBuf,
     shared: Arc<SharedDiskState>,
-    threads: Vec<JoinHandle<()>>,
+    /// The thread that serves the mount of a [`DiskClient::Thread`].
+    thread: Option<JoinHandle<()>>,
 }
 
 /// The state shared between a disk and its serving threads.
@@ -82,7 +77,7 @@ impl MountedDisk {
     pub fn new(mount_point: &Path, crash_model: CrashModel, bytes: u64, client: DiskClient) -> io::Result<MountedDisk> {
         let files = Mutex::new(SimFileSystem::new(crash_model, bytes));
         let shared = Arc::new(SharedDiskState { files, client, other_thread: OnceLock::new() });
-        let mut disk = MountedDisk { mount_point: mount_point.to_owned(), shared, threads: Vec::new() };
+        let mut disk = MountedDisk { mount_point: mount_point.to_owned(), shared, thread: None };
         disk.power_on()?;
         Ok(disk)
     }
@@ -102,14 +97,9 @@ impl MountedDisk {
     /// # Errors
     /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
     pub fn power_on(&mut self) -> io::Result<()> {
-        if !self.threads.is_empty() {
-            return Ok(());
+        if let (None, DiskClient::Thread(thread_id)) = (&self.thread, self.shared.client) {
+            self.thread = Some(serve_simulation::serve(&self.shared, &self.mount_point, thread_id)?);
         }
-        self.threads = match self.shared.client {
-            DiskClient::Processes => serve_processes::serve(&self.shared, mount_fuse(&self.mount_point)?),
-            DiskClient::Thread(thread_id) => vec![serve_simulation::serve(&self.shared, &self.mount_point, thread_id)?],
-            DiskClient::TracedProcesses => Vec::new(),
-        };
         Ok(())
     }
 
@@ -131,26 +121,14 @@ impl MountedDisk {
             .and_then(|()| Ok(statfs(&self.mount_point)?));
     }
 
-    /// Simulates a power loss: unmounts the disk and discards everything that was not durable.
-    ///
-    /// Any process that still uses the disk gets errors. See [`SimFileSystem::lose_power`] for `seed`.
-    pub fn power_off(&mut self, seed: u64) -> LostChanges {
-        self.unmount();
-        let mut files = self.file_system();
-        if !files.is_powered_off() {
-            files.set_time(serve_processes::now_ns());
-        }
-        files.lose_power(seed)
-    }
-
     /// Unmounts the disk, even if it is in use, and keeps all written data. [`MountedDisk::power_on`] mounts the disk
     /// again.
     pub fn unmount(&mut self) {
-        if !self.threads.is_empty() {
+        if let Some(thread) = self.thread.take() {
             // This fails only if the disk was already unmounted.
             let _ = umount2(&self.mount_point, MntFlags::MNT_FORCE | MntFlags::MNT_DETACH);
             // A thread that panicked has already printed its message.
-            self.threads.drain(..).for_each(|thread| drop(thread.join()));
+            let _ = thread.join();
         }
     }
 }

@@ -69,7 +69,7 @@ impl<'a> SimulationServer<'a> {
     fn new(shared: &'a SharedDiskState, device: &'a File) -> SimulationServer<'a> {
         let (reply_buffer, mut deferred) = (FuseReply(Vec::with_capacity(4096)), request_buffer());
         deferred.clear();
-        SimulationServer { shared, device, server: FuseServer::synchronous(), reply_buffer, deferred }
+        SimulationServer { shared, device, server: FuseServer::default(), reply_buffer, deferred }
     }
 
     /// Serves requests until the disk is unmounted. `simulation_thread` is set if the simulation is in this process.
@@ -148,7 +148,6 @@ impl<'a> SimulationServer<'a> {
         }
         let served = match self.server.serve(&mut files, &mut request, &mut self.reply_buffer) {
             Ok(RequestDisposition::NoReply) => return,
-            Ok(RequestDisposition::Sync { id, data_only }) => files.sync(id, data_only),
             served => served.map(drop),
         };
         drop(files);

@@ -1,28 +1,49 @@
 //! Tests of what programs observe on a mounted disk after a power loss. Run with `--include-ignored`.
 #![cfg(target_os = "linux")]
 
+use schism_files::crash_model::CrashModel;
+use schism_files::mount::{DiskClient, MountedDisk};
 use std::process::{Command, Output};
-use std::thread::sleep;
-use std::time::Duration;
-use tempfile::TempDir;
 
-fn files_command(dir: &TempDir, options: &[&str], commands: &[&str]) -> Command {
-    let mut command = Command::new(schism_commands::launcher::complete_executable());
-    command.arg("mount").args(options).arg(dir.path()).args(commands).current_dir("/");
-    command
+/// The environment variable that marks a test process that may mount file systems.
+const INSIDE_VAR: &str = "SCHISM_TEST_CAN_MOUNT";
+const CAPACITY_BYTES: u64 = 1 << 30;
+/// The time of the disk's clock, which stands almost still, so that nothing becomes durable by age.
+const NOW_NS: u64 = 1_000_000_000_000;
+
+/// Runs `command` and returns its standard output.
+fn stdout_of(command: &mut Command) -> String {
+    let Output { status, stdout, stderr } = command.output().unwrap();
+    let [stdout, stderr] = [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    assert!(status.success(), "{command:?}: {stdout}{stderr}");
+    stdout
 }
 
-/// Runs commands in the mounted directory and returns their standard output.
-fn run(options: &[&str], commands: &[&str]) -> String {
+/// Runs `test` in a copy of the current test that has its own user and mount namespaces.
+fn in_namespace(test: impl FnOnce()) {
+    if std::env::var_os(INSIDE_VAR).is_some() {
+        return test();
+    }
+    let mut command = Command::new("unshare");
+    command.args(["--user", "--map-root-user", "--mount"]).arg(std::env::current_exe().unwrap());
+    command.args(["--include-ignored", "--exact", std::thread::current().name().unwrap()]).env(INSIDE_VAR, "1");
+    let output = stdout_of(&mut command);
+    assert!(output.contains(" 1 passed"), "{output}");
+}
+
+/// Runs the shell command `before` on an empty disk, cuts the power, and returns the standard output of `after`.
+fn across_power_loss(crash_model: CrashModel, before: &str, after: &str) -> String {
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().display();
-    let inside: Vec<String> = commands.iter().map(|command| format!("cd {path} && {command}")).collect();
-    let inside: Vec<&str> = inside.iter().map(String::as_str).collect();
-    let Output { status, stdout, stderr } = files_command(&dir, options, &inside).output().unwrap();
-    let errors = String::from_utf8_lossy(&stderr);
-    assert!(status.success(), "{errors}");
-    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "the disk should be mounted only for the commands");
-    String::from_utf8_lossy(&stdout).into_owned()
+    let shell =
+        |script| stdout_of(Command::new("sh").arg("-c").arg(format!("cd {} && {script}", dir.path().display())));
+    let mut disk = MountedDisk::new(dir.path(), crash_model, CAPACITY_BYTES, DiskClient::current_thread()).unwrap();
+    disk.file_system().set_time(NOW_NS);
+    shell(before);
+    disk.flush();
+    disk.unmount();
+    disk.file_system().lose_power(0);
+    disk.power_on().unwrap();
+    shell(after)
 }
 
 #[test]
@@ -33,10 +54,12 @@ fn only_synced_data_survives_power_loss() {
         yes | dd of=each-write oflag=dsync bs=3000 count=3 iflag=fullblock;
         yes | dd of=direct oflag=direct bs=4096 count=2 iflag=fullblock;
         yes | dd of=direct-synced oflag=direct,dsync bs=4096 count=2 iflag=fullblock; sync .; echo late > late";
-    let output = run(&[], &[write, "wc -c *"]);
-    let sizes: Vec<&str> = output.split_whitespace().collect();
-    let expected = "0 direct 8192 direct-synced 9000 each-write 0 plain 9000 synced 26192 total";
-    assert_eq!(sizes.join(" "), expected);
+    in_namespace(|| {
+        let output = across_power_loss(CrashModel::Ext4, write, "wc -c *");
+        let sizes: Vec<&str> = output.split_whitespace().collect();
+        let expected = "0 direct 8192 direct-synced 9000 each-write 0 plain 9000 synced 26192 total";
+        assert_eq!(sizes.join(" "), expected);
+    });
 }
 
 #[test]
@@ -49,40 +72,9 @@ for name in \"synced\", \"not\":
     memory = mmap.mmap(file.fileno(), 6000)
     memory[3000:3003] = b\"new\"
     if name == \"synced\": memory.flush()
-os.kill(os.getpid(), 9)' || true";
-    let output =
-        run(&["--crash-model", "posix"], &["true", &format!("{write}; sync ."), "grep -c new synced not || true"]);
-    assert_eq!(output, "synced:1\nnot:0\n");
-}
-
-#[test]
-#[ignore = "needs user namespaces and /dev/fuse"]
-fn killing_the_program_kills_its_children() {
-    let dir = tempfile::tempdir().unwrap();
-    let seconds = format!("98{}", std::process::id());
-    let command = format!("cd {} && touch there && sleep {seconds} & sleep {seconds}", dir.path().display());
-    let mut child = files_command(&dir, &[], &[&command]).spawn().unwrap();
-    let sleeping = || {
-        let is_sleeper = |id: &std::ffi::OsStr| {
-            let line = std::fs::read(std::path::Path::new("/proc").join(id).join("cmdline")).unwrap_or_default();
-            line.starts_with(b"sleep\0") && line.windows(seconds.len()).any(|part| part == seconds.as_bytes())
-        };
-        std::fs::read_dir("/proc")
-            .unwrap()
-            .filter_map(Result::ok)
-            .filter(|entry| is_sleeper(&entry.file_name()))
-            .count()
-    };
-    let wait_for_count = |count: usize| {
-        (0..200).any(|_| {
-            sleeping() == count || {
-                sleep(Duration::from_millis(50));
-                false
-            }
-        })
-    };
-    assert!(wait_for_count(2), "the commands did not start");
-    child.kill().unwrap();
-    child.wait().unwrap();
-    assert!(wait_for_count(0), "child processes are still running");
+os.kill(os.getpid(), 9)'; sync .";
+    in_namespace(|| {
+        let output = across_power_loss(CrashModel::Posix, write, "grep -c new synced not || true");
+        assert_eq!(output, "synced:1\nnot:0\n");
+    });
 }

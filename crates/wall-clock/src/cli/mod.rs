@@ -1,12 +1,10 @@
 //! The subcommands that this crate adds to the command line.
 
-mod outage_table;
-mod power_loss_command;
 mod real_command;
 
-use crate::{CrashModelArg, NamedStore, RealRun, supervisor};
+use crate::{NamedStore, RealRun, supervisor};
 use clap::Subcommand;
-use schism::run::{CompletedRun, RunOptions, System, UnmetRequirement};
+use schism::run::{RunOptions, System, build_plan};
 use schism::scenario::Scenario;
 use schism::scenario::is_program;
 use schism_commands::help::example;
@@ -44,42 +42,33 @@ fn resolve_system(name: &str) -> Result<NamedStore, CliError> {
     Ok(NamedStore { argument: name.to_owned(), spec: SystemSpec::load(name)? })
 }
 
+/// Returns an error if the run has a disk fault, because real processes keep their data in plain memory.
+fn ensure_no_disk_faults(scenario: &Scenario, seed: u64) -> Result<(), CliError> {
+    let plan = build_plan(scenario, seed);
+    let Some(fault) = plan.spec.schedule.faults.iter().find(|fault| fault.kind.is_disk_fault()) else { return Ok(()) };
+    Err(CliError::Usage(format!(
+        "seed {seed} of {} has the disk fault `{}`, which only the simulator can inject; use `run` or `compare`, or \
+         remove the disk faults from the scenario and its nemesis",
+        scenario.name,
+        fault.kind.name()
+    )))
+}
+
 /// Performs one run in real time, showing a progress indicator.
 fn run_with_progress(
     options: &RunOptions,
     scenario: &Scenario,
     system: &NamedStore,
     seed: u64,
-    crash_model: CrashModelArg,
     terminal: &Terminal,
 ) -> Result<RealRun, CliError> {
+    ensure_no_disk_faults(scenario, seed)?;
     let bar = terminal
         .progress_bar(None, &format!("{}: {} s in real time", system.spec.name, scenario.timing.duration_ms / 1000));
     bar.enable_steady_tick(std::time::Duration::from_millis(500));
-    let result = crate::run_on_real_processes(scenario, system, seed, crash_model, options);
+    let result = crate::run_on_real_processes(scenario, system, seed, options);
     bar.finish_and_clear();
     result.map_err(|error| CliError::Harness(error.to_string()))
-}
-
-/// Prints the reasons why a run's figures in a table are unreliable, and returns `true` if there are any.
-fn warn_if_unreliable(run: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
-    let mut is_unreliable = false;
-    for reason in &run.reasons {
-        if matches!(reason.requirement, UnmetRequirement::Evidence(_)) {
-            terminal.print_note(&format!("{}, seed {}: {}", run.outcome.system, run.outcome.seed, reason.message))?;
-            is_unreliable = true;
-        }
-    }
-    Ok(is_unreliable)
-}
-
-/// Returns the exit status of a command that prints a table.
-fn table_status(has_failed: bool, is_unreliable: bool) -> CommandStatus {
-    match (has_failed, is_unreliable) {
-        (true, _) => CommandStatus::Violation,
-        (false, true) => CommandStatus::Inconclusive,
-        (false, false) => CommandStatus::Expected,
-    }
 }
 
 #[cfg(test)]

@@ -1,12 +1,9 @@
 //! The `real` command, which runs a scenario against real processes.
 
-use super::power_loss_command::PowerArgs;
-use super::{outage_table, resolve_system, run_with_progress};
-use crate::{CrashModelArg, DeliveryLag, DiskFaultStats, RealRun};
+use super::{resolve_system, run_with_progress};
+use crate::{DeliveryLag, RealRun};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use schism::report::html::render_html_report;
-use schism::report::json_lines;
-use schism::rng::seed_range::SeedRange;
 use schism::run;
 use schism_commands::help::example;
 use schism_commands::output_file_errors::DeferredWriteErrors;
@@ -19,9 +16,6 @@ use schism_commands::{
 };
 use schism_viewer::command_name;
 use std::path::PathBuf;
-
-/// A node that cannot start exits once a second, so only the first exits are printed.
-const MAX_EXITS_SHOWN: usize = 3;
 
 /// The arguments of `real`: a single run or a subcommand.
 pub enum RealArgs {
@@ -37,9 +31,6 @@ pub enum RealSubcommand {
     /// Run several systems in turn under the same faults and workload, and compare them
     #[command(after_help = example("real compare split-brain --systems etcd,redis-sentinel"))]
     Compare(RealCompareArgs),
-    /// Inject power losses into real stores and report the acknowledged writes that they lose
-    #[command(after_help = example("real power --systems etcd,redis --seeds 3"))]
-    Power(PowerArgs),
 }
 
 /// Arguments of a single run.
@@ -54,9 +45,6 @@ pub struct RealRunArgs {
     parameters: ParameterArgs,
     #[command(flatten)]
     seed: SeedArg,
-    /// Crash model, which determines the unsynced data that a power loss discards
-    #[arg(long, value_enum, default_value_t)]
-    crash_model: CrashModelArg,
     /// Also print a timeline of the run
     #[arg(long)]
     timeline: bool,
@@ -77,12 +65,6 @@ pub struct RealCompareArgs {
     parameters: ParameterArgs,
     #[command(flatten)]
     seed: SeedArg,
-    /// Run each of these seeds and print a Markdown table of write outages and leader overlaps by fault
-    #[arg(long, conflicts_with_all = ["seed", "verbose", "html"])]
-    seeds: Option<SeedRange>,
-    /// Crash model, which determines the unsynced data that a power loss discards
-    #[arg(long, value_enum, default_value_t)]
-    crash_model: CrashModelArg,
     /// Show all metrics, certificates and faults
     #[arg(long, short)]
     verbose: bool,
@@ -92,7 +74,7 @@ pub struct RealCompareArgs {
 }
 
 // `Args` is implemented manually because the scenario argument is required for a single run but not for the
-// subcommands. The derive macro cannot express this.
+// subcommand. The derive macro cannot express this.
 impl Args for RealArgs {
     fn augment_args(command: Command) -> Command {
         let about = command.get_about().cloned();
@@ -126,12 +108,11 @@ impl RealArgs {
         match self {
             RealArgs::Run(args) => args.run(terminal),
             RealArgs::Subcommand(RealSubcommand::Compare(compare)) => compare.run(terminal),
-            RealArgs::Subcommand(RealSubcommand::Power(power)) => power.run(terminal),
         }
     }
 }
 
-/// Prints the router's delivery lag, the scheduling delay and the notes on faults.
+/// Prints the router's delivery lag, the scheduling delay and the skipped faults.
 fn print_run_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliError> {
     let DeliveryLag { packets, median_ns, p99_ns } = real.delivery_lag;
     let ms = |ns: u64| ns as f64 / 1e6;
@@ -143,25 +124,12 @@ fn print_run_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliErr
     let (delay_ns, length_ns) = real.scheduling_delay.during(&(0..u64::MAX));
     let percent = delay_ns * 100 / length_ns.max(1);
     terminal.print_note(&format!("load: processes waited for a CPU for {percent} % of the run"))?;
-    print_fault_notes(real, terminal)
+    print_skipped_faults(real, terminal)
 }
 
-/// Prints the skipped faults, the disk statistics and any restarts.
-fn print_fault_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliError> {
-    real.skipped_faults.iter().try_for_each(|message| terminal.print_note(&format!("skipped: {message}")))?;
-    let Some(DiskFaultStats { crash_model, power_losses, lost_writes, lost_names, exits }) = &real.disks else {
-        return Ok(());
-    };
-    terminal.print_note(&format!(
-        "disks: {power_losses} power losses discarded {lost_writes} unsynced writes and {lost_names} directory \
-         entries; unsynced data is lost {}",
-        crash_model.description()
-    ))?;
-    exits.iter().take(MAX_EXITS_SHOWN).try_for_each(|summary| terminal.print_note(&format!("restarted: {summary}")))?;
-    match exits.len().saturating_sub(MAX_EXITS_SHOWN) {
-        0 => Ok(()),
-        more => terminal.print_note(&format!("restarted: {more} more times")),
-    }
+/// Prints the faults of the nemesis that were skipped.
+fn print_skipped_faults(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliError> {
+    real.skipped_faults.iter().try_for_each(|message| terminal.print_note(&format!("skipped: {message}")))
 }
 
 impl RealRunArgs {
@@ -173,8 +141,7 @@ impl RealRunArgs {
             &[("--html", &self.html)],
         )?;
         let seed = self.seed.resolve(&scenario);
-        let real =
-            run_with_progress(&self.scenario.run_options(), &scenario, &system, seed, self.crash_model, terminal)?;
+        let real = run_with_progress(&self.scenario.run_options(), &scenario, &system, seed, terminal)?;
         let run = &real.run;
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&RunReport(run))?;
@@ -193,9 +160,6 @@ impl RealRunArgs {
                 "choose another file with --html",
             )?;
         }
-        if terminal.json {
-            real.disks.iter().try_for_each(|disks| terminal.line(&json_lines::to_json_line("disks", disks)))?;
-        }
         Ok(write_errors.final_status(run.outcome.verdict.into()))
     }
 }
@@ -207,24 +171,13 @@ impl RealCompareArgs {
         let systems = names.iter().map(|name| resolve_system(name)).collect::<Result<Vec<_>, _>>()?;
         let files = systems.iter().filter_map(|system| system.spec.path.clone());
         ensure_no_overwrite(files.chain([self.scenario.scenario.clone().into()]), &[("--html", &self.html)])?;
-        if let Some(seeds) = self.seeds {
-            return outage_table::print_outage_table(
-                &self.scenario.run_options(),
-                &scenario,
-                &systems,
-                seeds,
-                self.crash_model,
-                terminal,
-            );
-        }
         let (mut runs, seed) = (Vec::new(), self.seed.resolve(&scenario));
         for system in &systems {
             scenario = system.spec.with_expectations(&scenario);
-            let real =
-                run_with_progress(&self.scenario.run_options(), &scenario, system, seed, self.crash_model, terminal)?;
+            let real = run_with_progress(&self.scenario.run_options(), &scenario, system, seed, terminal)?;
             let version = real.run.outcome.system_version.as_deref().unwrap_or_default();
             terminal.print_note(&format!("{}: {version}", system.spec.name))?;
-            print_fault_notes(&real, terminal)?;
+            print_skipped_faults(&real, terminal)?;
             runs.push(real.run);
         }
         let comparison = run::compare::compare_runs(&scenario, runs);

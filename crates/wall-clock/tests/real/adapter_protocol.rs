@@ -81,21 +81,15 @@ fn failed_adapter_ends_the_run_without_a_verdict() {
 }
 
 #[test]
-#[ignore = "needs python3, user namespaces, /dev/net/tun and /dev/fuse"]
+#[ignore = "needs python3, user namespaces and /dev/net/tun"]
 fn node_that_cannot_start_is_reported_with_its_error() {
-    let with_fault = |kind: &str| {
-        with_short_deadline() + &format!("faults = [{{ fault = '{kind}', target = 'n1', at_ms = 2000, for_ms = 100 }}]")
-    };
+    let scenario = with_short_deadline() + "faults = [{ fault = 'crash', target = 'n1', at_ms = 2000, for_ms = 100 }]";
     let error = "`python3` ended with exit status: 1; its last output: the log is corrupt";
     for verb in ["start", "restart"] {
-        let output = run(&format!("cannot-{verb}"), "", &with_fault("crash"));
+        let output = run(&format!("cannot-{verb}"), "", &scenario);
         let is_reported = stderr_text(&output).contains(&format!("n1 could not {verb}: {error}"));
         assert!(output.status.code() == Some(70) && is_reported, "{}", stderr_text(&output));
     }
-    // After a disk fault, the node is restarted until the run ends, and the history is still checked.
-    let outcome = parse_outcome(&run("cannot-restart", "", &with_fault("power_loss")));
-    let reason = format!("n1 could not restart: {error}").into();
-    assert!(outcome["inconclusive"].as_array().unwrap().contains(&reason), "{outcome}");
 }
 
 #[test]

@@ -92,52 +92,20 @@ fn partition_exposes_local_reads() {
 }
 
 #[test]
-fn outage_table_requires_a_scenario_with_faults() {
-    let dir = scenario_dir();
-    let without_faults = PARTITION.split_once("[[faults]]").unwrap().0;
-    std::fs::write(dir.path().join("calm.toml"), without_faults).unwrap();
-    let output = command(&dir, "real compare calm.toml --systems etcd --seeds 1").output().unwrap();
-    assert!(
-        output.status.code() == Some(64) && stderr_text(&output).contains("use a scenario with [[faults]]"),
-        "{}",
-        stderr_text(&output)
-    );
-}
-
-#[test]
-#[ignore = "needs user namespaces and /dev/net/tun"]
-fn outage_table_reports_each_fault() {
-    let dir = scenario_dir();
-    let output =
-        command(&dir, "real compare partition.toml --systems system.toml --seeds 1 --format json").output().unwrap();
-    let row: Value =
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
-    assert_eq!((&row["kind"], &row["runs"], &row["system"]), (&"outages".into(), &1.into(), &"system".into()));
-    assert!(row["during_ms"][0].as_u64().unwrap() < 2000, "the majority should accept writes: {row}");
-}
-
-#[test]
-#[ignore = "needs user namespaces, /dev/net/tun and /dev/fuse"]
-fn power_loss_discards_unsynced_data() {
+fn disk_faults_are_refused() {
     let dir = scenario_dir();
     let (before, _) = PARTITION.split_once("[[faults]]").unwrap();
-    let fault = "[[faults]]\nat_ms = 2500\nfor_ms = 500\nfault = \"power_loss\"\ntarget = ";
-    let all = format!("{before}{fault}\"east.nodes\"\n{fault}\"west.nodes\"\n");
-    std::fs::write(dir.path().join("power.toml"), all).unwrap();
-    let run = |bug: &str| {
-        let arguments = format!("real power.toml --system system.toml --set bug={bug} --seed 1 --format json");
-        let output = command(&dir, &arguments).output().unwrap();
-        let lines: Vec<Value> = String::from_utf8_lossy(&output.stdout)
-            .lines()
-            .filter_map(|line| serde_json::from_str(line).ok())
-            .collect();
-        assert_eq!(lines.len(), 2, "{}", stderr_text(&output));
-        assert_eq!((&lines[1]["crash_model"], &lines[1]["power_losses"]), (&"ext4".into(), &3.into()), "{}", lines[1]);
-        let lost = lines[0]["lost_acked_writes"].as_u64().unwrap();
-        (lines[0]["verdict"].as_str().unwrap().to_owned(), lost > 0)
-    };
-    assert_eq!(run("none"), ("pass".to_owned(), false));
-    assert_eq!(run("no-sync"), ("violation".to_owned(), true));
+    let fault = "[[faults]]\nat_ms = 2500\nfor_ms = 500\nfault = 'power_loss'\ntarget = 'n1'\n";
+    let nemesis =
+        "[nemesis]\nfaults = 1\nstart_ms = 1000\nuntil_ms = 4000\nmin_ms = 200\nmax_ms = 900\nkinds = ['power_loss']\n";
+    for faults in [fault, nemesis] {
+        std::fs::write(dir.path().join("power.toml"), format!("{before}{faults}")).unwrap();
+        for arguments in ["real power.toml --system system.toml", "real compare power.toml --systems system.toml"] {
+            let output = command(&dir, arguments).output().unwrap();
+            let is_explained = stderr_text(&output).contains("`power_loss`, which only the simulator can inject");
+            assert!(output.status.code() == Some(64) && is_explained, "{arguments}: {}", stderr_text(&output));
+        }
+    }
 }
 
 /// Maps each process ID to its parent ID and its start time. The start time distinguishes a process from a later one
