@@ -12,7 +12,6 @@ pub(crate) const SUBCOMMANDS: &[(&str, Option<&str>)] = &[
     ("export", Some("Convert a history to a format that other checkers read")),
     ("fuzz", Some("Search for failures, with faults that are scaled to the system")),
     ("table", Some("Compare systems across the scenarios listed in a table file")),
-    ("bugs", Some("List the injected bugs, or measure how many seeds are needed to detect each")),
     ("lesson", Some("Run a lesson or a case study")),
     ("playground", Some("Serve the interactive playground on localhost")),
     ("course", Some("Show the course on writing distributed nodes, or grade submissions")),

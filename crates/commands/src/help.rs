@@ -23,7 +23,7 @@ pub(crate) fn system_summary() -> String {
     let mut names = System::names();
     names.retain(|name| !catalogue::is_injected_bug(name));
     format!(
-        "{}, an injected bug (see `bugs`), a system file (FILE.toml), or a program (nodes:COMMAND, maelstrom:COMMAND)",
+        "{}, an injected bug (see `list --format json`), a system file (FILE.toml), or a program (nodes:COMMAND, maelstrom:COMMAND)",
         names.join(", ")
     )
 }

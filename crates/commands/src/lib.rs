@@ -49,7 +49,7 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use help::{example, with_system_names};
 use schism_core::run::{RunOptions, SimulatorKind, System, SystemError, create_target};
-use schism_core::scenario::name_suggestions::{allowed_names_help, similar_name};
+use schism_core::scenario::name_suggestions::similar_name;
 use schism_core::scenario::{NodeProgram, Scenario, is_system_file};
 use schism_core::systems::ExecutorRequirement;
 use schism_viewer::terminal_style::wrap_with_prefix;
@@ -329,12 +329,6 @@ pub fn parse_system(text: &str) -> Result<System, Box<dyn Error + Send + Sync>> 
         }
         error => error.into(),
     })
-}
-
-/// Formats the error message for an unknown name on the command line. The text is wrapped here because clap does not
-/// wrap it.
-pub fn unknown_name_message(kind: &str, text: &str, names: Vec<&str>) -> String {
-    format!("unknown {kind} `{text}`\n{}", wrap_with_prefix("  ", &allowed_names_help(text, names), 2))
 }
 
 /// Parses the process's arguments and runs the subcommand. `M` holds the subcommands that other crates add.

@@ -59,7 +59,9 @@ impl ListArgs {
             })?;
         }
         if is_list || terminal.json {
-            terminal.print_report(&ListFooter { scenarios: scenarios.len() })?;
+            let bugs =
+                crate::catalogue::system_names().filter(|name| crate::catalogue::is_injected_bug(name)).collect();
+            terminal.print_report(&ListFooter { scenarios: scenarios.len(), bugs })?;
         }
         Ok(CommandStatus::Expected)
     }
@@ -81,6 +83,8 @@ impl Report for FaultsFooter {
 #[derive(Serialize)]
 struct ListFooter {
     scenarios: usize,
+    /// The names of the injected bugs.
+    bugs: Vec<&'static str>,
 }
 
 impl Report for ListFooter {

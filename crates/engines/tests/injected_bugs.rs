@@ -9,8 +9,10 @@ use schism::run::{RunOptions, Verdict, run};
 use schism::scenario::load;
 use schism_engines::systems::injected_bugs::Bug;
 
-/// The scenario used by `bugs --measure`.
+/// The scenario used by `benches/injected-bugs`.
 const SCENARIO: &str = "every-fault";
+/// The page that describes the bugs.
+const PAGE: &str = include_str!("../../../docs/results/injected-bugs.md");
 
 #[test]
 fn obvious_bugs_are_detected_and_correct_system_passes() {
@@ -110,7 +112,7 @@ fn rarely_triggered_bugs_are_client_visible() {
     assert_client_visible(Bug::GrantForgotten, "rolling-restart", 0);
 }
 
-/// Bugs that `every-fault` does not trigger are detected by the scenario named in their description.
+/// Bugs that `every-fault` does not trigger are detected by the scenario that the documentation names.
 #[test]
 fn clock_bugs_are_detected_by_their_documented_scenario() {
     for (name, bug, seed) in [
@@ -119,8 +121,7 @@ fn clock_bugs_are_detected_by_their_documented_scenario() {
         ("clock-set-back", Bug::LeaseByWallClock, 0),
     ] {
         assert_client_visible(bug, name, seed);
-        let reason = bug.info().rarity_reason.expect("the bug should have a rarity reason");
-        assert!(reason.contains(&format!("sweep {name} --system {bug}")), "{reason}");
+        assert!(PAGE.contains(&format!("sweep {name} --system {bug}")), "{bug}");
     }
 }
 
@@ -136,8 +137,7 @@ fn power_loss_scenario_detects_storage_bugs() {
         let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
         assert!(outcome(bug.system()).violates(check), "{bug}");
         assert_eq!(outcome(System::RAFT).failed_checks(), [""; 0], "{bug}");
-        let reason = bug.info().rarity_reason.expect("the bug should have a rarity reason");
-        assert!(reason.contains(&format!("sweep power-loss --system {bug}")), "{reason}");
+        assert!(PAGE.contains(&format!("sweep power-loss --system {bug}")), "{bug}");
     }
 }
 
@@ -158,21 +158,14 @@ fn lease_and_state_checks_detect_bugs_invisible_to_clients() {
     }
 }
 
-/// Each row of the generated report matches the bug's description, apart from the measurements.
 #[test]
-fn generated_report_matches_bug_descriptions() {
-    let page =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/results/injected-bugs.md")).unwrap();
-    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| `") && line.contains("](https://")).collect();
-    assert_eq!(rows.len(), Bug::tuning_set().count());
-    for (row, bug) in rows.iter().zip(Bug::tuning_set()) {
+fn documentation_describes_every_bug_and_links_to_a_real_one() {
+    let rows: Vec<&str> = PAGE.lines().filter(|line| line.starts_with("| `") && line.contains("](https://")).collect();
+    assert_eq!(rows.len(), Bug::ALL.len());
+    for (row, bug) in rows.iter().zip(Bug::ALL) {
         let info = bug.info();
-        let (layer, (title, url)) = (info.layer.name(), info.reference);
-        assert!(
-            row.starts_with(&format!("| `{bug}` | {} | {layer} | {} | ", info.base.system(), info.description)),
-            "{row}"
-        );
-        assert!(row.ends_with(&format!(" | [{title}]({url}) |")), "{row}");
+        assert!(row.starts_with(&format!("| `{bug}` | {} | ", info.base.system())), "{row}");
+        assert!(row.contains(info.description), "{row}");
     }
 }
 

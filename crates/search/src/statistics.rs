@@ -1,7 +1,7 @@
 //! Order statistics of samples in which some values are right-censored.
 
 /// Returns the lower median and the maximum of `values`, in which `None` ranks above every value. For example, `None`
-/// stands for a search that found nothing, and omitting it would make the median too low.
+/// stands for an outage that never ended, and omitting it would make the median too low.
 pub(crate) fn median_and_max<T: Copy + PartialOrd>(values: impl Iterator<Item = Option<T>>) -> (Option<T>, Option<T>) {
     let values: Vec<Option<T>> = values.collect();
     let mut known: Vec<T> = values.iter().copied().flatten().collect();

@@ -46,7 +46,7 @@ fn launcher_hands_over_before_any_output() {
     }
     dir.write("program.toml", &format!("{SMALL}[program]\nnodes = \"no-such-program\"\n"));
     let commands = [
-        ("--format json bugs", 0),
+        ("--format json lesson list", 0),
         ("help fuzz", 0),
         ("replay recordings", 0),
         ("export recordings/b.toml --to jepsen", 0),

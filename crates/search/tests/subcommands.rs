@@ -23,8 +23,6 @@ fn json_output_has_documented_fields_and_ends_with_summary() {
         lines.iter().for_each(|line| assert_eq!(missing_fields(line), Vec::<String>::new(), "{arguments}: {line}"));
         lines.iter().map(|line| line["kind"].as_str().unwrap().to_string()).collect::<Vec<_>>()
     };
-    assert_eq!(kinds("bugs cas-outside-log --measure --starts 1 --budget 4 --clean 2 --format json"), ["bug", "bugs"]);
-    assert!(kinds("bugs --format json").iter().all(|kind| kind == "bug_info"));
     dir.write("fuzzed.toml", &(SMALL.to_owned() + FAULTS));
     let fuzzed = kinds("fuzz fuzzed.toml --system dual-primary --runs 16 --report-interval 0s --jobs 1 --format json");
     assert_eq!(fuzzed[fuzzed.len() - 2..], ["progress", "fuzz"]);
@@ -88,14 +86,9 @@ fn invalid_table_and_fuzz_inputs_are_reported() {
 }
 
 #[test]
-fn bugs_are_shown_outside_a_checkout() {
-    assert_transcript(&TestDir::installed(), "installed");
-}
-
-#[test]
 fn lists_and_help_fit_in_80_columns() {
     let dir = TestDir::new();
-    for command in ["fuzz --help", "table --help", "bugs --help", "bugs --ascii"] {
+    for command in ["fuzz --help", "table --help"] {
         let output = dir.run(command);
         assert_eq!(output.code, 0, "{command}: {}", output.err);
         assert!(output.out.lines().all(|line| line.chars().count() <= 80), "{command}: {}", output.out);
@@ -137,7 +130,6 @@ fn outputs_do_not_overwrite_inputs_and_maximal_integers_are_rejected() {
         ("table table.toml --seeds MAX", 64),
         ("fuzz --seed-timeout MAX", 64),
         ("fuzz fuzzed.toml --system dual-primary --until-failure --seed MAX --runs MAX", 1),
-        ("bugs --seed-timeout MAX", 64),
     ] {
         let output = dir.run(&arguments.replace("MAX", &u64::MAX.to_string()));
         assert_eq!(output.code, code, "{arguments}: {}", output.err);

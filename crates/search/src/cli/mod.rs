@@ -2,13 +2,12 @@
 
 mod comparison_table;
 mod fuzz;
-mod injected_bugs;
 
 use clap::Subcommand;
 use schism_commands::help::example;
 use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
 
-/// Subcommands for fuzzing, bug detection and comparison tables.
+/// Subcommands for fuzzing and comparison tables.
 #[derive(Subcommand)]
 pub enum SearchCommand {
     /// Search for failures, with faults that are scaled to the system.
@@ -17,9 +16,6 @@ pub enum SearchCommand {
     /// Compare systems across the scenarios listed in a table file.
     #[command(after_help = example("table sims/tables/replication-designs.toml --seeds 5"))]
     Table(comparison_table::TableArgs),
-    /// List the injected bugs, or measure how many seeds are needed to detect each.
-    #[command(after_help = example("bugs lease-read --measure"))]
-    Bugs(injected_bugs::BugsArgs),
 }
 
 impl CliExtension for SearchCommand {
@@ -27,7 +23,6 @@ impl CliExtension for SearchCommand {
         match self {
             SearchCommand::Fuzz(command) => command.run(terminal),
             SearchCommand::Table(command) => command.run(terminal),
-            SearchCommand::Bugs(command) => command.run(terminal),
         }
     }
 }
