@@ -342,12 +342,6 @@ pub fn parse_system(text: &str) -> Result<System, Box<dyn Error + Send + Sync>> 
     })
 }
 
-/// Formats the error message for an unknown name on the command line. The text is wrapped here because clap does not
-/// wrap it.
-pub fn unknown_name_message(kind: &str, text: &str, names: Vec<&str>) -> String {
-    format!("unknown {kind} `{text}`\n{}", wrap_with_prefix("  ", &allowed_names_help(text, names), 2))
-}
-
 /// Parses the process's arguments and runs the subcommand. `M` holds the subcommands that other crates add.
 pub fn main<M: CliExtension>() -> ExitCode {
     run_command_line::<M>(Cli::<M>::command())

@@ -5,7 +5,6 @@
 //! networks and faults.
 
 pub mod columnar;
-pub mod list_append;
 pub mod text_escaping;
 
 pub use columnar::ColumnarHistory;

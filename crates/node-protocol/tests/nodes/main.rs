@@ -8,7 +8,7 @@ mod raft_reports;
 mod test_attribute;
 mod untested_requests;
 
-use schism::check::{Certificate, CheckName};
+use schism::check::CheckName;
 use schism::run::System;
 use schism::run::{CompletedRun, RunError, RunOptions, UnmetRequirement, Verdict, run};
 use schism::scenario::Scenario;
@@ -314,25 +314,6 @@ fn each_service_is_checked_against_its_own_model() {
         assert_eq!(failed.is_empty(), is_correct, "{service:?}: {:?}\n{code}", run.outcome.violations);
         assert!(is_correct || failed.contains(&CheckName::Service), "{failed:?}");
     }
-}
-
-/// A replica that serves reads locally may lag. Whether that is a violation depends on the consistency model.
-#[test]
-fn transactions_are_checked_against_the_scenario_consistency() {
-    let violations = |file: &str, consistency: &str| {
-        let command = format!("python3 '{}'", example_path(file));
-        let text = format!("{THREE_NODES}{consistency}{PARTITION}");
-        let run = run_program(&text, &command, NodeService::TxnListAppend, 3).expect("the run failed");
-        assert!(run.reasons.is_empty(), "{file}: {:?}", run.reasons);
-        run.outcome.violations
-    };
-    assert_eq!(violations("python/transactions.py", ""), []);
-    assert_eq!(violations("python/transactions_local_reads.py", "consistency = \"serializable\"\n"), []);
-    let stale = violations("python/transactions_local_reads.py", "");
-    assert_eq!(stale.iter().map(|violation| violation.check).collect::<Vec<_>>(), [CheckName::Transactions]);
-    let Certificate { explanation, operations, .. } = &stale[0].certificate;
-    assert!(explanation.contains("G-single-realtime") && explanation.contains(" without "), "{explanation}");
-    assert!(operations.len() >= 2, "{operations:?}");
 }
 
 /// Regression test: with clock drift, the remaining time of a timer could round to zero and loop forever.
