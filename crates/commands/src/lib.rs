@@ -48,7 +48,7 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use help::{example, with_system_names};
 use schism_core::run::{RunOptions, SimulatorKind, System, SystemError, SystemKind, create_target};
-use schism_core::scenario::name_suggestions::{allowed_names_help, similar_name};
+use schism_core::scenario::name_suggestions::similar_name;
 use schism_core::scenario::{NodeProgram, Scenario, is_injected_bug, is_system_file};
 use schism_core::systems::ExecutorRequirement;
 use schism_viewer::terminal_style::wrap_with_prefix;

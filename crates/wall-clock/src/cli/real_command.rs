@@ -14,7 +14,6 @@ use schism_commands::{
     CliError, CommandStatus, ParameterArgs, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files,
 };
 use schism_core::report::html::render_html_report;
-use schism_core::report::json_lines;
 use schism_viewer::command_name;
 use std::path::PathBuf;
 
