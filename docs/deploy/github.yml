@@ -28,8 +28,7 @@ jobs:
         if: matrix.shard == 1
       # Each workflow run has its own block of a million seeds. Choose a count that the shards finish in time: `merge` fails
       # if any seed is missing.
-      # For a search, remove the `merge` job and run:
-      #   target/release/schism fuzz --system raft --seed ${{ github.run_number }} --shard ${{ matrix.shard }}/8 --time-limit 1h
+      # For a search that is limited only by time, use `fuzz --first-seed ${{ github.sha }}` in place of `sweep` and its seeds.
       - name: sweep
         if: ${{ !cancelled() }}
         run: >

@@ -8,10 +8,6 @@
 #
 #   schism sweep merge /shared/every-fault/part-*.jsonl --out /shared/every-fault/all.jsonl
 #
-# With `fuzz` as the scenario and one number as the seeds, the tasks share a search, and write its recordings to the directory:
-#
-#   sbatch --array=1-8 docs/deploy/slurm.sh fuzz 0 /shared/search --system etcd --time-limit 8h
-#
 #SBATCH --job-name=schism
 #SBATCH --array=1-8
 #SBATCH --ntasks=1
@@ -24,8 +20,4 @@ shift 3
 mkdir -p "$dir"
 shard=(--shard "job/$SLURM_ARRAY_TASK_COUNT" --jobs "${SLURM_CPUS_PER_TASK:-1}")
 # Use `exec` so that schism, rather than the shell, receives the termination signal.
-if [[ $scenario == fuzz ]]; then
-  cd "$dir"
-  exec "${SCHISM:-schism}" fuzz --seed "$seeds" "${shard[@]}" "$@"
-fi
 exec "${SCHISM:-schism}" sweep "$scenario" --seeds "$seeds" "${shard[@]}" --out "$dir/part-$SLURM_ARRAY_TASK_ID.jsonl" --resume "$@"

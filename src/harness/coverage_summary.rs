@@ -3,6 +3,7 @@
 //! A service can pass without ever having been exposed to a dangerous state. The summary is written directly to stderr,
 //! because libtest hides the `eprint!` output of passing tests.
 
+use super::isolated_runner::RunResult;
 use super::site_coverage::SiteCoverage;
 use super::test_settings::TestSettings;
 use crate::scenario::CoveragePoint;
@@ -32,24 +33,31 @@ const THREADS_NOTE: &str = "The service starts threads, as `spawn_blocking` does
 /// The hit counts of coverage points across the seeds of a test.
 #[derive(Default)]
 pub(super) struct CoverageSummary {
+    /// The number of seeds that passed.
     seeds: u64,
     covered: BTreeMap<CoveragePoint, u64>,
-    pub sites: SiteCoverage,
+    sites: SiteCoverage,
     /// Whether a node started a thread.
-    pub has_threads: bool,
+    has_threads: bool,
 }
 
 impl CoverageSummary {
-    /// Adds the coverage of one seed.
-    pub(crate) fn add(&mut self, coverage: &BTreeMap<CoveragePoint, u64>) {
+    /// Adds a run that passed.
+    pub(crate) fn add_run(&mut self, result: RunResult) {
+        self.add(&result.coverage);
+        self.sites.add(result.sites);
+        self.has_threads |= result.threads > 0;
+    }
+
+    fn add(&mut self, coverage: &BTreeMap<CoveragePoint, u64>) {
         self.seeds += 1;
         coverage.iter().for_each(|(point, count)| *self.covered.entry(*point).or_default() += count);
     }
 
-    /// Prints the summary, unless the test ran only one seed. A scripted test covers what its author chose, so its
-    /// summary lists only the sites that it reached.
-    pub(crate) fn print_summary(&self, test: &TestSettings) {
-        let mut notes = self.sites.format_summary(!test.is_scripted);
+    /// Prints the summary and a note on each group of `tolerated` seeds. Without such seeds, nothing is printed for a
+    /// single seed. A scripted test covers what its author chose, so its summary lists only the sites that it reached.
+    pub(crate) fn print_summary(&self, test: &TestSettings, tolerated: &[String]) {
+        let mut notes = [tolerated, &self.sites.format_summary(!test.is_scripted)].concat();
         notes.extend(self.has_threads.then(|| THREADS_NOTE.to_owned()));
         let mut lines = match test.is_scripted {
             true if notes.is_empty() => return,
@@ -57,7 +65,7 @@ impl CoverageSummary {
             false => self.format_lines(&test.libtest_name(), test.scenario),
         };
         lines.extend(notes.iter().map(|note| format!("  {}", wrap_text(note, LINE_WIDTH - 2, 4))));
-        if self.seeds > 1 {
+        if self.seeds > 1 || !tolerated.is_empty() {
             // Ignore write errors: the summary is informational.
             let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
         }

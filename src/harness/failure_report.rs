@@ -4,7 +4,6 @@
 //! The report is limited to [`MAX_LINES`] lines so that it is easy to scan in a CI log. The commands come last.
 
 use super::repro_command::repro_command;
-use super::seed_tally::InconclusiveSeeds;
 use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::test_settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::rng::seed_range::SEED_ENV_VAR;
@@ -41,28 +40,13 @@ fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
             format!("{name} could not be run:\n{reason}").lines().map(str::to_owned).collect()
         }
         TestFailure::Harness(reason) => wrap_lines(&format!("{name} could not be run: {reason}"), MAX_LINES, 0),
-        TestFailure::Inconclusive(InconclusiveSeeds { seed, reason, count, seeds, tolerated: Some(max) }) => {
-            let limit = if *max > 0 { format!(" (at most {max} allowed)") } else { String::new() };
-            let mut lines = vec![format!(
-                "{name} is inconclusive: no failures, but {count} of {seeds} seeds were inconclusive{limit}"
-            )];
-            lines.extend(wrap_lines(&format!("seed {seed}: {reason}"), MAX_EVIDENCE_LINES, 2));
-            lines.push(format!("reproduce: {}", repro_command(test, SEED_ENV_VAR, &seed.to_string())));
+        TestFailure::Inconclusive { summary, example } => {
+            let mut lines = vec![format!("{name} is inconclusive: no failures, but {summary}")];
+            lines.extend(wrap_lines(&example.to_string(), MAX_EVIDENCE_LINES, 2));
+            lines.push(format!("reproduce: {}", repro_command(test, SEED_ENV_VAR, &example.seed.to_string())));
             lines.push(
                 "to allow inconclusive seeds, set inconclusive = 0.1 (a fraction of the seeds) or \"allow\"".into(),
             );
-            lines
-        }
-        TestFailure::Inconclusive(InconclusiveSeeds { seed, reason, seeds, tolerated: None, .. }) => {
-            let mut lines = vec![format!(
-                "{name} is inconclusive: no failures, but all {seeds} seeds failed to meet a requirement"
-            )];
-            lines.extend(wrap_lines(
-                &format!("in every seed, for example seed {seed}: {reason}"),
-                MAX_EVIDENCE_LINES,
-                2,
-            ));
-            lines.push("add seeds or faults that meet the requirement, or set inconclusive = \"allow\"".into());
             lines
         }
         TestFailure::Violation(failing) => self::format_failing_run(test, failing),

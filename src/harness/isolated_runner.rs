@@ -23,7 +23,7 @@ use crate::report::recording_file;
 use crate::rng::seed_range::SEED_ENV_VAR;
 use crate::run::measurement::{self, Measurement};
 use crate::run::{CompletedRun, InconclusiveReason, RunError, RunOptions, RunTarget, Verdict, run_target};
-use crate::scenario::{CoveragePoint, Scenario, SystemProfile};
+use crate::scenario::{CoveragePoint, Scenario, SweepTolerance, SystemProfile};
 use crate::shrink::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 use crate::sim::{SimulationError, StepCounter};
 use crate::sweep::worker_process::WorkerProcess;
@@ -34,7 +34,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The environment variable that gives a child process the path of its [`ChildRequest`]. Parent and child communicate
@@ -87,6 +87,8 @@ pub(super) struct RunResult {
     pub html_report: Option<PathBuf>,
     /// What the run shows of the service's timing, if requested.
     pub measurement: Option<Measurement>,
+    /// The known limitations that are declared for the system, if it is a named one.
+    pub tolerate: Option<SweepTolerance>,
 }
 
 impl RunResult {
@@ -100,7 +102,7 @@ impl RunResult {
         let implicated = first_certificate.map_or(&[][..], |certificate| &certificate.operations);
         let until_ns = first_certificate.and_then(|certificate| certificate.at_ns).unwrap_or(u64::MAX);
         let partial = RunResult {
-            reasons: if first_certificate.is_some() { Vec::new() } else { run.reasons.clone() },
+            reasons: run.outcome.inconclusive_reasons(),
             coverage: run.outcome.coverage.clone(),
             sites: SiteCoverage::take(&run.outcome.sometimes),
             table: attempt_report::format_table(&run.history, attempts, implicated, until_ns),
@@ -175,7 +177,7 @@ pub(super) struct IsolatedRunner {
     pub settings: TestSettings,
     pub scenario: Scenario,
     /// The profile of the service, if the scenario is adaptive and the seeds have started.
-    pub profile: OnceLock<SystemProfile>,
+    pub profile: Mutex<Option<SystemProfile>>,
     pub factory: Box<InstanceFactory>,
     /// The directory for output files.
     pub output_dir: PathBuf,
@@ -198,15 +200,13 @@ impl IsolatedRunner {
             Ok::<_, String>(measurement.unwrap_or(Measurement { problem, ..Measurement::default() }))
         };
         let adapted = measurement::with_profile(&self.scenario, &*instance.target.cluster, only_seed, &run)?;
-        adapted.swarm.and_then(|swarm| swarm.profile).into_iter().for_each(|profile| drop(self.profile.set(profile)));
+        *lock(&self.profile) = adapted.profile().cloned();
         Ok(())
     }
 
     /// Returns the test's scenario with the profile of the service.
     pub(super) fn adapted_scenario(&self) -> Scenario {
-        let mut scenario = self.scenario.clone();
-        scenario.swarm.iter_mut().for_each(|swarm| swarm.profile = self.profile.get().cloned());
-        scenario
+        self.scenario.clone().with_profile(lock(&self.profile).clone())
     }
 
     /// Executes one run.
@@ -224,7 +224,7 @@ impl IsolatedRunner {
             return self.run_on_thread(seed, explicit.cloned(), capture, None);
         }
         let data_dirs = self.needs_mounts.load(Ordering::Relaxed).then(|| self.output_dir.join("folders"));
-        let (explicit, profile) = (explicit.map(Scenario::to_toml), self.profile.get().cloned());
+        let (explicit, profile) = (explicit.map(Scenario::to_toml), lock(&self.profile).clone());
         let request = ChildRequest { seed, explicit, profile, capture, data_dirs };
         match self.run_in_child(&request) {
             Err(error) if error.contains(data_dir::NEEDS_PROCESS_ISOLATION) && request.data_dirs.is_none() => {
@@ -243,7 +243,7 @@ impl IsolatedRunner {
         let request = std::fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok());
         let ChildRequest { seed, explicit, profile, capture, data_dirs } =
             request.expect("the parent should have written a valid request");
-        profile.into_iter().for_each(|profile| drop(self.profile.set(profile)));
+        *lock(&self.profile) = profile;
         if capture.echo {
             output_attribution::enable_output_tags();
         }
@@ -284,18 +284,18 @@ impl IsolatedRunner {
             progress.install();
             let run = || {
                 let scenario = &explicit.unwrap_or_else(|| runner.adapted_scenario());
-                let TestInstance { target, driver } = (runner.factory)(scenario, seed)?;
+                let TestInstance { target, driver, tolerate } = (runner.factory)(scenario, seed)?;
                 let mut options = RunOptions::default();
                 options.budget = runner.settings.budget;
                 let run = match driver {
                     Some(driver) => driver(scenario, &target, seed, &options),
                     None => run_target(scenario, &target, seed, &options),
                 };
-                run.map(|run| (run, target))
+                run.map(|run| (run, target, tolerate))
             };
             // Capture panics silently. They are reported as results, and shrinking can cause hundreds.
             let run_result = match panic_capture::catch_panic(run) {
-                Ok(Ok((run, target))) => {
+                Ok(Ok((run, target, tolerate))) => {
                     let attempts = attempt_report::describe_operations(&run, &target);
                     let duplicate = (!capture.skips_diagnosis)
                         .then(|| explain_by_duplicate(&run, &attempts, &target, runner.settings.budget));
@@ -303,6 +303,7 @@ impl IsolatedRunner {
                         .then(|| runner.write_html_report(&run));
                     Ok(RunResult {
                         html_report: html.flatten(),
+                        tolerate,
                         ..RunResult::from_run(run, &attempts, duplicate.flatten(), capture)
                     })
                 }

@@ -34,7 +34,6 @@ mod repro_command;
 mod scripted_cluster;
 mod scripted_run;
 mod scripted_test_state;
-mod seed_tally;
 mod service_adapter;
 mod service_traits;
 mod site_coverage;
@@ -52,8 +51,6 @@ pub use program::{ExpandedProgram, PlaceholderDefinitions};
 #[cfg(feature = "process")]
 pub use program::{Program, StopSignal};
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
-#[doc(inline)]
-pub use seed_tally::InconclusivePolicy;
 pub use service_adapter::TestTarget;
 #[doc(hidden)]
 pub use service_adapter::{TestInstance, run_target_for_service};

@@ -79,7 +79,7 @@ where
         let run = check_run(&scenario, target, plan, (sim_output, history, report), options);
         Ok(CompletedRun { attempts: state.attempts.take(), ..run })
     };
-    TestInstance { target, driver: Some(Box::new(driver)) }
+    TestInstance { target, driver: Some(Box::new(driver)), tolerate: None }
 }
 
 /// The simulation workload that runs a test function.

@@ -11,8 +11,9 @@ use crate::executor::process_table::NodePanic;
 use crate::host::{Host, lock};
 use crate::kv::{self, Key};
 use crate::rng;
+use crate::run::compare::find_tolerance;
 use crate::run::{CompletedRun, ModelChecker, RunError, RunOptions, RunTarget, System, create_target};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, SweepTolerance};
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{
     AttemptFuture, AttemptResult, Cluster, FaultAssumptions, OperationAttempt, OperationText, ProcessFuture,
@@ -41,6 +42,8 @@ pub struct TestInstance {
     pub(super) target: RunTarget,
     /// The function that drives the run, for a scripted test.
     pub(super) driver: Option<ScriptDriver>,
+    /// The known limitations that are declared for a named system.
+    pub(super) tolerate: Option<SweepTolerance>,
 }
 
 /// A function that runs a scripted test for a given scenario, target and seed.
@@ -49,14 +52,20 @@ pub(super) type ScriptDriver =
 
 impl<S: Service> TestTarget for S {
     fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
-        Ok(TestInstance { target: run_target_for_service(name, self, &scenario.sample_for_seed(seed)), driver: None })
+        Ok(TestInstance {
+            target: run_target_for_service(name, self, &scenario.sample_for_seed(seed)),
+            driver: None,
+            tolerate: None,
+        })
     }
 }
 
 impl TestTarget for System {
     fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
         let target = RunTarget { name: name.to_owned(), ..create_target(scenario, self, seed) };
-        Ok(TestInstance { target, driver: None })
+        let mut scenario = scenario.clone();
+        self.add_expectation(&mut scenario);
+        Ok(TestInstance { target, driver: None, tolerate: find_tolerance(&scenario, self.name()).cloned() })
     }
 }
 

@@ -5,7 +5,6 @@ use super::isolated_runner::IsolatedRunner;
 use super::progress_line::ProgressLine;
 use super::scripted_cluster::{Cluster, TestReturn};
 use super::scripted_run;
-use super::seed_tally::InconclusivePolicy;
 use super::service_adapter::{TestInstance, TestTarget};
 use super::service_traits::Service;
 use super::test_driver::{TestDriver, output_dir};
@@ -31,7 +30,7 @@ impl SimulationTest {
     /// Creates a test that runs 20 seeds of `scenario`, which is a built-in scenario or a path relative to the package
     /// root.
     pub fn new(location: TestLocation, scenario: &'static str) -> SimulationTest {
-        let (isolation, inconclusive, budget) = Default::default();
+        let (isolation, inconclusive_percent, budget) = Default::default();
         let (seeds, nemesis, nodes, is_scripted) = (20, "", 0, false);
         SimulationTest {
             settings: TestSettings {
@@ -41,7 +40,7 @@ impl SimulationTest {
                 is_scripted,
                 seeds,
                 isolation,
-                inconclusive,
+                inconclusive_percent,
                 budget,
                 nemesis,
             },
@@ -66,10 +65,10 @@ impl SimulationTest {
         SimulationTest { settings: TestSettings { isolation, ..self.settings } }
     }
 
-    /// Sets how many inconclusive seeds are allowed.
+    /// Allows `percent` of the seeds to be inconclusive for any reason. With 100, no seed needs to be conclusive.
     #[must_use]
-    pub fn with_inconclusive_policy(self, inconclusive: InconclusivePolicy) -> SimulationTest {
-        SimulationTest { settings: TestSettings { inconclusive, ..self.settings } }
+    pub fn with_inconclusive_percent(self, percent: u64) -> SimulationTest {
+        SimulationTest { settings: TestSettings { inconclusive_percent: Some(percent), ..self.settings } }
     }
 
     /// Sets the budget for checking one key in one run.

@@ -4,19 +4,25 @@ use super::coverage_summary::CoverageSummary;
 use super::failure_report;
 use super::isolated_runner::{CaptureOptions, HANG_CHECK, HarnessOracle, IsolatedRunner, RunInput, RunResult};
 use super::progress_line::ProgressLine;
-use super::seed_tally::{InconclusivePolicy, InconclusiveTally};
 use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::report::atomic_file::write_atomic;
 use crate::report::recording_file::{self, file_name_with_hash};
 use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
-use crate::run::UnmetRequirement;
+use crate::run::compare::find_tolerance;
+use crate::run::{UnmetRequirement, Verdict};
 use crate::scenario::program_hashes::describe_changed_programs;
-use crate::scenario::{self, Scenario};
+use crate::scenario::{self, Scenario, SweepTolerance};
 use crate::shrink::{SLOW_BUDGET_RUNS, ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
+use crate::sweep::{
+    REPLACEMENT_OFFSET, SeedClass, SeedReport, SeedResult, SeedTally, SweepConfig, SweepControl, TallyRule,
+    sweep_unordered,
+};
 use schism_viewer::event_format::describe_digest_mismatch;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The directory of regression files, relative to the package root.
 const REGRESSIONS_DIR: &str = "sims/regressions";
@@ -25,8 +31,15 @@ const MIN_SHRINK_BUDGET_MS: u64 = 2_000_000;
 /// The minimum default shrink budget, as a multiple of the failing run's duration. The budget scales with the duration
 /// because longer runs cost more to shrink.
 const MIN_SHRINK_BUDGET_RUNS: u64 = 250;
-/// The fraction of the seeds of an adaptive scenario that may be inconclusive. Some combine heavy faults with few clients.
-const ADAPTIVE_INCONCLUSIVE_FRACTION: f64 = 0.25;
+
+/// The results of a test's seeds.
+struct SeedResults {
+    tally: SeedTally,
+    coverage: CoverageSummary,
+    /// The runs that did not pass, in the order in which a single job would run them. The key is the offset of the
+    /// requested seed, and whether the run is its replacement.
+    problems: BTreeMap<(u64, bool), (SeedReport, RunResult)>,
+}
 
 /// Executes all runs of one test.
 pub(super) struct TestDriver {
@@ -55,56 +68,105 @@ impl TestDriver {
             SeedRange::from_env(self.settings().seeds).map_err(|error| TestFailure::Harness(error.to_string()))?;
         let jobs = jobs_from_env().map_err(TestFailure::Harness)?;
         shrink_budget_ms(0, false).map_err(TestFailure::Harness)?;
-        let seed_list: Vec<u64> = seeds.iter().collect();
-        self.runner.measure(Some(seed_list[0]).filter(|_| seed_list.len() == 1)).map_err(TestFailure::Harness)?;
-        self.check_determinism(seed_list[0])?;
+        let first_seed = seeds.iter().start;
+        self.runner.measure((seeds.count() == 1).then_some(first_seed)).map_err(TestFailure::Harness)?;
+        let rule = self.tally_rule(self.check_determinism(first_seed)?.tolerate, is_single_seed);
         let capture = CaptureOptions { echo: is_single_seed, ..CaptureOptions::default() };
-        let (mut tally, mut coverage) = (InconclusiveTally::default(), CoverageSummary::default());
-        for (index, batch) in seed_list.chunks(jobs).enumerate() {
-            let name = self.settings().libtest_name();
-            self.progress.show(&format!("{name}: {} of {} seeds", index * jobs, seed_list.len()));
-            let result: Vec<Result<RunResult, String>> = std::thread::scope(|scope| {
-                let run = |seed| self.runner.run(RunInput::Seed(seed), capture);
-                let running: Vec<_> = batch.iter().map(|seed| scope.spawn(move || run(*seed))).collect();
-                running.into_iter().map(|run| run.join().expect("the runner should catch panics")).collect()
-            });
-            for (offset, (seed, result)) in batch.iter().zip(result).enumerate() {
-                let result = result.map_err(TestFailure::Harness)?;
-                let count = (index * jobs + offset + 1) as u64;
-                if !result.failed.is_empty() {
-                    // A program may meet a source of nondeterminism only under some seeds.
-                    if !result.programs.is_empty() && *seed != seed_list[0] {
-                        self.check_determinism(*seed)?;
-                    }
-                    let origin = RunOrigin::Seed { seed: *seed, count, seeds: seeds.count() };
-                    return Err(TestFailure::Violation(Box::new(self.process_failure(origin, *seed, result, jobs))));
-                }
-                tally.add(*seed, &result.reasons);
-                coverage.add(&result.coverage);
-                coverage.sites.add(result.sites);
-                coverage.has_threads |= result.threads > 0;
+        self.decide(self.run_seeds(seeds, jobs, rule, capture), seeds, jobs)
+    }
+
+    /// Returns the rule for the verdict. Limitations that are declared for the test take precedence over those of the
+    /// system. A seed that the user has requested alone is not replaced.
+    fn tally_rule(&self, of_system: Option<SweepTolerance>, is_single_seed: bool) -> TallyRule {
+        let scenario = &self.runner.scenario;
+        let mut tolerate = find_tolerance(scenario, &self.settings().qualified_name()).cloned().or(of_system);
+        if let Some(percent) = self.settings().inconclusive_percent {
+            tolerate.get_or_insert_with(SweepTolerance::default).inconclusive_percent = percent;
+        }
+        TallyRule { is_generated: scenario.is_generated() && !is_single_seed, expects_violation: false, tolerate }
+    }
+
+    /// Runs the seeds until one fails.
+    fn run_seeds(&self, seeds: SeedRange, jobs: usize, rule: TallyRule, capture: CaptureOptions) -> SeedResults {
+        let (mut tally, mut coverage) = (SeedTally::new(rule), CoverageSummary::default());
+        let runner = self.runner.clone();
+        // The runner has its own watchdog, because a hang is a failure of the service.
+        let (config, mut problems) = (SweepConfig { jobs, seed_timeout: Duration::MAX }, BTreeMap::new());
+        let job = move |seed| {
+            // The measurement for a single seed may have been skipped, but its replacement needs it.
+            if seeds.count() == 1 && seed != seeds.iter().start {
+                runner.measure(None)?;
             }
-        }
-        let is_full_run = !is_single_seed && seeds.count() >= self.settings().seeds;
-        let policy = match (self.settings().inconclusive, self.runner.profile.get()) {
-            (InconclusivePolicy::Fail, Some(_)) => InconclusivePolicy::UpTo(ADAPTIVE_INCONCLUSIVE_FRACTION),
-            (policy, _) => policy,
+            runner.run(RunInput::Seed(seed), capture)
         };
-        if let Some(shortfall) = tally.check(policy, is_full_run) {
-            return Err(TestFailure::Inconclusive(shortfall));
+        sweep_unordered(seeds.iter(), &config, job, &|| SweepControl::Continue, |seed, result| {
+            let is_replacement = tally.pending.contains(&seed);
+            let requested = if is_replacement { seed.wrapping_sub(REPLACEMENT_OFFSET) } else { seed };
+            let (report, result) = match result {
+                SeedResult::Completed(Ok(result)) => (tally.add(seed, &result.failed, &result.reasons), result),
+                SeedResult::Completed(Err(reason)) | SeedResult::Panicked(reason) => {
+                    (SeedReport::new(seed, SeedClass::HarnessError, reason), RunResult::default())
+                }
+                SeedResult::Hung => unreachable!("the sweep has no timeout"),
+            };
+            let name = self.settings().libtest_name();
+            self.progress.show(&format!("{name}: {} of {} seeds", tally.requested_seeds(), seeds.count()));
+            let control = match report.class {
+                SeedClass::Unexpected | SeedClass::HarnessError => SweepControl::Finish,
+                _ => report.replaced_by.map_or(SweepControl::Continue, SweepControl::Replace),
+            };
+            if report.class == SeedClass::Expected {
+                coverage.add_run(result);
+            } else {
+                problems.insert((requested - seeds.iter().start, is_replacement), (report, result));
+            }
+            control
+        });
+        SeedResults { tally, coverage, problems }
+    }
+
+    /// Returns the first failure, or prints the summary of a test that passes.
+    fn decide(&self, results: SeedResults, seeds: SeedRange, jobs: usize) -> Result<(), TestFailure> {
+        let SeedResults { tally, coverage, problems } = results;
+        let first = |classes: &[SeedClass]| problems.iter().find(|(_, (report, _))| classes.contains(&report.class));
+        let unavailable = first(&[SeedClass::Unavailable]);
+        let failure = first(&[SeedClass::Unexpected, SeedClass::HarnessError])
+            .or(unavailable.filter(|_| tally.verdict() == Verdict::Violation));
+        if let Some(((offset, _), (report, result))) = failure {
+            if report.class == SeedClass::HarnessError {
+                return Err(TestFailure::Harness(report.reason.clone()));
+            }
+            // A program may meet a source of nondeterminism only under some seeds.
+            if !result.programs.is_empty() && report.seed != seeds.iter().start {
+                self.check_determinism(report.seed)?;
+            }
+            let origin = RunOrigin::Seed { seed: report.seed, count: offset + 1, seeds: seeds.count() };
+            return Err(TestFailure::Violation(Box::new(self.process_failure(
+                origin,
+                report.seed,
+                result.clone(),
+                jobs,
+            ))));
         }
-        if let Some(note) = tally.note() {
-            failure_report::print_note(self.settings(), &note);
+        let mut notes = Vec::from_iter(unavailable.map(|(_, (report, _))| report.to_string()));
+        if let Some((_, (example, _))) = first(&[SeedClass::Inconclusive]).or(first(&[SeedClass::InconclusiveByChance]))
+        {
+            let limit = tally.explain_inconclusive();
+            let summary = format!("{} of {} seeds were inconclusive{limit}", tally.inconclusive, tally.seeds);
+            if tally.verdict() == Verdict::Inconclusive && !self.settings().allows_inconclusive() {
+                return Err(TestFailure::Inconclusive { summary, example: example.clone() });
+            }
+            notes.push(format!("{summary}; {example}"));
         }
-        for reason in self.runner.profile.get().iter().flat_map(|profile| &profile.skipped_sizes) {
+        for reason in self.runner.adapted_scenario().profile().iter().flat_map(|profile| &profile.skipped_sizes) {
             failure_report::print_note(self.settings(), &format!("one size was not tested, because {reason}"));
         }
-        coverage.print_summary(self.settings());
+        coverage.print_summary(self.settings(), &notes);
         Ok(())
     }
 
-    /// Checks that two runs of `seed` are identical. With thread isolation, another seed runs in between.
-    fn check_determinism(&self, seed: u64) -> Result<(), TestFailure> {
+    /// Checks that two runs of `seed` are identical, and returns one. With thread isolation, another seed runs in between.
+    fn check_determinism(&self, seed: u64) -> Result<RunResult, TestFailure> {
         let capture = CaptureOptions { trace: true, ..CaptureOptions::default() };
         let run = |seed, capture| self.runner.run(RunInput::Seed(seed), capture).map_err(TestFailure::Harness);
         let first = run(seed, capture)?;
@@ -113,7 +175,7 @@ impl TestDriver {
         }
         let second = run(seed, capture)?;
         if first.digest == second.digest {
-            return Ok(());
+            return Ok(first);
         }
         let remedy = match self.settings().isolation {
             _ if !first.programs.is_empty() => {
@@ -155,7 +217,7 @@ impl TestDriver {
         if result.failed.is_empty() {
             let other_leader =
                 result.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::RequiredLeader);
-            if let Some(reason) = other_leader.filter(|_| self.settings().inconclusive != InconclusivePolicy::Allow) {
+            if let Some(reason) = other_leader.filter(|_| !self.settings().allows_inconclusive()) {
                 return Err(TestFailure::Harness(format!("{} is inconclusive: {}", file.display(), reason.message)));
             }
             let recorded = scenario.explicit.map(|explicit| explicit.programs).unwrap_or_default();

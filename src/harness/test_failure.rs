@@ -1,8 +1,8 @@
 //! The reasons for which a test can fail. The `failure_report` module formats them.
 
 use super::isolated_runner::RunResult;
-use super::seed_tally::InconclusiveSeeds;
 use crate::shrink::ShrinkResult;
+use crate::sweep::SeedReport;
 use std::path::PathBuf;
 
 /// The reason why a test failed.
@@ -10,7 +10,7 @@ pub(super) enum TestFailure {
     /// A run failed a check, panicked or hung.
     Violation(Box<FailingRun>),
     /// No run failed, but too many were inconclusive.
-    Inconclusive(InconclusiveSeeds),
+    Inconclusive { summary: String, example: SeedReport },
     /// The test could not be run, or two runs of the same seed differed.
     Harness(String),
 }
@@ -28,7 +28,8 @@ pub(super) struct FailingRun {
 
 /// The input that produced a run.
 pub(super) enum RunOrigin {
-    /// A generated run. `count` is the position of the seed among the test's `seeds` seeds, starting at 1.
+    /// A generated run. `count` is the position of the seed among the test's `seeds` seeds, starting at 1. A
+    /// replacement has the position of the seed that it replaces.
     Seed { seed: u64, count: u64, seeds: u64 },
     /// A saved regression file.
     Regression(PathBuf),

@@ -1,6 +1,5 @@
 //! The settings of a test: its location, the arguments of its attribute, and the environment variables that it reads.
 
-use super::seed_tally::InconclusivePolicy;
 use crate::check::linearizability::SearchBudget;
 
 /// The environment variable that names a file to replay instead of running seeds.
@@ -55,7 +54,8 @@ pub(super) struct TestSettings {
     /// The number of seeds to run, unless overridden by the environment.
     pub seeds: u64,
     pub isolation: Isolation,
-    pub inconclusive: InconclusivePolicy,
+    /// The percentage of the seeds that may be inconclusive for any reason, instead of what the scenario declares.
+    pub inconclusive_percent: Option<u64>,
     /// The budget for checking one key in one run.
     pub budget: SearchBudget,
     /// Overrides for the scenario's nemesis, as the contents of an inline TOML table. May be empty.
@@ -63,6 +63,11 @@ pub(super) struct TestSettings {
 }
 
 impl TestSettings {
+    /// Returns `true` if the test passes even without a conclusive run.
+    pub(crate) fn allows_inconclusive(&self) -> bool {
+        self.inconclusive_percent.is_some_and(|percent| percent >= 100)
+    }
+
     /// Returns the fully qualified test name, as stored in regression files.
     pub(crate) fn qualified_name(&self) -> String {
         format!("{}::{}", self.location.module, self.location.function)

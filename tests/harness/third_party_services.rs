@@ -1,7 +1,7 @@
 //! Tests with services that behave like typical third-party code: they lack idempotency keys, issue tokens, use
 //! randomness and print output.
 
-use super::{failure_output, read_frame, run, send_request, write_frame};
+use super::{failure_output, read_frame, send_request, write_frame};
 use schism::prelude::*;
 use schism::run::{RunOptions, Verdict, run_target};
 use serde::{Deserialize, Serialize};
@@ -196,8 +196,8 @@ impl Service for FailoverCounter {
     }
 }
 
-#[schism::test(scenario = "tests/harness/one-fault.toml", seeds = 8)]
-fn coverage_point_missed_by_some_seeds_does_not_fail() -> FailoverCounter {
+#[schism::test(scenario = "tests/harness/one-fault.toml", seeds = 8, inconclusive = 0.9)]
+fn coverage_point_may_be_missed_by_the_allowed_share() -> FailoverCounter {
     FailoverCounter::default()
 }
 
@@ -216,10 +216,14 @@ fn unknown_range() -> FailoverCounter {
 #[test]
 fn coverage_point_missed_by_all_seeds_fails() {
     let lines = failure_output("third_party_services::never_crashed", &[]);
-    assert!(lines[0].contains("inconclusive: no failures, but all 3 seeds failed to meet a requirement"), "{lines:#?}");
+    assert!(
+        lines[0].contains("inconclusive: no failures, but 6 of 6 seeds were inconclusive (3 replaced;"),
+        "{lines:#?}"
+    );
     assert!(lines[1].contains("required coverage point leader_crashed was not hit"), "{lines:#?}");
-    // A single seed need not reach the coverage point.
-    assert!(run("third_party_services::never_crashed", &[("SCHISM_SEED", "1")]).status.success());
+    // The printed command runs its seed without a replacement.
+    let alone = failure_output("third_party_services::never_crashed", &[("SCHISM_SEED", "1")]);
+    assert!(alone.iter().any(|line| line.ends_with("1 of 1 seeds were inconclusive")), "{alone:#?}");
     let lines = self::failure_output("third_party_services::unknown_range", &[]).join(" ");
     assert!(lines.contains("unknown field `drift`") && lines.contains("`drift_ppm`"), "{lines}");
 }

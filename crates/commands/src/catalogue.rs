@@ -10,7 +10,6 @@ use schism_core::scenario::stores::SYSTEM_FILES;
 pub(crate) const SUBCOMMANDS: &[(&str, Option<&str>)] = &[
     ("check", Some("Check histories from any system for linearizability, and explain violations")),
     ("export", Some("Convert a history to a format that other checkers read")),
-    ("fuzz", Some("Search for failures, with faults that are scaled to the system")),
     ("table", Some("Compare systems across the scenarios listed in a table file")),
     ("bugs", Some("List the injected bugs, or measure how many seeds are needed to detect each")),
     ("lesson", Some("Run a lesson or a case study")),

@@ -3,7 +3,7 @@
 use super::exit_status::CliError;
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::ensure_no_overwrite;
-use super::seed_classification::{FailureClass, SeedFailure, SeedResults};
+use super::seed_results::{SeedFailure, SeedResults};
 use super::terminal::Terminal;
 use crate::report::sweep_summary::verdict_lines;
 use crate::sweep_results::SweepSummary;
@@ -11,6 +11,7 @@ use clap::Args;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::atomic_file::write_atomic;
+use schism_core::sweep::SeedClass;
 use schism_viewer::terminal_style::pluralize;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -44,22 +45,21 @@ impl CiReportArgs {
     /// Writes the selected reports.
     pub(crate) fn write(
         &self,
-        summary: &SweepSummary,
         results: &SeedResults,
         write_errors: &mut DeferredWriteErrors,
         terminal: &mut Terminal,
     ) -> Result<(), CliError> {
         if let Some(path) = &self.junit {
-            let text = render_junit(summary, results);
+            let text = render_junit(results);
             write_errors.warn_on_error(write_atomic(path, text).map_err(CliError::from), UNWRITABLE_DIR_HINT)?;
         }
         if let Some(path) = &self.markdown {
-            let text = render_markdown(summary, results);
+            let text = render_markdown(results);
             write_errors.warn_on_error(write_atomic(path, text).map_err(CliError::from), UNWRITABLE_DIR_HINT)?;
         }
         if self.annotations {
-            for failure in results.failures.iter().take(MAX_ANNOTATIONS) {
-                terminal.print_note(&format_annotation(summary, failure))?;
+            for failure in results.untolerated().take(MAX_ANNOTATIONS) {
+                terminal.print_note(&format_annotation(&results.summary, failure))?;
             }
         }
         Ok(())
@@ -71,7 +71,8 @@ fn title(summary: &SweepSummary) -> String {
     format!("{} under {}", summary.scenario, summary.system)
 }
 
-fn render_junit(summary: &SweepSummary, results: &SeedResults) -> String {
+fn render_junit(results: &SeedResults) -> String {
+    let summary = &results.summary;
     let mut suite = TestSuite::new(title(summary));
     let class = format!("schism.{}.{}", summary.scenario, summary.system);
     let mut case = |seed: u64, status| {
@@ -82,16 +83,14 @@ fn render_junit(summary: &SweepSummary, results: &SeedResults) -> String {
     for seed in &results.expected {
         case(*seed, TestCaseStatus::success());
     }
-    for failure in &results.tolerated {
-        let mut status = TestCaseStatus::skipped();
-        status.set_message(escape_control_chars(&failure.reason)).set_description(failure.replay.as_str());
-        case(failure.seed, status);
-    }
-    for failure in &results.failures {
-        let kind = if failure.class == FailureClass::Harness { NonSuccessKind::Error } else { NonSuccessKind::Failure };
-        let mut status = TestCaseStatus::non_success(kind);
-        status.set_message(escape_control_chars(&failure.reason)).set_description(failure.replay.as_str());
-        case(failure.seed, status);
+    for SeedFailure { report, replay, .. } in &results.failures {
+        let mut status = match report.class {
+            class if summary.tally.tolerates(class) => TestCaseStatus::skipped(),
+            SeedClass::HarnessError => TestCaseStatus::non_success(NonSuccessKind::Error),
+            _ => TestCaseStatus::non_success(NonSuccessKind::Failure),
+        };
+        status.set_message(escape_control_chars(&report.reason)).set_description(replay.as_str());
+        case(report.seed, status);
     }
     for (check, statuses) in &summary.properties {
         let counts = statuses.iter().map(|(status, seeds)| format!("{status} in {}", pluralize(*seeds, "seed")));
@@ -102,25 +101,20 @@ fn render_junit(summary: &SweepSummary, results: &SeedResults) -> String {
     report.to_string().expect("the report should serialize to a string")
 }
 
-/// Groups the failed seeds by the names of the checks that failed. A seed without a failed check is grouped by its
-/// failure reason. Each group is sorted by seed.
-fn group_failures(results: &SeedResults) -> BTreeMap<&str, Vec<&SeedFailure>> {
-    let mut groups: BTreeMap<&str, Vec<&SeedFailure>> = BTreeMap::new();
-    for failure in &results.failures {
-        let names = if failure.checks.is_empty() { std::slice::from_ref(&failure.reason) } else { &failure.checks };
-        for name in names {
-            groups.entry(name).or_default().push(failure);
-        }
-    }
-    groups.values_mut().for_each(|group| group.sort_by_key(|failure| failure.seed));
-    groups
+/// Groups the failed seeds by symptom. Each group is sorted by seed.
+fn group_failures(results: &SeedResults) -> Vec<Vec<&SeedFailure>> {
+    let mut groups: BTreeMap<_, Vec<&SeedFailure>> = BTreeMap::new();
+    results.untolerated().for_each(|failure| groups.entry(failure.report.symptom()).or_default().push(failure));
+    groups.values_mut().for_each(|group| group.sort_by_key(|failure| failure.report.seed));
+    groups.into_values().collect()
 }
 
-fn render_markdown(summary: &SweepSummary, results: &SeedResults) -> String {
+fn render_markdown(results: &SeedResults) -> String {
+    let summary = &results.summary;
     let mut text = format!("## {}: ", title(summary));
-    let seeds = pluralize(summary.seeds, "seed");
-    let failures = results.failures.len() as u64;
-    let verdict = if summary.seeds == 0 {
+    let seeds = pluralize(summary.tally.seeds, "seed");
+    let failures = results.untolerated().count() as u64;
+    let verdict = if summary.tally.seeds == 0 {
         "**inconclusive**".into()
     } else if failures == 0 {
         "all as expected".into()
@@ -136,16 +130,16 @@ fn render_markdown(summary: &SweepSummary, results: &SeedResults) -> String {
     if failures > 0 {
         text.push_str("| failure | seeds | command to reproduce the first seed |\n|---|---|---|\n");
     }
-    for (name, group) in group_failures(results) {
+    for group in group_failures(results) {
         let mut seeds: Vec<String> =
-            group.iter().take(MAX_LISTED_SEEDS).map(|failure| failure.seed.to_string()).collect();
+            group.iter().take(MAX_LISTED_SEEDS).map(|failure| failure.report.seed.to_string()).collect();
         if group.len() > MAX_LISTED_SEEDS {
             seeds.push(format!("and {} more", group.len() - MAX_LISTED_SEEDS));
         }
         let _ = writeln!(
             text,
             "| {} | {} | `{}` |",
-            escape_table_cell(name),
+            escape_table_cell(&group[0].report.reason),
             seeds.join(", "),
             escape_table_cell(&group[0].replay)
         );
@@ -163,77 +157,81 @@ fn escape_table_cell(text: &str) -> String {
 /// be escaped.
 fn format_annotation(summary: &SweepSummary, failure: &SeedFailure) -> String {
     let escaped = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
-    let title = escaped(&format!("{}, seed {}", title(summary), failure.seed)).replace(':', "%3A").replace(',', "%2C");
+    let title =
+        escaped(&format!("{}, seed {}", title(summary), failure.report.seed)).replace(':', "%3A").replace(',', "%2C");
     format!(
         "::error title={title}::{}",
-        escaped(&format!("{}\n{}", escape_control_chars(&failure.reason), failure.replay))
+        escaped(&format!("{}\n{}", escape_control_chars(&failure.report.reason), failure.replay))
     )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::seed_results::ExpectedVerdict;
+    use crate::sweep_results::log::{AbortReason, AbortedSeed, ParsedLog, SeedEntry, test_header};
+    use crate::test_fixtures::passing_outcome;
+    use schism_core::check::{CheckName, Violation};
+    use schism_core::run::RunOutcome;
 
-    fn sample_results() -> (SweepSummary, SeedResults) {
-        let mut summary = SweepSummary::new("every-fault", "raft", 1);
-        summary.seeds = 5;
-        let failure = |seed, reason: &str, class| SeedFailure {
-            seed,
-            reason: reason.into(),
-            replay: format!("schism run every-fault --system raft --seed {seed}"),
-            class,
-            checks: if class == FailureClass::Verdict {
-                reason.split(", ").map(String::from).collect()
-            } else {
-                Vec::new()
-            },
-        };
-        let failures = vec![
-            failure(7, "lost_write", FailureClass::Verdict),
-            failure(3, "lost_write, split_brain", FailureClass::Verdict),
-            failure(4, "harness: <a|b> 100 %\nat \u{1b}[1m", FailureClass::Harness),
-        ];
-        (summary, SeedResults { expected: vec![1, 2], failures, ..SeedResults::default() })
+    /// Returns the results of two passing seeds, two with the same violation, and one without a verdict.
+    fn sample_results() -> SeedResults {
+        let mut results = empty_results();
+        let violations = vec![Violation { check: CheckName::LostWrite, certificate: Default::default() }];
+        for (seed, violations) in [(1, &[][..]), (2, &[]), (7, &violations), (3, &violations)] {
+            let outcome = RunOutcome { violations: violations.to_vec(), ..passing_outcome(seed) };
+            results.add(&SeedEntry::Outcome(Box::new(outcome)));
+        }
+        let reason = "harness: <a|b> 100 %\nat \u{1b}[1m".into();
+        results.add(&SeedEntry::NoOutcome(AbortedSeed { seed: 4, cause: AbortReason::HarnessError, reason }));
+        results
+    }
+
+    fn empty_results() -> SeedResults {
+        SeedResults::new(&test_header(0, 9), ExpectedVerdict::Pass, &ParsedLog::default())
     }
 
     #[test]
     fn junit_has_one_case_per_seed_and_reports_harness_errors_separately() {
-        let (summary, results) = sample_results();
-        let text = render_junit(&summary, &results);
+        let text = render_junit(&sample_results());
         assert!(
-            text.contains(r#"<testsuite name="every-fault under raft" tests="5" skipped="0" errors="1" failures="2">"#),
+            text.contains(r#"<testsuite name="split-brain under raft" tests="5" skipped="0" errors="1" failures="2">"#),
             "{text}"
         );
-        assert!(text.contains(r#"<testcase name="seed 1" classname="schism.every-fault.raft""#), "{text}");
+        assert!(text.contains(r#"<testcase name="seed 1" classname="schism.split-brain.raft""#), "{text}");
         assert!(
-            text.contains("<failure message=\"lost_write\">schism run every-fault --system raft --seed 7</failure>"),
+            text.contains(
+                "<failure message=\"lost_write\">schism run split-brain --system raft --seed 7 --sim turmoil</failure>"
+            ),
             "{text}"
         );
         assert!(text.contains("<error message=\"harness: &lt;a|b&gt; 100 %") && !text.contains('\u{1b}'), "{text}");
     }
 
     #[test]
-    fn markdown_groups_seeds_by_check() {
-        let (summary, results) = sample_results();
-        let text = render_markdown(&summary, &results);
-        assert!(text.starts_with("## every-fault under raft: 5 seeds, **3 seeds not as expected**\n"), "{text}");
-        assert!(text.contains("| lost_write | 3, 7 | `schism run every-fault --system raft --seed 3` |\n"), "{text}");
-        assert!(text.contains("| split_brain | 3 | "), "{text}");
+    fn markdown_groups_seeds_by_symptom() {
+        let text = render_markdown(&sample_results());
+        assert!(text.starts_with("## split-brain under raft: 5 seeds, **3 seeds not as expected**\n"), "{text}");
+        assert!(
+            text.contains("| lost_write | 3, 7 | `schism run split-brain --system raft --seed 3 --sim turmoil` |\n"),
+            "{text}"
+        );
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
-        let clean = render_markdown(&summary, &SeedResults::default());
+        let mut clean = empty_results();
+        clean.add(&SeedEntry::Outcome(Box::new(passing_outcome(0))));
         assert_eq!(
-            clean,
-            "## every-fault under raft: 5 seeds, all as expected\n\n* safety violations: 0\n* liveness violations: 0\n\
+            render_markdown(&clean),
+            "## split-brain under raft: 1 seed, all as expected\n\n* safety violations: 0\n* liveness violations: 0\n\
              * unavailable despite a connected majority: 0\n* inconclusive: 0\n\n"
         );
     }
 
     #[test]
     fn annotation_is_one_line() {
-        let (summary, results) = sample_results();
+        let results = sample_results();
         assert_eq!(
-            format_annotation(&summary, &results.failures[2]),
-            "::error title=every-fault under raft%2C seed 4::harness: <a|b> 100 %25%0Aat \\u001b[1m%0Aschism run every-fault --system raft --seed 4"
+            format_annotation(&results.summary, &results.failures[2]),
+            "::error title=split-brain under raft%2C seed 4::harness: <a|b> 100 %25%0Aat \\u001b[1m%0Aschism run split-brain --system raft --seed 4 --sim turmoil"
         );
     }
 }

@@ -22,6 +22,7 @@ mod list;
 pub mod output_file_errors;
 pub mod overwrite_guard;
 mod parameter_args;
+mod random_sequences;
 pub mod recording_files;
 mod replay;
 mod replay_batch;
@@ -29,10 +30,10 @@ pub mod report;
 mod run;
 mod run_output;
 mod seed_arg;
-mod seed_classification;
+mod seed_results;
 mod seed_runner;
 mod shrink;
-pub mod stop_signals;
+mod stop_signals;
 mod sweep;
 mod sweep_limits;
 mod sweep_log_writer;
@@ -61,8 +62,6 @@ pub use compare::comparison_status as comparison_exit;
 pub use exit_status::{CliError, CommandStatus};
 pub use parameter_args::ParameterArgs;
 pub use seed_arg::SeedArg;
-pub use seed_runner::DeterminismSample;
-pub use sweep_limits::parse_shard;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]
 pub use worker_process::limit_memory;
@@ -108,9 +107,12 @@ enum Command<M: CliExtension> {
     /// Run several systems with the same faults and workload, and compare the results.
     #[command(after_help = example("compare split-brain --seed 7"))]
     Compare(compare::CompareArgs),
-    /// Run one system with many seeds in parallel.
+    /// Run one system with many seeds in parallel; `fuzz` is short for a sweep of `service`.
     #[command(after_help = example("sweep chaos --system raft --seeds 0..100"))]
     Sweep(sweep_merge::SweepOrMerge),
+    /// Short for `sweep service --sim fast --time-limit 5m`. With --seeds, there is no time limit by default.
+    #[command(hide = true, mut_arg("scenario", |scenario| scenario.required(false).default_value("service")))]
+    Fuzz(Box<sweep::SweepArgs>),
     /// Run the seeds requested on standard input (used internally by sweep).
     #[command(hide = true)]
     Worker,
@@ -179,7 +181,7 @@ pub fn load_scenario(name_or_path: &str) -> Result<Scenario, CliError> {
 }
 
 /// Returns the default run options, with the search checker's step limit set to `check_steps` if given.
-pub fn run_options(check_steps: Option<u64>) -> RunOptions {
+pub(crate) fn run_options(check_steps: Option<u64>) -> RunOptions {
     let mut options = RunOptions::default();
     options.budget.steps = check_steps.unwrap_or(options.budget.steps);
     options
@@ -389,6 +391,7 @@ fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
         Command::Run(command) => command.run(terminal),
         Command::Compare(command) => command.run(terminal),
         Command::Sweep(command) => command.run(terminal),
+        Command::Fuzz(command) => command.with_fuzz_defaults().run(terminal),
         Command::Worker => worker_process::serve(),
         Command::Replay(command) => command.run(terminal),
         Command::Shrink(command) => command.run(terminal),

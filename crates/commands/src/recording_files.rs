@@ -110,7 +110,7 @@ pub(crate) fn format_run_command(scenario: &str, system: &str, seed: u64, simula
 }
 
 /// Returns the shell command that replays a recording of `system`.
-pub fn format_replay_command(path: &Path, system: &str) -> String {
+pub(crate) fn format_replay_command(path: &Path, system: &str) -> String {
     format!("{} replay {}{}", command_name(), shell_quote(&path.display().to_string()), system_file_option(system))
 }
 

@@ -12,12 +12,7 @@ use schism_core::run::{RunOptions, RunOutcome, System};
 use schism_core::scenario::Scenario;
 use schism_core::sweep::worker_pool::WorkerPool;
 use schism_core::sweep::worker_process::WorkerError;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-
-/// The maximum number of failures to save as recordings. Each recording holds a full script, so only the seed is
-/// reported for any further failure.
-pub(crate) const MAX_RECORDINGS: usize = 100;
 
 /// The choice of process in which seeds run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,18 +48,16 @@ pub(crate) struct SeedRunner {
     mode: IsolationMode,
     /// The seeds that are run twice.
     sample: DeterminismSample,
-    /// The number of recordings written so far.
-    pub recordings_written: AtomicUsize,
     workers: WorkerPool,
 }
 
 /// The seeds that are run twice to check determinism. The sample is spread evenly.
 #[derive(Clone, Copy)]
-pub enum DeterminismSample {
+pub(crate) enum DeterminismSample {
     /// A fixed number of the given seeds. They include the last, which is the most likely to see state left by others.
     Count(SeedRange, u64),
-    /// Every fiftieth seed of an unbounded sweep or search. The first is the fourth, so that a short search checks one,
-    /// and a search that fails at once checks none.
+    /// Every fiftieth seed of an unbounded sweep. The first is the fourth, so that a short sweep checks one, and a
+    /// sweep that fails at once checks none.
     EveryFiftieth,
 }
 
@@ -77,9 +70,11 @@ impl DeterminismSample {
     }
 
     /// Returns whether `seed` is run twice.
-    pub fn contains(&self, seed: u64) -> bool {
+    fn contains(&self, seed: u64) -> bool {
         let (seeds, count) = match self {
-            DeterminismSample::Count(seeds, count) => (seeds, count),
+            DeterminismSample::Count(seeds, count) if seeds.iter().contains(&seed) => (seeds, count),
+            // The seed is a replacement.
+            DeterminismSample::Count(..) => return false,
             DeterminismSample::EveryFiftieth => return seed % 50 == 3,
         };
         let index = u128::from(seed - seeds.iter().start);
@@ -101,24 +96,13 @@ impl SeedRunner {
         let spawn = move || setup.spawn(worker_process::command(), |line| warn(line.trim_end()));
         let workers =
             WorkerPool::new(spawn, if let IsolationMode::Workers(seeds) = mode { seeds } else { 1 }, seed_timeout);
-        let recordings_written = AtomicUsize::new(0);
-        SeedRunner {
-            scenario: scenario.clone(),
-            system,
-            options,
-            record_violations,
-            mode,
-            sample,
-            recordings_written,
-            workers,
-        }
+        SeedRunner { scenario: scenario.clone(), system, options, record_violations, mode, sample, workers }
     }
 
     /// Runs a seed, and repeats it if it is in the determinism sample.
     pub(crate) fn run(&self, seed: u64) -> Result<CompletedSeed, SeedError> {
-        let record = self.record_violations && self.recordings_written.load(Ordering::Relaxed) < MAX_RECORDINGS;
         let request = |seed| SeedRequest { seed, ..SeedRequest::default() };
-        let first = SeedRequest { record, ..request(seed) };
+        let first = SeedRequest { record: self.record_violations, ..request(seed) };
         let mut completed = parse_reply(match self.mode {
             IsolationMode::InProcess => Ok(first.run(&self.scenario, self.system, &self.options)),
             IsolationMode::Workers(_) => self.workers.call(&first),

@@ -7,14 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A flag that is set when a stop signal is received.
-pub struct InterruptFlag(Arc<AtomicBool>);
+pub(crate) struct InterruptFlag(Arc<AtomicBool>);
 
 impl InterruptFlag {
     /// Installs the signal handlers.
-    ///
-    /// # Errors
-    /// Returns an error if a handler cannot be registered.
-    pub fn install() -> Result<InterruptFlag, CliError> {
+    pub(crate) fn install() -> Result<InterruptFlag, CliError> {
         let requested = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM] {
             // Register the handler that exits before the handler that sets the flag. Otherwise, the first signal would
@@ -35,7 +32,7 @@ impl InterruptFlag {
     }
 
     /// Returns `true` if a stop signal has been received.
-    pub fn is_set(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         self.0.load(Ordering::SeqCst)
     }
 }

@@ -1,28 +1,27 @@
-//! `schism sweep`: runs one system with many seeds in parallel.
+//! `schism sweep`: runs one system with many seeds in parallel. `schism fuzz` is the same with other defaults.
 
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::scenario_inputs;
-use super::recording_files::{self, RECORDINGS_DIR, build_id, format_run_command, shell_quote};
-use super::seed_classification::{ExpectedVerdict, SeedFailure, SeedResults, classify_log};
-use super::seed_runner::{CompletedSeed, DeterminismSample, IsolationMode, MAX_RECORDINGS, SeedRunner};
+use super::random_sequences::RandomSequencesArg;
+use super::recording_files::{self, RECORDINGS_DIR, build_id, shell_quote};
+use super::seed_results::{ExpectedVerdict, SeedResults};
+use super::seed_runner::{CompletedSeed, DeterminismSample, IsolationMode, SeedRunner};
 use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;
 use super::sweep_log_writer::LogWriter;
 use super::terminal::Terminal;
 use super::worker_process::SeedError;
 use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SimArg, SystemArg};
-use crate::sweep_results::SweepSummary;
-use crate::sweep_results::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog};
+use crate::sweep_results::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog, SeedEntry};
 use clap::Args;
 use indicatif::ProgressBar;
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file;
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::RunOutcome;
-use schism_core::run::System;
 use schism_core::run::compare::find_tolerance;
+use schism_core::run::{System, adapt_scenario};
 use schism_core::scenario::Scenario;
 use schism_core::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
 use schism_core::trace::digest;
@@ -30,8 +29,6 @@ use schism_viewer::command_name;
 use schism_viewer::terminal_style::pluralize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// The number of seeds per worker process, chosen so that the startup cost is negligible.
@@ -46,6 +43,8 @@ pub(crate) struct SweepArgs {
     system_arg: SystemArg,
     #[command(flatten)]
     sim: SimArg,
+    #[command(flatten)]
+    sequences: RandomSequencesArg,
     #[command(flatten)]
     limits: SweepLimits,
     #[command(flatten)]
@@ -79,85 +78,92 @@ pub(crate) struct SweepArgs {
     /// Address space limit per worker process, in MiB (Linux only). A worker that exceeds the limit crashes.
     #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(64..))]
     memory: u64,
+    /// Whether the simulator is `fast` unless the scenario or `--sim` selects one.
+    #[arg(skip)]
+    prefers_fast: bool,
 }
 
 /// The results of a running sweep and the outputs that they are written to.
 struct SweepState<'a> {
     sweep: &'a SweepArgs,
-    system: System,
-    runner: Arc<SeedRunner>,
+    scenario: &'a Scenario,
     terminal: &'a mut Terminal,
     bar: ProgressBar,
-    summary: SweepSummary,
     log: Option<LogWriter>,
     write_errors: DeferredWriteErrors,
+    /// Whether a recording could not be written. Later ones would fail in the same way.
+    has_recording_failed: bool,
     results: SeedResults,
-    failure_count: u64,
 }
 
 impl SweepArgs {
+    /// Applies the defaults of `schism fuzz`.
+    pub(crate) fn with_fuzz_defaults(mut self) -> SweepArgs {
+        self.limits.set_fuzz_default();
+        SweepArgs { prefers_fast: true, ..self }
+    }
+
     /// Runs every seed and prints the summary.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let scenario = self.scenario_args.load()?;
-        let system = self.system_arg.resolve(&scenario)?;
-        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
-        self.reports.ensure_no_overwrite(&inputs, &self.out)?;
-        let scenario = &self.sim.apply(scenario, &[system])?;
         let seeds = self.limits.seeds()?;
-        // Use the same job count for threads and workers. More threads than cores would only slow down each seed.
-        let jobs = self.jobs.count();
-        let runner = Arc::new(self.seed_runner(scenario, system, seeds)?);
-        let seed_timeout = Duration::from_secs(self.seed_timeout);
-        // With worker processes, the thread that waits for a worker enforces the timeout.
-        let config = SweepConfig { jobs, seed_timeout: if self.in_process { seed_timeout } else { Duration::MAX } };
+        let (scenario, system) = self.prepare()?;
+        let runner = self.seed_runner(&scenario, system, seeds)?;
         let interrupt = InterruptFlag::install()?;
-        let header = self.header(scenario, system, seeds);
+        let header = self.header(&scenario, system, seeds);
         let (log, previous) = self.open_log(&header)?.unzip();
         let previous = previous.unwrap_or_default();
+        if let Some(profile) = scenario.profile() {
+            terminal.print_report(profile)?;
+        }
         let mut state = SweepState {
             sweep: self,
-            system,
-            runner: runner.clone(),
-            log,
-            bar: terminal.progress_bar(self.limits.progress_length(seeds), &progress_message(scenario, system, 0)),
+            scenario: &scenario,
+            bar: terminal.progress_bar(self.limits.progress_length(seeds), ""),
             terminal,
-            summary: SweepSummary::from_header(&header, jobs),
+            log,
             write_errors: DeferredWriteErrors::default(),
-            results: SeedResults::default(),
-            failure_count: 0,
+            has_recording_failed: false,
+            results: SeedResults::new(&header, self.expect, &previous),
         };
-        state.restore(&previous, scenario);
+        state.mark_resumed();
         // Keep only the seed numbers, because the outcomes of a long sweep use too much memory.
-        let finished_seeds: BTreeSet<u64> = previous.entries.into_keys().collect();
-        let started = Instant::now();
-        let mut error = None;
+        let finished: BTreeSet<u64> = previous.entries.into_keys().collect();
+        let replacements = state.results.summary.tally.pending.clone();
+        let remaining = replacements.into_iter().chain(seeds.iter().filter(move |seed| !finished.contains(seed)));
+        // With worker processes, the thread that waits for a worker enforces the timeout.
+        let seed_timeout = if self.in_process { Duration::from_secs(self.seed_timeout) } else { Duration::MAX };
+        let config = SweepConfig { jobs: self.jobs.count(), seed_timeout };
+        let (started, mut error) = (Instant::now(), None);
+        let poll_control =
+            || if interrupt.is_set() { SweepControl::Stop } else { self.limits.sweep_control(started, 0) };
         sweep_unordered(
-            seeds.iter().filter(move |seed| !finished_seeds.contains(seed)),
+            remaining,
             &config,
             move |seed| runner.run(seed),
-            &|| if interrupt.is_set() { SweepControl::Stop } else { self.limits.sweep_control(started, 0) },
+            &poll_control,
             |seed, result| {
-                error = state.add_result(seed, result, scenario).err();
-                state.bar.inc(1);
-                // Stop if stdout cannot be written and there is no log file, because further results would be lost.
-                let is_unobserved = state.terminal.has_write_error() && state.log.is_none();
-                if error.is_some() || is_unobserved {
-                    SweepControl::Stop
-                } else {
-                    self.limits.sweep_control(started, state.failure_count)
+                let control = state.add_result(seed, result).map_err(|failure| error = Some(failure));
+                match control.unwrap_or(SweepControl::Stop) {
+                    SweepControl::Continue => self.limits.sweep_control(started, state.results.failure_count),
+                    control => control,
                 }
             },
         );
         state.bar.finish_and_clear();
-        if let Some(failure) = error {
-            return Err(failure);
-        }
-        let stop_reason = if interrupt.is_set() {
-            Some("a signal".into())
-        } else {
-            self.limits.stop_reason(started, state.failure_count)
-        };
+        error.map_or(Ok(()), Err)?;
+        let signal = interrupt.is_set().then(|| "a signal".into());
+        let stop_reason = signal.or(self.limits.stop_reason(started, state.results.failure_count));
         state.finish(started, seeds, stop_reason)
+    }
+
+    /// Loads the scenario and selects the system. If the scenario is adaptive, measures the system for all workers.
+    fn prepare(&self) -> Result<(Scenario, System), CliError> {
+        let scenario = self.sequences.apply(self.scenario_args.load()?)?;
+        let system = self.system_arg.resolve(&scenario)?;
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
+        self.reports.ensure_no_overwrite(&inputs, &self.out)?;
+        let scenario = self.sim.apply(if self.prefers_fast { scenario.prefer_fast() } else { scenario }, &[system])?;
+        Ok((adapt_scenario(&scenario, system, None)?, system))
     }
 
     /// Opens the log, if one was requested, and returns it with the entries of an earlier sweep.
@@ -198,6 +204,8 @@ impl SweepArgs {
             system: system.name().into(),
             sim: scenario.simulator(),
             tolerate: find_tolerance(scenario, system.name()).cloned(),
+            is_generated: scenario.is_generated(),
+            random_sequences: self.sequences.random_sequences,
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
             check_steps: self.scenario_args.run_options().budget.steps,
@@ -206,32 +214,23 @@ impl SweepArgs {
             is_unbounded: self.limits.is_unbounded(),
         }
     }
-
-    fn reproduce_command(&self, scenario: &Scenario, system: System, seed: u64) -> String {
-        format_run_command(&shell_quote(&self.scenario_args.scenario), system.name(), seed, scenario.simulator())
-    }
-}
-
-/// Returns the message of the progress bar.
-fn progress_message(scenario: &Scenario, system: System, failures: u64) -> String {
-    let title = format!("{} {system}", scenario.name);
-    if failures == 0 { title } else { format!("{title}, {}", pluralize(failures, "failure")) }
 }
 
 impl SweepState<'_> {
-    /// Adds the results logged before the sweep was interrupted. Their failures have already been reported.
-    fn restore(&mut self, previous: &ParsedLog, scenario: &Scenario) {
-        let (sweep, system) = (self.sweep, self.system);
-        self.results = classify_log(previous, sweep.expect, &mut self.summary, &|seed| {
-            sweep.reproduce_command(scenario, system, seed)
-        });
-        self.failure_count =
-            self.results.failures.iter().filter(|failure| failure.counts_towards_limit()).count() as u64;
-        self.summary.mark_resumed();
-        self.bar.set_position(previous.entries.len() as u64);
+    /// Excludes the seeds that came from the log from the speed and the estimated time.
+    fn mark_resumed(&mut self) {
+        self.results.summary.mark_resumed();
+        self.results.summary.jobs = self.sweep.jobs.count();
+        self.show_progress();
         self.bar.reset_eta();
-        self.bar.set_message(progress_message(scenario, system, self.failure_count));
-        self.bar.tick();
+    }
+
+    fn show_progress(&self) {
+        let SeedResults { summary, failure_count, .. } = &self.results;
+        let failures =
+            if *failure_count > 0 { format!(", {}", pluralize(*failure_count, "failure")) } else { "".into() };
+        self.bar.set_position(summary.tally.requested_seeds());
+        self.bar.set_message(format!("{} {}{failures}", summary.scenario, summary.system));
     }
 
     /// Prints the summary and, if the sweep stopped early, the command that resumes it.
@@ -241,37 +240,73 @@ impl SweepState<'_> {
         seeds: SeedRange,
         stop_reason: Option<String>,
     ) -> Result<CommandStatus, CliError> {
-        let SweepState { sweep, terminal, mut summary, log, mut write_errors, mut results, .. } = self;
-        let requested = if sweep.limits.is_unbounded() { summary.seeds } else { seeds.count() };
-        summary.finish(started.elapsed(), requested);
+        let SweepState { sweep, terminal, log, mut write_errors, mut results, .. } = self;
+        let (summary, is_unbounded) = (&mut results.summary, sweep.limits.is_unbounded());
+        let missing = if is_unbounded { 0 } else { seeds.count().saturating_sub(summary.tally.requested_seeds()) };
+        summary.finish(started.elapsed(), missing);
         // If every seed ran, do not report the sweep as stopped early, even if the last seed reached a limit.
-        let ran_all_seeds = !sweep.limits.is_unbounded() && summary.not_run == 0;
-        summary.stopped = stop_reason.filter(|_| !ran_all_seeds);
-        results.extract_tolerated(&summary);
+        summary.stopped = stop_reason.filter(|_| is_unbounded || summary.not_run > 0);
         let is_log_complete = log.is_none_or(LogWriter::finish);
         summary.resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
-        terminal.print_report(&summary)?;
-        sweep.reports.write(&summary, &results, &mut write_errors, terminal)?;
-        let status = write_errors.final_status(sweep.expect.status(&summary));
+        terminal.print_report(summary)?;
+        sweep.reports.write(&results, &mut write_errors, terminal)?;
+        let status = write_errors.final_status(results.status());
         Ok(if is_log_complete || status == CommandStatus::Violation { status } else { CommandStatus::Harness })
     }
 
-    /// Adds the result of a finished seed, and reports any failure immediately.
+    /// Logs and counts a finished seed, and reports any failure immediately.
     fn add_result(
         &mut self,
         seed: u64,
         result: SeedResult<Result<CompletedSeed, SeedError>>,
-        scenario: &Scenario,
-    ) -> Result<(), CliError> {
+    ) -> Result<SweepControl, CliError> {
+        let result = self.explain_abort(seed, result)?;
+        if let Some(log) = &mut self.log {
+            log.append(seed, result.as_ref().map(|completed| completed.line.as_str()));
+        }
+        let (entry, recording, determinism) = match result {
+            Ok(CompletedSeed { outcome, recording, determinism, .. }) => {
+                (SeedEntry::Outcome(Box::new(outcome)), recording, determinism)
+            }
+            Err(aborted) => (SeedEntry::NoOutcome(aborted), None, None),
+        };
+        if let Some(failure) = determinism.and_then(|result| self.results.add_determinism_check(seed, result)) {
+            self.bar.suspend(|| self.terminal.print_report(failure))?;
+        }
+        let (system, mut control) = (self.results.summary.system.clone(), SweepControl::Continue);
+        if let Some(failure) = self.results.add(&entry) {
+            if let Some(text) = recording.filter(|_| failure.is_shown() && !self.has_recording_failed) {
+                let name = recording_file::file_name_from_parts((&self.scenario.name, &system, seed), "", &text);
+                let path = Path::new(RECORDINGS_DIR).join(name);
+                let written = write_atomic(&path, text).map_err(CliError::from);
+                match self.bar.suspend(|| self.write_errors.warn_on_error(written, UNWRITABLE_DIR_HINT))? {
+                    Some(()) => failure.replay = recording_files::format_replay_command(&path, &system),
+                    None => self.has_recording_failed = true,
+                }
+            }
+            self.bar.suspend(|| self.terminal.print_report(failure))?;
+            control = failure.report.replaced_by.map_or(control, SweepControl::Replace);
+        }
+        self.show_progress();
+        // Stop if stdout cannot be written and there is no log file, because further results would be lost.
+        Ok(if self.terminal.has_write_error() && self.log.is_none() { SweepControl::Stop } else { control })
+    }
+
+    /// Returns the completed seed, or the reason why it has no outcome. Returns an error if the sweep must end.
+    fn explain_abort(
+        &self,
+        seed: u64,
+        result: SeedResult<Result<CompletedSeed, SeedError>>,
+    ) -> Result<Result<CompletedSeed, AbortedSeed>, CliError> {
         let (cause, reason) = match result {
-            SeedResult::Completed(Ok(completed)) => return self.add_outcome(seed, &completed, scenario),
-            SeedResult::Completed(Err(SeedError::External(reason))) => {
-                let command = self.sweep.reproduce_command(scenario, self.system, seed);
+            SeedResult::Completed(Ok(completed)) => return Ok(Ok(completed)),
+            // Unless the measurement has shown that the system works, all other seeds would probably fail too.
+            SeedResult::Completed(Err(SeedError::External(reason))) if self.scenario.profile().is_none() => {
+                let command = self.results.reproduce_command(seed);
                 return Err(CliError::Harness(format!("seed {seed}: {reason}\nreproduce: {command}")));
             }
-            SeedResult::Completed(Err(SeedError::Harness(reason))) | SeedResult::Panicked(reason) => {
-                (AbortReason::HarnessError, format!("harness: {reason}"))
-            }
+            SeedResult::Completed(Err(SeedError::Harness(reason) | SeedError::External(reason)))
+            | SeedResult::Panicked(reason) => (AbortReason::HarnessError, format!("harness: {reason}")),
             SeedResult::Completed(Err(SeedError::Crashed(reason))) => {
                 let memory_hint = format!(" (--memory allows {} MiB)", self.sweep.memory);
                 let hint = if reason.contains("memory allocation of") { memory_hint.as_str() } else { "" };
@@ -281,67 +316,7 @@ impl SweepState<'_> {
                 (AbortReason::TimedOut, format!("timed out after {} s without progress", self.sweep.seed_timeout))
             }
         };
-        self.summary.add_aborted(cause);
-        let aborted = AbortedSeed { seed, cause, reason };
-        if let Some(log) = &mut self.log {
-            log.append(seed, Err(&aborted));
-        }
-        let replay = self.sweep.reproduce_command(scenario, self.system, seed);
-        self.report_failure(SeedFailure::harness_error(seed, aborted.reason, replay), scenario)
-    }
-
-    /// Adds a seed that has an outcome.
-    fn add_outcome(&mut self, seed: u64, completed: &CompletedSeed, scenario: &Scenario) -> Result<(), CliError> {
-        self.summary.add(&completed.outcome);
-        if let Some(log) = &mut self.log {
-            log.append(seed, Ok(&completed.line));
-        }
-        if let Some(compared) = &completed.determinism {
-            self.summary.add_determinism_check(seed, compared.is_ok());
-            if let Err(reason) = compared {
-                let replay =
-                    format!("{} --check-determinism", self.sweep.reproduce_command(scenario, self.system, seed));
-                self.report_failure(SeedFailure::harness_error(seed, reason.clone(), replay), scenario)?;
-            }
-        }
-        let Some(failure) = self.sweep.expect.classify(&completed.outcome, &self.summary) else {
-            self.results.expected.push(seed);
-            return Ok(());
-        };
-        let replay = match &completed.recording {
-            Some(text) if self.runner.recordings_written.load(Ordering::Relaxed) < MAX_RECORDINGS => {
-                self.save_recording(&completed.outcome, text)?
-            }
-            _ => None,
-        };
-        let replay = replay.unwrap_or_else(|| self.sweep.reproduce_command(scenario, self.system, seed));
-        self.report_failure(SeedFailure { replay, ..failure }, scenario)
-    }
-
-    /// Writes the recording of a violation and returns the command that replays it, or `None` if the file cannot be
-    /// written.
-    fn save_recording(&mut self, outcome: &RunOutcome, text: &str) -> Result<Option<String>, CliError> {
-        let name = recording_file::file_name_from_parts((&outcome.scenario, &outcome.system, outcome.seed), "", text);
-        let path = Path::new(RECORDINGS_DIR).join(name);
-        if let Err(error) = write_atomic(&path, text) {
-            // Warn only once, because later recordings would fail in the same way.
-            self.runner.recordings_written.store(MAX_RECORDINGS, Ordering::Relaxed);
-            return self
-                .bar
-                .suspend(|| self.write_errors.warn_on_error::<String>(Err(error.into()), UNWRITABLE_DIR_HINT));
-        }
-        self.runner.recordings_written.fetch_add(1, Ordering::Relaxed);
-        Ok(Some(recording_files::format_replay_command(&path, &outcome.system)))
-    }
-
-    /// Prints a seed's failure and counts it in the progress bar.
-    fn report_failure(&mut self, failure: SeedFailure, scenario: &Scenario) -> Result<(), CliError> {
-        let terminal = &mut *self.terminal;
-        self.bar.suspend(|| terminal.print_report(&failure))?;
-        self.failure_count += u64::from(failure.counts_towards_limit());
-        self.results.failures.push(failure);
-        self.bar.set_message(progress_message(scenario, self.system, self.failure_count));
-        Ok(())
+        Ok(Err(AbortedSeed { seed, cause, reason }))
     }
 }
 

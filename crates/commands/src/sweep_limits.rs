@@ -3,7 +3,7 @@
 use super::exit_status::CliError;
 use crate::sweep_results::log::ShardInfo;
 use clap::Args;
-use schism_core::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard};
+use schism_core::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard, parse_seed};
 use schism_core::sweep::SweepControl;
 use schism_viewer::terminal_style::pluralize;
 use std::time::{Duration, Instant};
@@ -14,6 +14,9 @@ const UNBOUNDED_SEEDS: u64 = 1_000_000_000_000;
 /// The number of seeds if none are specified.
 const DEFAULT_SEEDS: u64 = 100;
 
+/// The time limit of `fuzz` if neither it nor the seeds are specified.
+const FUZZ_TIME_LIMIT: Duration = Duration::from_secs(300);
+
 /// The arguments that select a sweep's seeds and stop conditions.
 #[derive(Args, Clone)]
 pub(crate) struct SweepLimits {
@@ -21,6 +24,9 @@ pub(crate) struct SweepLimits {
     /// --time-limit or --max-failures].
     #[arg(long, env = SEEDS_ENV_VAR)]
     seeds: Option<SeedRange>,
+    /// Start at this seed instead of 0, so that an unbounded sweep does not repeat an earlier one.
+    #[arg(long, value_name = "SEED", conflicts_with = "seeds", value_parser = parse_seed)]
+    first_seed: Option<u64>,
     /// Start no new seed after this time, such as 90s, 10m or 8h.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     time_limit: Option<Duration>,
@@ -37,6 +43,11 @@ pub(crate) struct SweepLimits {
 }
 
 impl SweepLimits {
+    /// Sets the time limit of `fuzz`, unless the seeds or another time limit are given.
+    pub(crate) fn set_fuzz_default(&mut self) {
+        self.time_limit = self.time_limit.or(self.seeds.is_none().then_some(FUZZ_TIME_LIMIT));
+    }
+
     /// Returns `true` if the sweep has no last seed and ends on a time or failure limit.
     pub(crate) fn is_unbounded(&self) -> bool {
         self.seeds.is_none() && (self.time_limit.is_some() || self.failure_limit().is_some())
@@ -46,7 +57,11 @@ impl SweepLimits {
     fn all_seeds(&self) -> SeedRange {
         let shards = self.shard.map_or(1, |shard| shard.of);
         let default_count = if self.is_unbounded() { UNBOUNDED_SEEDS.saturating_mul(shards) } else { DEFAULT_SEEDS };
-        self.seeds.unwrap_or_else(|| SeedRange::with_count(default_count))
+        // The range ends early if it would exceed the largest seed.
+        let first = self.first_seed.unwrap_or(0).min(u64::MAX - 1);
+        self.seeds
+            .or(SeedRange::new(first, first.saturating_add(default_count)))
+            .expect("the range should not be empty")
     }
 
     /// Returns the seeds of this shard.
@@ -93,10 +108,7 @@ impl SweepLimits {
 }
 
 /// Parses a shard whose index may come from a job scheduler's environment variable.
-///
-/// # Errors
-/// Returns a message if the text or the variable is invalid.
-pub fn parse_shard(text: &str) -> Result<SeedShard, String> {
+fn parse_shard(text: &str) -> Result<SeedShard, String> {
     let variable = |name: &str| std::env::var(name).ok();
     resolve_job_index(text, &variable)?
         .parse()

@@ -4,14 +4,12 @@ use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
 use super::help::example;
 use super::output_file_errors::DeferredWriteErrors;
-use super::recording_files::{format_run_command, shell_quote};
-use super::seed_classification::{ExpectedVerdict, classify_log};
+use super::seed_results::{ExpectedVerdict, SeedResults};
 use super::sweep::SweepArgs;
 use super::terminal::Terminal;
 use super::warn::warn;
 use crate::report::{Report, RunReport};
-use crate::sweep_results::SweepSummary;
-use crate::sweep_results::log::{LogHeader, SeedEntry};
+use crate::sweep_results::log::SeedEntry;
 use crate::sweep_results::merge::{LogMerger, MissingShard};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use schism_core::report::atomic_file::write_atomic;
@@ -133,24 +131,22 @@ impl MergeArgs {
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
         let Some(header) = log.headers.first() else { return Err(CliError::input("no log")) };
-        let mut summary = SweepSummary::from_header(header, 0);
-        let mut results = classify_log(log, self.expect, &mut summary, &|seed| reproduce_command(header, seed));
+        let mut results = SeedResults::new(header, self.expect, log);
+        results.failures.sort_by_key(|failure| failure.report.seed);
         let mut failures = results.failures.iter().peekable();
         for (seed, entry) in &log.entries {
             if let (SeedEntry::Outcome(outcome), true) = (entry, terminal.json) {
                 terminal.line(&json_lines::to_json_line(RunReport::KIND, &**outcome))?;
             }
-            if let Some(failure) = failures.next_if(|failure| failure.seed == *seed) {
+            while let Some(failure) = failures.next_if(|failure| failure.report.seed == *seed) {
                 terminal.print_report(failure)?;
             }
         }
-        failures.try_for_each(|failure| terminal.print_report(failure))?;
-        summary.finish(Duration::ZERO, summary.seeds.saturating_add(missing));
-        results.extract_tolerated(&summary);
+        results.summary.finish(Duration::ZERO, missing);
         let mut write_errors = DeferredWriteErrors::default();
-        terminal.print_report(&summary)?;
-        self.reports.write(&summary, &results, &mut write_errors, terminal)?;
-        Ok(write_errors.final_status(self.expect.status(&summary)))
+        terminal.print_report(&results.summary)?;
+        self.reports.write(&results, &mut write_errors, terminal)?;
+        Ok(write_errors.final_status(results.status()))
     }
 }
 
@@ -168,8 +164,4 @@ fn read_log(path: &Path, merge: &mut LogMerger) -> Result<u64, CliError> {
         warn(&format!("{name}: ignoring {unreadable_lines} unreadable line(s); the disk may have been full"));
     }
     Ok(unreadable_lines)
-}
-
-fn reproduce_command(header: &LogHeader, seed: u64) -> String {
-    format_run_command(&shell_quote(&header.argument), &header.system, seed, header.sim)
 }

@@ -8,7 +8,7 @@ use super::run_options;
 use super::stop_signals::InterruptFlag;
 use schism_core::report::{json_lines, recording_file};
 use schism_core::run::{RunOptions, System, Verdict, run};
-use schism_core::scenario::Scenario;
+use schism_core::scenario::{Scenario, SystemProfile};
 use schism_core::sweep::panic_message;
 use schism_core::sweep::worker_process::{self, WorkerError, WorkerProcess};
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,8 @@ use std::process::Command;
 pub(crate) struct WorkerSetup {
     /// The scenario, as TOML.
     scenario: String,
+    /// The measurements for an adaptive scenario, which are not part of its TOML.
+    profile: Option<SystemProfile>,
     system: String,
     check_steps: u64,
     /// The worker's address space limit, in MiB.
@@ -52,7 +54,7 @@ pub(crate) struct SeedResponse {
 /// The reason why a seed produced no outcome.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum SeedError {
-    /// The simulator has reached a limit, or an external program does not work. This ends the sweep.
+    /// The simulator has reached a limit, or an external program does not work.
     External(String),
     /// The harness returned an error or panicked.
     Harness(String),
@@ -83,6 +85,7 @@ impl WorkerSetup {
         let memory_mb = memory_mb.filter(|_| system.program().is_none());
         WorkerSetup {
             scenario: scenario.to_toml(),
+            profile: scenario.profile().cloned(),
             system: system.name().into(),
             check_steps: options.budget.steps,
             memory_mb,
@@ -137,7 +140,7 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
     InterruptFlag::ignore_in_child()?;
     let setup: WorkerSetup = worker_process::read_setup_message().map_err(CliError::input)?;
     limit_memory(setup.memory_mb)?;
-    let scenario = Scenario::parse("the scenario of the sweep", &setup.scenario)?;
+    let scenario = Scenario::parse("the scenario of the sweep", &setup.scenario)?.with_profile(setup.profile);
     let system = System::from_trusted_name(&setup.system).map_err(CliError::input)?;
     let options = run_options(Some(setup.check_steps));
     worker_process::send_heartbeats();

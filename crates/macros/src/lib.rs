@@ -26,7 +26,7 @@ use syn::{Error, Expr, FnArg, ItemFn, Lit, LitInt, MetaNameValue, ReturnType, To
 /// * `isolation = "thread"`: runs all seeds in the test process. This is only correct if every task is started with
 ///   `Host::spawn`. Defaults to `"process"`.
 /// * `inconclusive = "allow"`: passes regardless of inconclusive seeds. `inconclusive = 0.1` allows up to 10% of the
-///   seeds to be inconclusive. Defaults to `"fail"`.
+///   seeds to be inconclusive for any reason. By default, the rule of `schism sweep` applies.
 /// * `nemesis = "faults = 4, max_ms = 2000, ranges = { drift_ppm = 200 }"`: overrides fields of the scenario's nemesis.
 /// * `check_steps = 5_000_000` and `check_memory_mb = 512`: limit the cost of checking one key in one run.
 #[proc_macro_attribute]
@@ -72,15 +72,14 @@ impl Parse for Arguments {
                     settings.push(quote!(.with_isolation(::schism::harness::Isolation::#isolation)));
                 }
                 (Some("inconclusive"), value) => {
-                    let inconclusive = parse_inconclusive(&value)?;
-                    settings
-                        .push(quote!(.with_inconclusive_policy(::schism::harness::InconclusivePolicy::#inconclusive)));
+                    let percent = parse_inconclusive(&value)?;
+                    settings.push(quote!(.with_inconclusive_percent(#percent)));
                 }
                 (Some("nemesis"), Lit::Str(text)) => settings.push(quote!(.with_nemesis(#text))),
                 (Some("check_steps"), Lit::Int(number)) => steps = Some(number.base10_parse::<u64>()?),
                 (Some("check_memory_mb"), Lit::Int(number)) => memory_mb = Some(number.base10_parse::<u32>()?),
                 _ => {
-                    let help = "expected scenario = \"...\", seeds = 20, isolation = \"process\", inconclusive = \"fail\", \
+                    let help = "expected scenario = \"...\", seeds = 20, isolation = \"process\", inconclusive = 0.1, \
                      nemesis = \"...\", check_steps = 5_000_000 or check_memory_mb = 512; async tests also \
                      accept nodes = 3 and service = Log::new()";
                     return Err(Error::new_spanned(argument, help));
@@ -97,13 +96,14 @@ impl Parse for Arguments {
     }
 }
 
-/// Parses the value of `inconclusive = ...` into the tokens of an `InconclusivePolicy` variant.
-fn parse_inconclusive(value: &Lit) -> syn::Result<Tokens> {
-    let help = "expected \"fail\", \"allow\", or a fraction from 0.0 to 1.0";
+/// Parses the value of `inconclusive = ...` into a percentage.
+fn parse_inconclusive(value: &Lit) -> syn::Result<u64> {
+    let help = "expected \"allow\", or a fraction from 0.0 to 1.0";
     match value {
-        Lit::Str(text) if text.value() == "fail" => Ok(quote!(Fail)),
-        Lit::Str(text) if text.value() == "allow" => Ok(quote!(Allow)),
-        Lit::Float(limit) if (0.0..=1.0).contains(&limit.base10_parse::<f64>()?) => Ok(quote!(UpTo(#limit))),
+        Lit::Str(text) if text.value() == "allow" => Ok(100),
+        Lit::Float(limit) if (0.0..=1.0).contains(&limit.base10_parse::<f64>()?) => {
+            Ok((limit.base10_parse::<f64>()? * 100.0).round() as u64)
+        }
         _ => Err(Error::new_spanned(value, help)),
     }
 }

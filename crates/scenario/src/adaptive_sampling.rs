@@ -66,6 +66,17 @@ pub(super) fn sample(base: &Scenario, swarm: &SwarmConfig, seed: u64) -> Scenari
 }
 
 impl Scenario {
+    /// Returns the measurements of the system, if the scenario is adaptive and has them.
+    pub fn profile(&self) -> Option<&SystemProfile> {
+        self.swarm.as_ref()?.profile.as_ref()
+    }
+
+    /// Sets the measurements of the system. Has no effect on a scenario without a swarm configuration.
+    #[must_use]
+    pub fn with_profile(self, profile: Option<SystemProfile>) -> Scenario {
+        Scenario { swarm: self.swarm.map(|swarm| SwarmConfig { profile, ..swarm }), ..self }
+    }
+
     /// Returns whether an adaptive scenario is left unchanged for `seed` and a system of these sizes.
     pub fn is_run_as_written(&self, seed: u64, [min_nodes, max_nodes]: [u16; 2]) -> bool {
         seed == 0 && (min_nodes..=max_nodes).contains(&(self.topology().node_count as u16))

@@ -331,7 +331,7 @@ pub struct SystemExpectation {
     /// Per-site bounds on the fraction of operations that complete in time while faults are active.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub availability: Vec<AvailabilityBound>,
-    /// Known limitations, which a sweep reports without failing.
+    /// Known limitations, which a sweep or test reports without failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tolerate: Option<SweepTolerance>,
 }
@@ -339,7 +339,7 @@ pub struct SystemExpectation {
 /// The percentage of a sweep's seeds that may hit a known limitation, rounded up to a whole number of seeds.
 ///
 /// Safety and liveness violations cannot be tolerated.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SweepTolerance {
     /// The percentage of seeds in which the system may be unavailable despite a connected majority.
@@ -465,6 +465,11 @@ impl Scenario {
     #[must_use]
     pub fn prefer_fast(self) -> Scenario {
         Scenario { sim: self.sim.or(Some(SimulatorKind::Fast)), ..self }
+    }
+
+    /// Returns `true` if each seed generates its own faults, with a nemesis or a swarm configuration.
+    pub fn is_generated(&self) -> bool {
+        self.explicit.is_none() && (self.nemesis.is_some() || self.swarm.is_some())
     }
 
     /// Returns the hosts and sites of a run.

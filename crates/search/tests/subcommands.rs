@@ -3,17 +3,6 @@
 use crate::test_dir::{SMALL, TestDir, missing_fields};
 use crate::transcript::assert_transcript;
 
-/// A nemesis for a four-second scenario.
-const FAULTS: &str = r#"
-[nemesis]
-faults = 2
-start_ms = 600
-until_ms = 3800
-min_ms = 200
-max_ms = 1500
-kinds = ["crash", "isolate", "partition"]
-"#;
-
 #[test]
 fn json_output_has_documented_fields_and_ends_with_summary() {
     let dir = TestDir::new();
@@ -25,25 +14,6 @@ fn json_output_has_documented_fields_and_ends_with_summary() {
     };
     assert_eq!(kinds("bugs cas-outside-log --measure --starts 1 --budget 4 --clean 2 --format json"), ["bug", "bugs"]);
     assert!(kinds("bugs --format json").iter().all(|kind| kind == "bug_info"));
-    dir.write("fuzzed.toml", &(SMALL.to_owned() + FAULTS));
-    let fuzzed = kinds("fuzz fuzzed.toml --system dual-primary --runs 16 --report-interval 0s --jobs 1 --format json");
-    assert_eq!(fuzzed[fuzzed.len() - 2..], ["progress", "fuzz"]);
-    assert!(fuzzed.contains(&"fuzz_failure".to_owned()));
-    assert_eq!(kinds("fuzz --system raft --runs 4 --format json"), ["profile", "fuzz"]);
-}
-
-#[test]
-fn shards_divide_a_search_whatever_the_number_of_jobs() {
-    let dir = TestDir::new();
-    let failures = |options: &str| {
-        let output = dir.run(&format!("fuzz --system vote-not-synced --format json {options}"));
-        let failures = output.lines().into_iter().filter(|line| line["kind"] == "fuzz_failure");
-        Vec::from_iter(failures.map(|line| (line["seed"].as_u64().unwrap(), line["sentence"].to_string())))
-    };
-    let mut sharded = [failures("--runs 4 --shard 1/2 --jobs 1"), failures("--runs 4 --shard 2/2 --jobs 1")].concat();
-    sharded.sort();
-    assert!(sharded.len() > 2, "{sharded:?}");
-    assert_eq!(sharded, failures("--runs 8 --jobs 2"));
 }
 
 const TABLE: &str = r#"
@@ -77,13 +47,12 @@ fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
 }
 
 #[test]
-fn invalid_table_and_fuzz_inputs_are_reported() {
+fn invalid_table_inputs_are_reported() {
     let dir = TestDir::new();
     dir.write("system.toml", &TABLE.replace("\"raft\"", "\"raff\""));
     dir.write("metric.toml", &TABLE.replace("lost_writes", "lost_write"));
     dir.write("scenario.toml", &TABLE.replace("small.toml", "smal.toml"));
     dir.write("field.toml", &TABLE.replace("seeds = 2", "seeds = 2\nseed = 3"));
-    dir.write("recorded.toml", include_str!("../../../sims/regressions/two-sites-cut-dual-primary-1.toml"));
     assert_transcript(&dir, "errors");
 }
 
@@ -95,7 +64,7 @@ fn bugs_are_shown_outside_a_checkout() {
 #[test]
 fn lists_and_help_fit_in_80_columns() {
     let dir = TestDir::new();
-    for command in ["fuzz --help", "table --help", "bugs --help", "bugs --ascii"] {
+    for command in ["table --help", "bugs --help", "bugs --ascii"] {
         let output = dir.run(command);
         assert_eq!(output.code, 0, "{command}: {}", output.err);
         assert!(output.out.lines().all(|line| line.chars().count() <= 80), "{command}: {}", output.out);
@@ -131,14 +100,9 @@ fn outputs_do_not_overwrite_inputs_and_maximal_integers_are_rejected() {
     dir.write("table.toml", table);
     dir.assert_overwrite_is_refused("table table.toml --markdown table.toml");
     dir.assert_overwrite_is_refused("table table.toml --markdown small.toml");
-    dir.write("fuzzed.toml", &(SMALL.to_owned() + FAULTS));
-    for (arguments, code) in [
-        ("table table.toml", 65),
-        ("table table.toml --seeds MAX", 64),
-        ("fuzz --seed-timeout MAX", 64),
-        ("fuzz fuzzed.toml --system dual-primary --until-failure --seed MAX --runs MAX", 1),
-        ("bugs --seed-timeout MAX", 64),
-    ] {
+    for (arguments, code) in
+        [("table table.toml", 65), ("table table.toml --seeds MAX", 64), ("bugs --seed-timeout MAX", 64)]
+    {
         let output = dir.run(&arguments.replace("MAX", &u64::MAX.to_string()));
         assert_eq!(output.code, code, "{arguments}: {}", output.err);
     }

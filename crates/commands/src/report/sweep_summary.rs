@@ -1,27 +1,41 @@
-//! Formats the summary of a sweep as text.
+//! Formats the measurements before a sweep, and its summary, as text.
 
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use super::run_outcome::{format_fault_counters, format_message_counters};
 use crate::sweep_results::SweepSummary;
 use schism_core::history::text_escaping::escape_control_chars;
+use schism_core::scenario::SystemProfile;
+use schism_core::sweep::SeedClass;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 
 /// Returns one line per kind of result. Safety, liveness and availability are reported separately.
 pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<(String, Highlight)> {
-    let mut lines = Vec::new();
-    let mut is_limitation_seen = false;
-    for (label, seeds, tolerated) in summary.verdict_counts() {
-        let is_known = seeds > 0 && tolerated > 0;
-        is_limitation_seen |= is_known;
-        let limit = if is_known { format!(" (the scenario tolerates {tolerated})") } else { String::new() };
+    let tally = &summary.tally;
+    let max_unavailable = if summary.unavailable > 0 { tally.max_unavailable() } else { 0 };
+    let limit =
+        if max_unavailable > 0 { format!(" (the scenario tolerates {max_unavailable})") } else { String::new() };
+    let line = |label: &str, seeds: u64, is_tolerated: bool, suffix: &str| {
         let highlight = match seeds {
             0 => Highlight::Good,
-            _ if seeds <= tolerated => Highlight::Warn,
+            _ if is_tolerated => Highlight::Warn,
             _ => Highlight::Bad,
         };
-        lines.push((format!("{label}: {seeds}{limit}"), highlight));
-    }
-    if let Some(tolerance) = summary.tolerate.as_ref().filter(|_| is_limitation_seen) {
+        (format!("{label}: {seeds}{suffix}"), highlight)
+    };
+    let is_known = summary.unavailable <= max_unavailable;
+    let mut lines = vec![
+        line("safety violations", summary.safety_violations, false, ""),
+        line("liveness violations", summary.liveness_failures, false, ""),
+        line("unavailable despite a connected majority", summary.unavailable, is_known, &limit),
+        line(
+            "inconclusive",
+            tally.inconclusive,
+            tally.tolerates(SeedClass::Inconclusive),
+            &tally.explain_inconclusive(),
+        ),
+    ];
+    let is_limitation_seen = max_unavailable > 0 || tally.inconclusive.min(tally.declared_inconclusive()) > 0;
+    if let Some(tolerance) = tally.rule.tolerate.as_ref().filter(|_| is_limitation_seen) {
         lines.push((format!("known limitation: {}", escape_control_chars(&tolerance.because)), Highlight::Warn));
     }
     let mut errors = Vec::new();
@@ -40,6 +54,15 @@ pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<(String, Highlight)> 
     lines
 }
 
+impl Report for SystemProfile {
+    const KIND: &str = "profile";
+
+    fn write_text(&self, text: &mut TextBuilder) {
+        text.paragraph(None, format!("measured: {self}"));
+        self.skipped_sizes.iter().for_each(|reason| text.list_item(None, reason));
+    }
+}
+
 impl Report for SweepSummary {
     const KIND: &str = "sweep";
 
@@ -47,7 +70,13 @@ impl Report for SweepSummary {
         let seeds = |number| pluralize(number, "seed");
         text.paragraph(
             None,
-            format!("{} under {}, {}{}", self.scenario, self.system, seeds(self.seeds), simulator_suffix(self.sim)),
+            format!(
+                "{} under {}, {}{}",
+                self.scenario,
+                self.system,
+                seeds(self.tally.seeds),
+                simulator_suffix(self.sim)
+            ),
         );
         verdict_lines(self).iter().for_each(|(line, highlight)| text.list_item(*highlight, line));
         let mut metric = |name: &str, value: String| {
@@ -78,6 +107,8 @@ impl Report for SweepSummary {
         let covered = covered.iter().map(|(point, seeds)| format!("{} {seeds}", point.name()));
         metric("covered", format_list("(number of seeds) ", covered));
         metric("not covered", format_list("", uncovered.iter().map(|(point, _)| point.name().into())));
+        let unmet = self.sometimes.iter().filter(|(_, count)| **count == 0);
+        unmet.for_each(|(message, _)| metric("never true", escape_control_chars(message).into_owned()));
         let pairs = self.fault_pairs_not_covered.iter().map(|pair| pair.join(" + "));
         metric("fault pairs", format_list("not covered: ", pairs));
         if self.resumed > 0 {
@@ -92,7 +123,7 @@ impl Report for SweepSummary {
             let compared = seeds(self.compared);
             metric("determinism", format!("{compared} gave the same digest when rerun in another process"));
         }
-        if self.seeds == 0 {
+        if self.tally.seeds == 0 {
             metric("result", "inconclusive: no seed ran".into());
         }
         // A merged log has no wall-clock time.

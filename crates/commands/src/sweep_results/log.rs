@@ -8,6 +8,7 @@
 use schism_core::rng::seed_range::{SeedRange, SeedShard};
 use schism_core::run::{RunOutcome, SimulatorKind};
 use schism_core::scenario::SweepTolerance;
+use schism_core::sweep::REPLACEMENT_OFFSET;
 use schism_core::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -38,6 +39,12 @@ pub(crate) struct LogHeader {
     /// The known limitations that the scenario declares for the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerate: Option<SweepTolerance>,
+    /// Whether each seed generates its own faults, so that the log may also hold replacements of its seeds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_generated: bool,
+    /// Whether random sequences were added to the scenario.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub random_sequences: bool,
     /// The first seed.
     pub first_seed: u64,
     /// The number of seeds, starting at `first_seed`.
@@ -98,7 +105,7 @@ impl LogHeader {
     }
 
     /// Returns `true` if `seed` is in the seed range.
-    pub(super) fn contains(&self, seed: u64) -> bool {
+    pub(crate) fn contains(&self, seed: u64) -> bool {
         (self.first_seed..self.end_seed()).contains(&seed)
     }
 }
@@ -276,10 +283,12 @@ impl ParsedLog {
         }
     }
 
-    /// Returns an error if none of this file's headers covers `seed`. `first_header` is the index of the file's first
-    /// header.
+    /// Returns an error if none of this file's headers covers `seed` or the seed that it replaces. `first_header` is
+    /// the index of the file's first header.
     fn ensure_covered(&self, first_header: usize, seed: u64, line: u64) -> Result<(), LogError> {
-        let is_covered = self.headers[first_header..].iter().any(|header| header.contains(seed));
+        let replaced = seed.wrapping_sub(REPLACEMENT_OFFSET);
+        let is_covered =
+            self.headers[first_header..].iter().any(|header| header.contains(seed) || header.contains(replaced));
         if is_covered { Ok(()) } else { Err(LogError::SeedWithoutHeader { line, seed }) }
     }
 
@@ -342,7 +351,7 @@ fn line_as_str(line: &[u8]) -> &str {
 
 /// Returns a header for tests.
 #[cfg(test)]
-pub(super) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
+pub(crate) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
     LogHeader {
         scenario: "split-brain".into(),
         argument: "split-brain".into(),
@@ -350,6 +359,8 @@ pub(super) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
         system: "raft".into(),
         sim: SimulatorKind::Turmoil,
         tolerate: None,
+        is_generated: false,
+        random_sequences: false,
         first_seed,
         seeds,
         check_steps: 9,

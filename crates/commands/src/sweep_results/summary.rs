@@ -1,9 +1,11 @@
 //! Aggregate statistics of a sweep.
 
-use super::log::{AbortReason, LogHeader};
+use super::log::{AbortReason, AbortedSeed, LogHeader};
 use schism_core::check::CheckName;
 use schism_core::run::{RunCounters, RunOutcome, SimulatorKind, Verdict};
-use schism_core::scenario::{CoveragePoint, SweepTolerance};
+use schism_core::scenario::CoveragePoint;
+use schism_core::shrink::FailedCheck;
+use schism_core::sweep::{SeedClass, SeedReport, SeedTally, TallyRule};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,18 +22,15 @@ pub(crate) struct SweepSummary {
     pub system: String,
     /// The simulator.
     pub sim: Option<SimulatorKind>,
-    /// The known limitations that the scenario declares for the system.
-    pub tolerate: Option<SweepTolerance>,
-    /// The number of seeds that were run.
-    pub seeds: u64,
+    /// The counts from which the verdict follows.
+    #[serde(flatten)]
+    pub tally: SeedTally,
     /// The number of seeds in which a check failed.
     pub violations: u64,
     /// The number of seeds that violate a safety property.
     pub safety_violations: u64,
     /// The number of seeds in which the system was unavailable despite a connected majority.
     pub unavailable: u64,
-    /// The number of inconclusive seeds.
-    pub inconclusive: u64,
     /// The number of seeds in which the system did not recover in time after the faults ended.
     pub liveness_failures: u64,
     /// The number of seeds in which each check failed.
@@ -50,7 +49,7 @@ pub(crate) struct SweepSummary {
     pub compared: u64,
     /// The seeds whose two runs differ, which shows that state persists between runs.
     pub differing: Vec<u64>,
-    /// The number of seeds that were requested but not run, because the sweep stopped early.
+    /// The number of seeds and replacements that did not run, because the sweep stopped early.
     pub not_run: u64,
     /// The number of seeds that ran before the sweep was resumed.
     pub resumed: u64,
@@ -75,6 +74,8 @@ pub(crate) struct SweepSummary {
     pub counters: RunCounters,
     /// The number of seeds that reached each coverage point.
     pub coverage: BTreeMap<CoveragePoint, u64>,
+    /// The number of processes that met each assertion that should be met, by message.
+    pub sometimes: BTreeMap<String, u64>,
     /// Pairs of fault kinds that both occurred in the sweep, but never in the same run. The sweep cannot have found a
     /// bug that requires both kinds.
     pub fault_pairs_not_covered: Vec<[String; 2]>,
@@ -137,58 +138,16 @@ impl SeedDistribution {
 }
 
 impl SweepSummary {
-    /// Creates an empty summary.
-    pub(crate) fn new(scenario: &str, system: &str, jobs: usize) -> SweepSummary {
-        SweepSummary {
-            scenario: scenario.into(),
-            system: system.into(),
-            jobs,
-            profile: PROFILE,
-            ..SweepSummary::default()
-        }
-    }
-
     /// Creates an empty summary for the sweep that `header` describes.
-    pub(crate) fn from_header(header: &LogHeader, jobs: usize) -> SweepSummary {
-        let LogHeader { scenario, system, sim, tolerate, .. } = header;
-        SweepSummary { sim: Some(*sim), tolerate: tolerate.clone(), ..SweepSummary::new(scenario, system, jobs) }
+    pub(crate) fn new(header: &LogHeader, expects_violation: bool) -> SweepSummary {
+        let LogHeader { scenario, system, sim, tolerate, is_generated, .. } = header.clone();
+        let tally = SeedTally::new(TallyRule { is_generated, expects_violation, tolerate });
+        SweepSummary { scenario, system, sim: Some(sim), tally, profile: PROFILE, ..SweepSummary::default() }
     }
 
-    /// Returns the number of seeds that may be unavailable despite a connected majority.
-    pub(crate) fn max_unavailable(&self) -> u64 {
-        self.tolerated_count(|tolerance| tolerance.unavailable_percent)
-    }
-
-    /// Returns the maximum number of inconclusive seeds that the sweep tolerates. At least one seed must be conclusive.
-    pub(crate) fn max_inconclusive(&self) -> u64 {
-        self.tolerated_count(|tolerance| tolerance.inconclusive_percent).min(self.seeds.saturating_sub(1))
-    }
-
-    fn tolerated_count(&self, percent: fn(&SweepTolerance) -> u64) -> u64 {
-        self.seeds.saturating_mul(self.tolerate.as_ref().map_or(0, percent)).div_ceil(100)
-    }
-
-    /// Returns `true` if a check failed beyond what the scenario tolerates.
-    pub(crate) fn has_failures(&self) -> bool {
-        self.safety_violations + self.liveness_failures > 0 || self.unavailable > self.max_unavailable()
-    }
-
-    /// Returns a row for each category of seeds that did not pass. A row holds the category's label, its number of
-    /// seeds, and the maximum number tolerated.
-    pub(crate) fn verdict_counts(&self) -> [(&'static str, u64, u64); 4] {
-        [
-            ("safety violations", self.safety_violations, 0),
-            ("liveness violations", self.liveness_failures, 0),
-            ("unavailable despite a connected majority", self.unavailable, self.max_unavailable()),
-            ("inconclusive", self.inconclusive, self.max_inconclusive()),
-        ]
-    }
-
-    /// Adds the outcome of one seed to the totals.
-    pub(crate) fn add(&mut self, outcome: &RunOutcome) {
-        self.seeds += 1;
+    /// Adds the outcome of one seed to the totals, and returns the report on it.
+    pub(crate) fn add(&mut self, outcome: &RunOutcome) -> SeedReport {
         self.violations += u64::from(outcome.verdict == Verdict::Violation);
-        self.inconclusive += u64::from(outcome.verdict == Verdict::Inconclusive);
         self.safety_violations += u64::from(outcome.safety_violations().next().is_some());
         self.liveness_failures += u64::from(outcome.liveness_violations().next().is_some());
         for (check, status) in &outcome.properties.0 {
@@ -201,6 +160,10 @@ impl SweepSummary {
         }
         for (point, count) in &outcome.coverage {
             *self.coverage.entry(*point).or_default() += u64::from(*count > 0);
+        }
+        for (message, count) in &outcome.sometimes {
+            let total = self.sometimes.entry(message.clone()).or_default();
+            *total = total.saturating_add(*count);
         }
         self.fault_kind_sets.insert(outcome.fault_kinds.clone());
         self.acked += outcome.acked;
@@ -228,30 +191,28 @@ impl SweepSummary {
         ] {
             self.metric_values.entry(name).or_default().push(value);
         }
+        self.tally.add(
+            outcome.seed,
+            &FailedCheck::from_violations(&outcome.violations),
+            &outcome.inconclusive_reasons(),
+        )
     }
 
-    /// Adds a seed that was aborted without an outcome.
-    pub(crate) fn add_aborted(&mut self, cause: AbortReason) {
-        self.seeds += 1;
+    /// Adds a seed that was aborted without an outcome, and returns the report on it.
+    pub(crate) fn add_aborted(&mut self, AbortedSeed { seed, cause, reason }: &AbortedSeed) -> SeedReport {
+        self.tally.add_aborted(*seed);
         match cause {
             AbortReason::HarnessError => self.panics += 1,
             AbortReason::Crashed => self.worker_crashes += 1,
             AbortReason::TimedOut => self.hangs += 1,
         }
-    }
-
-    /// Adds the result of a seed's determinism check.
-    pub(crate) fn add_determinism_check(&mut self, seed: u64, is_same: bool) {
-        self.compared += 1;
-        if !is_same {
-            self.differing.push(seed);
-        }
+        SeedReport::new(*seed, SeedClass::HarnessError, reason.clone())
     }
 
     /// Records that the seeds added so far ran before the sweep was resumed. These seeds are excluded from the
     /// throughput figures.
     pub(crate) fn mark_resumed(&mut self) {
-        (self.resumed, self.resumed_ns) = (self.seeds, self.simulated_ns);
+        (self.resumed, self.resumed_ns) = (self.tally.seeds, self.simulated_ns);
     }
 
     /// Returns the simulated seconds since the sweep was started or resumed.
@@ -265,14 +226,15 @@ impl SweepSummary {
         self.panics + self.hangs + self.worker_crashes + self.differing.len() as u64
     }
 
-    /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds.
-    pub(crate) fn finish(&mut self, wall: Duration, requested: u64) {
-        self.not_run = requested.saturating_sub(self.seeds);
+    /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds that
+    /// did not run.
+    pub(crate) fn finish(&mut self, wall: Duration, missing: u64) {
+        self.not_run = missing.saturating_add(self.tally.pending.len() as u64);
         self.differing.sort_unstable();
         self.simulated_s = self.simulated_ns as f64 / 1e9;
         self.wall_s = wall.as_secs_f64();
         self.seeds_per_minute =
-            if wall.is_zero() { 0.0 } else { (self.seeds - self.resumed) as f64 * 60.0 / self.wall_s };
+            if wall.is_zero() { 0.0 } else { (self.tally.seeds - self.resumed) as f64 * 60.0 / self.wall_s };
         self.fault_pairs_not_covered = uncovered_pairs(&self.fault_kind_sets);
         self.per_seed = self
             .metric_values
@@ -293,27 +255,30 @@ fn uncovered_pairs(sets: &BTreeSet<BTreeSet<String>>) -> Vec<[String; 2]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sweep_results::log::test_header;
     use crate::test_fixtures;
     use schism_core::check::Violation;
 
+    fn aborted(cause: AbortReason) -> AbortedSeed {
+        AbortedSeed { seed: 0, cause, reason: String::new() }
+    }
+
     #[test]
     fn summary_counts_seeds_by_result() {
-        let mut summary = SweepSummary::new("split-brain", "dual-primary", 2);
+        let mut summary = SweepSummary::new(&test_header(0, 9), false);
         let mut failing = RunOutcome { leader_changes: 0, ..test_fixtures::failing_run().outcome };
         failing.violations.retain(|violation| violation.check == CheckName::SplitBrain);
-        (0..3).for_each(|_| summary.add(&failing));
+        (0..3).for_each(|_| drop(summary.add(&failing)));
         let mut passing = RunOutcome { leader_changes: 1, ..test_fixtures::passing_outcome(3) };
         passing.violations.push(Violation { check: CheckName::Liveness, certificate: Default::default() });
         summary.add(&passing);
-        summary.add_aborted(AbortReason::HarnessError);
-        summary.add_aborted(AbortReason::TimedOut);
-        summary.add_aborted(AbortReason::Crashed);
-        summary.add_determinism_check(2, true);
-        summary.add_determinism_check(1, false);
-        summary.finish(Duration::from_secs(2), 9);
-        assert_eq!((summary.worker_crashes, summary.compared, summary.not_run), (1, 2, 2));
-        assert_eq!((summary.differing.as_slice(), summary.harness_errors()), ([1].as_slice(), 4));
-        assert_eq!((summary.seeds, summary.violations, summary.panics, summary.hangs), (7, 3, 1, 1));
+        summary.add_aborted(&aborted(AbortReason::HarnessError));
+        summary.add_aborted(&aborted(AbortReason::TimedOut));
+        summary.add_aborted(&aborted(AbortReason::Crashed));
+        summary.differing.push(1);
+        summary.finish(Duration::from_secs(2), 2);
+        assert_eq!((summary.worker_crashes, summary.harness_errors(), summary.not_run), (1, 4, 2));
+        assert_eq!((summary.tally.seeds, summary.violations, summary.panics, summary.hangs), (7, 3, 1, 1));
         assert_eq!(summary.liveness_failures, 1);
         assert_eq!(summary.checks, BTreeMap::from([(CheckName::SplitBrain, 3), (CheckName::Liveness, 1)]));
         assert_eq!(summary.properties[&CheckName::SplitBrain], BTreeMap::from([("held", 1), ("violated", 3)]));
@@ -325,14 +290,14 @@ mod tests {
 
     #[test]
     fn speed_of_resumed_sweep_excludes_earlier_seeds() {
-        let mut summary = SweepSummary::new("split-brain", "raft", 2);
+        let mut summary = SweepSummary::new(&test_header(0, 3), false);
         let outcome = test_fixtures::passing_outcome(3);
         summary.add(&outcome);
-        summary.add_aborted(AbortReason::TimedOut);
+        summary.add_aborted(&aborted(AbortReason::TimedOut));
         summary.mark_resumed();
         summary.add(&outcome);
-        summary.finish(Duration::from_secs(1), 3);
-        assert_eq!((summary.seeds, summary.resumed, summary.seeds_per_minute), (3, 2, 60.0));
+        summary.finish(Duration::from_secs(1), 0);
+        assert_eq!((summary.tally.seeds, summary.resumed, summary.seeds_per_minute), (3, 2, 60.0));
         assert_eq!(summary.simulated_since_resume_s() * 2.0, summary.simulated_s);
     }
 

@@ -2,6 +2,7 @@
 
 mod determinism_check;
 mod exit_codes_and_json;
+mod fuzz;
 mod readme_transcript;
 mod replay;
 mod replay_batch;

@@ -334,11 +334,11 @@ fn interrupted_sweep_prints_summary() {
 #[test]
 fn sweep_stops_when_stdout_is_closed() {
     let dir = TestDir::new();
-    let mut command = dir.command("sweep small.toml --system dual-primary --seeds 1000000");
+    let mut command = dir.command("sweep small.toml --system dual-primary --seeds 1000000 --format json");
     let mut sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();
     BufReader::new(sweep.stdout.take().unwrap()).read_line(&mut line).unwrap();
-    assert!(line.starts_with("seed "), "failures should be printed immediately: {line}");
+    assert!(line.contains(r#""kind":"failure""#), "failures should be printed immediately: {line}");
     let output = CommandOutput::from(sweep.wait_with_output().unwrap());
     assert_eq!((output.code, output.err.as_str()), (1, ""));
 }

@@ -1,7 +1,7 @@
 //! The results of a run.
 
-use super::inconclusive::InconclusiveReason;
 use super::inconclusive::required_leader::reported_leaders;
+use super::inconclusive::{InconclusiveReason, UnmetRequirement};
 use super::plan::RunPlan;
 use super::property_table::{PropertyTable, Verdict};
 use crate::check::{CheckName, Violation};
@@ -224,6 +224,9 @@ pub struct RunOutcome {
     pub violations: Vec<Violation>,
     /// The reasons why the run is inconclusive, if any.
     pub inconclusive: Vec<String>,
+    /// The requirement that each entry of `inconclusive` concerns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmet_requirements: Vec<UnmetRequirement>,
     /// Whether a result that depends on timing was discarded because the machine was overloaded. Set only for real
     /// processes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -303,6 +306,7 @@ impl RunOutcome {
         self.properties.apply(reasons, self.model, &self.violations);
         self.verdict = self.properties.verdict();
         self.inconclusive = reasons.iter().map(|reason| reason.message.clone()).collect();
+        self.unmet_requirements = reasons.iter().map(|reason| reason.requirement).collect();
         self.converged = self.properties.has_held(CheckName::Convergence);
         self.linearizable = self.properties.has_held(CheckName::Linearizability);
     }
@@ -328,6 +332,19 @@ impl RunOutcome {
     /// Returns `true` if the run exercised the system enough for the absence of violations to be meaningful.
     pub fn is_conclusive(&self) -> bool {
         self.inconclusive.is_empty()
+    }
+
+    /// Returns the reasons for an inconclusive verdict. There is at least one, and none for any other verdict.
+    pub fn inconclusive_reasons(&self) -> Vec<InconclusiveReason> {
+        let reasons = self.unmet_requirements.iter().zip(&self.inconclusive);
+        let reasons = Vec::from_iter(reasons.map(|(unmet, message)| InconclusiveReason::new(*unmet, message.clone())));
+        match self.verdict {
+            Verdict::Pass | Verdict::Violation => Vec::new(),
+            Verdict::Inconclusive if reasons.is_empty() => {
+                vec![InconclusiveReason::new(UnmetRequirement::Evidence(self.model), "no property was checked".into())]
+            }
+            Verdict::Inconclusive => reasons,
+        }
     }
 
     /// Returns the names of the failed checks, sorted and without duplicates.

@@ -356,6 +356,7 @@ impl CheckInput<'_> {
                 .map(|call| call.name.to_owned())
                 .collect(),
             hardware_randomness: self.output.limits.has_hardware_randomness,
+            unmet_requirements: Vec::new(),
             liveness,
             digest: digest::compute(""),
             // Hash the JSON form, because postcard cannot encode flattened fields.

@@ -1,12 +1,20 @@
-//! Runs many seeds in parallel, isolated from each other.
+//! Runs many seeds in parallel, and turns their results into one verdict.
+//!
+//! `schism sweep` and `#[schism::test]` both run their seeds with [`sweep_unordered`], and add each result to a
+//! [`SeedTally`], which returns a [`SeedReport`] for the seed and the verdict on all of them.
 //!
 //! A panic or hang affects only its own seed: panics are caught, and a thread that exceeds the timeout is abandoned and
 //! replaced. To also survive an abort, a stack overflow or memory exhaustion, run the seeds in child processes with a
 //! [`WorkerPool`](worker_pool::WorkerPool).
 
+mod seed_report;
 pub mod stderr_tail;
+mod tally;
 pub mod worker_pool;
 pub mod worker_process;
+
+pub use seed_report::{SeedClass, SeedReport, Symptom};
+pub use tally::{REPLACEMENT_OFFSET, SeedTally, TallyRule};
 
 use crate::host::lock;
 use crate::rng::seed_range::SeedRange;
@@ -51,10 +59,12 @@ struct WorkerSlot {
 }
 
 /// An instruction to continue or end a sweep.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SweepControl {
     /// Continue with the next seed.
     Continue,
+    /// Run this replacement seed next, even if the sweep is finishing. Only `on_result` may return this.
+    Replace(u64),
     /// Start no more seeds, and wait for the running ones.
     Finish,
     /// Return within 100 ms, abandoning the running seeds.
@@ -64,19 +74,21 @@ pub enum SweepControl {
 /// The seeds that have not started yet.
 struct SeedQueue {
     seeds: Peekable<Box<dyn Iterator<Item = u64> + Send>>,
+    /// The seeds that start before all others, even if the queue is closed.
+    replacements: Vec<u64>,
     started: u64,
     is_closed: bool,
 }
 
 impl SeedQueue {
     fn take(&mut self) -> Option<u64> {
-        let seed = if self.is_closed { None } else { self.seeds.next() };
+        let seed = self.replacements.pop().or_else(|| if self.is_closed { None } else { self.seeds.next() });
         self.started += u64::from(seed.is_some());
         seed
     }
 
     fn is_empty(&mut self) -> bool {
-        self.is_closed || self.seeds.peek().is_none()
+        self.replacements.is_empty() && (self.is_closed || self.seeds.peek().is_none())
     }
 }
 
@@ -110,7 +122,7 @@ where
 /// Like [`sweep`], but reports results in completion order.
 ///
 /// `poll_control` is called at least ten times per second, and `on_result` once per seed. Either can end the sweep.
-/// After [`SweepControl::Finish`], only [`SweepControl::Stop`] has any further effect. Every completed seed is passed
+/// After [`SweepControl::Finish`], the sweep cannot be continued. Every completed seed is passed
 /// to `on_result`, unless `on_result` itself stops the sweep.
 pub fn sweep_unordered<T, F>(
     seeds: impl Iterator<Item = u64> + Send + 'static,
@@ -126,7 +138,8 @@ pub fn sweep_unordered<T, F>(
     // A worker starts its next seed only once its last result has been handled, which may end the sweep.
     let (results, receiver) = sync_channel(0);
     let seeds: Box<dyn Iterator<Item = u64> + Send> = Box::new(seeds);
-    let queue = Mutex::new(SeedQueue { seeds: seeds.peekable(), started: 0, is_closed: false });
+    let queue =
+        Mutex::new(SeedQueue { seeds: seeds.peekable(), replacements: Vec::new(), started: 0, is_closed: false });
     let shared = Arc::new(SweepState { job, queue, results });
     let mut slots: Vec<Arc<Mutex<WorkerSlot>>> = (0..jobs).map(|_| spawn_worker(&shared)).collect();
     // Poll often enough to detect a hang within a quarter of the timeout, and to stop promptly.
@@ -155,6 +168,9 @@ pub fn sweep_unordered<T, F>(
             completed_count += 1;
             match on_result(seed, result) {
                 SweepControl::Continue => {}
+                // Nothing may start after a stop.
+                SweepControl::Replace(_) if next == SweepControl::Stop => {}
+                SweepControl::Replace(seed) => lock(&shared.queue).replacements.push(seed),
                 SweepControl::Finish => lock(&shared.queue).is_closed = true,
                 SweepControl::Stop => {
                     lock(&shared.queue).is_closed = true;
@@ -324,6 +340,17 @@ mod tests {
         lock(&started).sort_unstable();
         assert_eq!(ended, *lock(&started));
         assert!((6..=6 + LONG_TIMEOUT.jobs).contains(&ended.len()), "{ended:?}");
+    }
+
+    #[test]
+    fn replacement_runs_even_if_the_sweep_is_finishing() {
+        let (mut ended, both_started) = (Vec::new(), std::sync::Barrier::new(2));
+        let job = move |seed| seed == 9 || both_started.wait().is_leader();
+        sweep_unordered(0..2, &LONG_TIMEOUT, job, &|| SweepControl::Continue, |seed, _| {
+            ended.push(seed);
+            if ended.len() == 2 { SweepControl::Replace(9) } else { SweepControl::Finish }
+        });
+        assert_eq!(ended[2..], [9]);
     }
 
     #[test]

@@ -83,7 +83,7 @@ impl Responsibility {
         use UnmetRequirement::*;
         match requirement {
             // A program that never changes its leader misses `SecondLeader` under every seed, and so runs out of seeds.
-            _ if requirement.depends_on_seed() => Responsibility::Grader,
+            SecondLeader | Coverage(_) | FaultExercised | RequiredLeader => Responsibility::Grader,
             CheckerBudget => Responsibility::Grader,
             // `FaultEffective` means that a fault cannot affect this program at all, not that one missed by chance.
             RoleReported | FaultEffective | Determinism => Responsibility::Program,

@@ -1,19 +1,15 @@
 //! The subcommands that this crate adds to `schism`.
 
 mod comparison_table;
-mod fuzz;
 mod injected_bugs;
 
 use clap::Subcommand;
 use schism_commands::help::example;
 use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
 
-/// Subcommands for fuzzing, bug detection and comparison tables.
+/// Subcommands for bug detection and comparison tables.
 #[derive(Subcommand)]
 pub enum SearchCommand {
-    /// Search for failures, with faults that are scaled to the system.
-    #[command(after_help = example("fuzz chaos --system raft --time-limit 5m"))]
-    Fuzz(fuzz::FuzzArgs),
     /// Compare systems across the scenarios listed in a table file.
     #[command(after_help = example("table sims/tables/replication-designs.toml --seeds 5"))]
     Table(comparison_table::TableArgs),
@@ -25,7 +21,6 @@ pub enum SearchCommand {
 impl CliExtension for SearchCommand {
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
-            SearchCommand::Fuzz(command) => command.run(terminal),
             SearchCommand::Table(command) => command.run(terminal),
             SearchCommand::Bugs(command) => command.run(terminal),
         }

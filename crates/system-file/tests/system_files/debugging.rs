@@ -135,9 +135,10 @@ fn replay_stops_to_copy_data_and_to_inspect_a_process() {
 #[test]
 fn search_needs_no_scenario_and_its_failure_shrinks() {
     let (dir, broken) = (write_store(""), "store.toml:bug=no-directory-sync");
-    assert_prints(&dir, "fuzz --system store.toml --runs 2", 0, "1 node");
-    let found = assert_prints(&dir, &format!("fuzz --system {broken} --until-failure --runs 20"), 1, "linearizability");
-    let file = found.split(' ').find(|word| word.contains("-fuzz-")).unwrap();
+    assert_prints(&dir, "fuzz --system store.toml --seeds 1..3", 0, "1 node");
+    let found =
+        assert_prints(&dir, &format!("fuzz --system {broken} --until-failure --seeds 1..21"), 1, "linearizability");
+    let file = found.split(' ').find(|word| word.starts_with("target/schism/")).unwrap();
     let shrunk =
         assert_prints(&dir, &format!("shrink {file} --system {broken} --format json"), 0, r#""faults_after":1,"#);
     let operations = shrunk.split(r#""operations_after":"#).nth(1).and_then(|rest| rest.split(',').next()).unwrap();
@@ -146,16 +147,15 @@ fn search_needs_no_scenario_and_its_failure_shrinks() {
 
 #[test]
 fn search_detects_a_program_that_depends_on_the_machine() {
-    let (dir, command) = (write_store(""), "fuzz listed.toml --system store.toml --runs 4");
+    let (dir, command) = (write_store(""), "fuzz listed.toml --system store.toml --seeds 4");
     let input = dir.path().join("input");
     let delay =
         format!("__import__('time').sleep(os.path.getsize('{}') % 97 / 1000); self.end_headers()", input.display());
     edit(&dir, "server.py", "self.end_headers()", &delay);
     let mut file = std::fs::File::create(input).unwrap();
-    assert_prints(&dir, command, 0, "no failures");
+    assert_prints(&dir, command, 0, "gave the same digest");
     std::thread::scope(|scope| {
-        let search = scope
-            .spawn(|| assert_prints(&dir, command, 70, "1 run differed, so failures may not replay; `run --seed 4"));
+        let search = scope.spawn(|| assert_prints(&dir, command, 70, "1 seed not deterministic"));
         while !search.is_finished() {
             std::io::Write::write_all(&mut file, b".").unwrap();
             std::thread::sleep(std::time::Duration::from_millis(1));

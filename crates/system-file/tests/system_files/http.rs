@@ -111,7 +111,7 @@ fn parameters_are_part_of_the_name_in_every_command() {
     assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM}"), 0, "pass");
     assert_prints(&dir, &format!("sweep calm.toml --system {SYSTEM} --set bug=blind-cas --seeds 1"), 1, &broken);
     assert_prints(&dir, &format!("compare calm.toml --systems raft,{SYSTEM},{broken}"), 1, "linearizable yes yes no");
-    assert_prints(&dir, &format!("fuzz calm.toml --system {broken} --until-failure --runs 8"), 1, "first at run 0");
+    assert_prints(&dir, &format!("fuzz calm.toml --system {broken} --until-failure --jobs 1"), 1, "seed 0: ");
     let table = "title = ''\ntext = ''\nseeds = 1\nmetrics = ['anomalies']\nscenarios = [{ name = '../calm.toml' }]\n\
                  systems = [{ name = 'http_store.toml:bug=blind-cas' }]";
     std::fs::write(dir.path().join("store/table.toml"), table).unwrap();

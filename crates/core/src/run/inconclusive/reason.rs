@@ -68,15 +68,4 @@ impl UnmetRequirement {
             _ => CheckName::FaultCoverage,
         }
     }
-
-    /// Returns `true` if a run can miss this requirement by chance, so that another seed may meet it.
-    pub fn depends_on_seed(self) -> bool {
-        matches!(
-            self,
-            UnmetRequirement::SecondLeader
-                | UnmetRequirement::Coverage(_)
-                | UnmetRequirement::FaultExercised
-                | UnmetRequirement::RequiredLeader
-        )
-    }
 }

@@ -1,0 +1,52 @@
+//! Tests of `fuzz`, and of the parts of `sweep` that serve a search for failures.
+
+use super::test_dir::{TestDir, missing_fields};
+use serde_json::Value;
+
+#[test]
+fn fuzz_is_a_sweep_of_service_on_the_fast_simulator() {
+    let dir = TestDir::new();
+    let options = "--system primary-backup-async --seeds 1..3 --determinism-samples 0 --format json";
+    let lines = dir.run(&format!("fuzz {options} --out fuzz.jsonl")).lines();
+    lines.iter().for_each(|line| assert_eq!(missing_fields(line), Vec::<String>::new(), "{line}"));
+    assert_eq!([&lines[0]["kind"], &lines[lines.len() - 1]["kind"]], ["profile", "sweep"]);
+    dir.run(&format!("sweep service --sim fast {options} --out sweep.jsonl"));
+    assert_eq!(dir.read("fuzz.jsonl"), dir.read("sweep.jsonl"));
+    let alone = dir.run("run service --sim fast --system primary-backup-async --seed 2 --format json").last();
+    assert!(dir.read("fuzz.jsonl").contains(alone["digest"].as_str().unwrap()), "`run` should repeat a seed");
+}
+
+#[test]
+fn search_starts_at_its_first_seed_and_stops_at_a_limit() {
+    let dir = TestDir::new();
+    let output = dir.run("fuzz small.toml --system dual-primary --first-seed 70 --until-failure --jobs 1");
+    assert!(output.code == 1 && output.out.starts_with("seed 70: "), "{}{}", output.out, output.err);
+    assert_eq!(dir.run("fuzz small.toml --time-limit 0s --jobs 1 --first-seed 0xffffffffffffffff").err, "");
+}
+
+#[test]
+fn only_the_first_seeds_with_a_symptom_are_shown_and_recorded() {
+    let dir = TestDir::new();
+    let output = dir.run("fuzz brief.toml --system dual-primary --seeds 6 --jobs 1 --out log.jsonl");
+    let text = Vec::from_iter(output.out.split_whitespace()).join(" ");
+    let counts = ["schism replay ", "counted, but not shown", "safety violations: 6"].map(|s| text.matches(s).count());
+    assert_eq!(counts, [3, 1, 1], "{}", output.out);
+    assert_eq!(std::fs::read_dir(dir.path("target/schism")).unwrap().count(), 3);
+    let is_failure = |line: &Value| line["kind"] == "failure";
+    assert_eq!(dir.run("sweep merge log.jsonl --format json").lines().into_iter().filter(is_failure).count(), 6);
+}
+
+#[test]
+fn random_sequences_change_a_run_and_the_printed_command_repeats_it() {
+    let dir = TestDir::new();
+    let sweep = "fuzz small.toml --seeds 1 --random-sequences --expect violation --out log.jsonl --format json";
+    let failure = dir.run(sweep).lines().remove(0);
+    let command = failure["replay"].as_str().unwrap().strip_prefix("schism ").unwrap();
+    let is_logged = |command: &str| {
+        let outcome = dir.run(&format!("{command} --out recorded.toml --format json")).last();
+        dir.read("log.jsonl").contains(outcome["digest"].as_str().unwrap())
+    };
+    assert!(is_logged(command) && !is_logged(&command.replace("--random-sequences", "")), "{command}");
+    let refused = dir.run("fuzz recorded.toml --random-sequences");
+    assert!(refused.code == 64 && refused.err.contains("it is a recording"), "{}", refused.err);
+}

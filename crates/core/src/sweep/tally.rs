@@ -1,0 +1,279 @@
+//! The rule that turns the results of many seeds into one verdict.
+//!
+//! 1. One unexpected result is a violation, except for unavailability that the scenario tolerates.
+//! 2. If the scenario generates its faults, a seed that is inconclusive by chance is counted, and replaced once by the
+//!    seed that is [`REPLACEMENT_OFFSET`] higher. Up to [`CHANCE_PERCENT`] of the seeds may be inconclusive in this way.
+//! 3. Other inconclusive seeds are allowed only as far as the scenario tolerates them.
+//!
+//! Percentages refer to all seeds that ran, and are rounded up. At least one seed must be conclusive. The verdict
+//! depends only on the set of results, so it is the same for any number of jobs, shards or interruptions.
+
+use super::seed_report::{SeedClass, SeedReport};
+use crate::check::CheckName;
+use crate::run::{InconclusiveReason, UnmetRequirement, Verdict};
+use crate::scenario::SweepTolerance;
+use schism_scenario::shrink::{FailedCheck, join_check_names};
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// The percentage of the seeds that may be inconclusive by chance. Correct systems typically have about 1 %.
+const CHANCE_PERCENT: u64 = 5;
+
+/// The distance, modulo 2^64, from a seed to its replacement. No sweep is this long, so no shard runs another's seed.
+pub const REPLACEMENT_OFFSET: u64 = 1_000_000_000_000_000_000;
+
+/// The parameters of the rule.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct TallyRule {
+    /// Whether each seed generates its own faults.
+    #[serde(skip)]
+    pub is_generated: bool,
+    /// Whether every seed should have a violation.
+    #[serde(skip)]
+    pub expects_violation: bool,
+    /// The known limitations that the scenario declares for the system.
+    pub tolerate: Option<SweepTolerance>,
+}
+
+/// The counts of seeds from which the verdict follows. Field names are those of a `sweep` in the JSON output.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct SeedTally {
+    /// The parameters of the rule.
+    #[serde(flatten)]
+    pub rule: TallyRule,
+    /// The number of seeds that ran, including replacements.
+    pub seeds: u64,
+    /// The number of inconclusive seeds, for any reason.
+    pub inconclusive: u64,
+    /// The number of inconclusive seeds that have a replacement.
+    pub replaced: u64,
+    /// The replacements that have not run yet.
+    #[serde(skip)]
+    pub pending: BTreeSet<u64>,
+    #[serde(skip)]
+    not_by_chance: u64,
+    #[serde(skip)]
+    unavailable: u64,
+    #[serde(skip)]
+    unexpected: u64,
+}
+
+/// Returns `true` if a run can miss `requirement` only because of the faults and the workload that it generated. If the
+/// system or the scenario is the cause instead, too many seeds miss it.
+fn is_chance(requirement: UnmetRequirement) -> bool {
+    use UnmetRequirement::*;
+    match requirement {
+        // To replace the runs that exceed a budget would discard the most complex ones, in which violations are likeliest.
+        CheckerBudget | Evidence(CheckName::ConnectedMajority) => false,
+        Determinism | RoleReported => false,
+        SecondLeader | RequiredLeader | Coverage(_) | FaultExercised | FaultEffective => true,
+        Acknowledgements | Evidence(_) => true,
+    }
+}
+
+impl SeedTally {
+    /// Creates an empty tally.
+    pub fn new(rule: TallyRule) -> SeedTally {
+        SeedTally { rule, ..SeedTally::default() }
+    }
+
+    /// Adds a run in which the checks `failed` failed, or that is inconclusive for `reasons`, or that passed if both
+    /// are empty. A replacement must be added after the seed that it replaces.
+    pub fn add(&mut self, seed: u64, failed: &[FailedCheck], reasons: &[InconclusiveReason]) -> SeedReport {
+        let (class, reason) = self.classify(failed, reasons);
+        let is_replacement = self.pending.remove(&seed);
+        let is_replaced = class == SeedClass::InconclusiveByChance && !is_replacement;
+        let replaced_by = is_replaced.then(|| seed.wrapping_add(REPLACEMENT_OFFSET));
+        self.pending.extend(replaced_by);
+        self.seeds += 1;
+        self.replaced += u64::from(is_replaced);
+        self.inconclusive += u64::from(matches!(class, SeedClass::Inconclusive | SeedClass::InconclusiveByChance));
+        self.not_by_chance += u64::from(class == SeedClass::Inconclusive);
+        self.unavailable += u64::from(class == SeedClass::Unavailable);
+        self.unexpected += u64::from(class == SeedClass::Unexpected);
+        let checks = failed.iter().map(|failed| failed.check.clone()).collect();
+        let explanation = failed.first().map(|failed| failed.explanation.clone()).unwrap_or_default();
+        SeedReport { seed, class, reason, checks, explanation, replaced_by }
+    }
+
+    /// Adds a seed that ended without a verdict. The caller must report an error instead of the tally's verdict.
+    pub fn add_aborted(&mut self, seed: u64) {
+        self.pending.remove(&seed);
+        self.seeds += 1;
+    }
+
+    fn classify(&self, failed: &[FailedCheck], reasons: &[InconclusiveReason]) -> (SeedClass, String) {
+        let TallyRule { is_generated, expects_violation, tolerate } = &self.rule;
+        if failed.is_empty() && !reasons.is_empty() {
+            let is_by_chance = *is_generated && reasons.iter().all(|reason| is_chance(reason.requirement));
+            let class = if is_by_chance { SeedClass::InconclusiveByChance } else { SeedClass::Inconclusive };
+            let messages = Vec::from_iter(reasons.iter().map(|reason| reason.message.as_str()));
+            return (class, format!("inconclusive: {}", messages.join("; ")));
+        }
+        let is_known = tolerate.as_ref().is_some_and(|tolerance| tolerance.unavailable_percent > 0)
+            && failed.iter().all(|failed| failed.check == CheckName::ConnectedMajority.name());
+        match (!failed.is_empty(), expects_violation) {
+            (true, true) | (false, false) => (SeedClass::Expected, String::new()),
+            (false, true) => (SeedClass::Unexpected, "no violation".into()),
+            (true, false) if is_known => {
+                (SeedClass::Unavailable, "unavailable despite a connected majority (known limitation)".into())
+            }
+            (true, false) => (SeedClass::Unexpected, join_check_names(failed)),
+        }
+    }
+
+    /// Returns the verdict on all seeds. [`Verdict::Violation`] stands for any unexpected result.
+    pub fn verdict(&self) -> Verdict {
+        if !self.tolerates(SeedClass::Unexpected) || !self.tolerates(SeedClass::Unavailable) {
+            Verdict::Violation
+        } else if self.seeds == 0 || !self.pending.is_empty() || !self.tolerates(SeedClass::Inconclusive) {
+            Verdict::Inconclusive
+        } else {
+            Verdict::Pass
+        }
+    }
+
+    /// Returns `true` if the seeds of `class` are few enough for a pass.
+    pub fn tolerates(&self, class: SeedClass) -> bool {
+        let has_few_inconclusive = self.inconclusive <= self.max_inconclusive();
+        match class {
+            SeedClass::Expected => true,
+            SeedClass::Unexpected => self.unexpected == 0,
+            SeedClass::Unavailable => self.unavailable <= self.max_unavailable(),
+            SeedClass::Inconclusive => has_few_inconclusive && self.not_by_chance <= self.declared_inconclusive(),
+            SeedClass::InconclusiveByChance => has_few_inconclusive,
+            SeedClass::HarnessError => false,
+        }
+    }
+
+    /// Returns the number of seeds that may be unavailable despite a connected majority.
+    pub fn max_unavailable(&self) -> u64 {
+        self.share(self.rule.tolerate.as_ref().map_or(0, |tolerance| tolerance.unavailable_percent))
+    }
+
+    /// Returns the number of seeds that the scenario allows to be inconclusive for any reason.
+    pub fn declared_inconclusive(&self) -> u64 {
+        self.share(self.rule.tolerate.as_ref().map_or(0, |tolerance| tolerance.inconclusive_percent))
+    }
+
+    fn max_inconclusive(&self) -> u64 {
+        let by_chance = if self.rule.is_generated { self.share(CHANCE_PERCENT) } else { 0 };
+        by_chance.max(self.declared_inconclusive()).min(self.seeds.saturating_sub(1))
+    }
+
+    fn share(&self, percent: u64) -> u64 {
+        self.seeds.saturating_mul(percent).div_ceil(100)
+    }
+
+    /// Returns the number of seeds that ran, not counting replacements.
+    pub fn requested_seeds(&self) -> u64 {
+        self.seeds + self.pending.len() as u64 - self.replaced
+    }
+
+    /// Explains how the inconclusive seeds count, as a suffix such as `" (2 replaced; at most 6 allowed)"`. Returns an
+    /// empty string if there is nothing to explain.
+    pub fn explain_inconclusive(&self) -> String {
+        let (max, not_by_chance) = (self.max_inconclusive(), self.not_by_chance);
+        let limit = if self.rule.is_generated && not_by_chance > self.declared_inconclusive() {
+            format!("{not_by_chance} not by chance, of which {} are allowed", self.declared_inconclusive())
+        } else if self.inconclusive > 0 && max > 0 {
+            format!("at most {max} allowed")
+        } else {
+            return String::new();
+        };
+        if self.replaced > 0 { format!(" ({} replaced; {limit})", self.replaced) } else { format!(" ({limit})") }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use UnmetRequirement::{CheckerBudget, Determinism, SecondLeader};
+
+    /// The result of a run that does not pass.
+    #[derive(Clone, Copy)]
+    enum Run {
+        Violates(CheckName),
+        Misses(&'static [UnmetRequirement]),
+    }
+
+    const BY_CHANCE: Run = Run::Misses(&[SecondLeader]);
+
+    fn rule(is_generated: bool, percent: u64) -> TallyRule {
+        let tolerance =
+            SweepTolerance { unavailable_percent: percent, inconclusive_percent: percent, because: "".into() };
+        TallyRule { is_generated, expects_violation: false, tolerate: Some(tolerance) }
+    }
+
+    /// Returns the verdict on `seeds` seeds. The first have the results `first`, every replacement has the result
+    /// `replacement`, and all others pass.
+    fn verdict(rule: TallyRule, seeds: u64, first: &[Run], replacement: Option<Run>) -> Verdict {
+        let mut tally = SeedTally::new(rule);
+        let mut add = |seed, run| match run {
+            None => tally.add(seed, &[], &[]),
+            Some(Run::Violates(check)) => tally.add(seed, &[FailedCheck::new(check.name(), "")], &[]),
+            Some(Run::Misses(unmet)) => {
+                let reasons = unmet.iter().map(|unmet| InconclusiveReason::new(*unmet, String::new()));
+                tally.add(seed, &[], &Vec::from_iter(reasons))
+            }
+        };
+        for seed in 0..seeds {
+            if let Some(other) = add(seed, first.get(seed as usize).copied()).replaced_by {
+                assert_eq!(add(other, replacement).replaced_by, None, "a replacement should not be replaced");
+            }
+        }
+        assert_eq!(tally.requested_seeds(), seeds);
+        tally.verdict()
+    }
+
+    #[test]
+    fn a_small_share_of_generated_seeds_may_be_inconclusive_by_chance() {
+        for (seeds, max) in [(2, 1), (20, 2), (94, 5), (949, 50)] {
+            assert_eq!(verdict(rule(true, 0), seeds, &vec![BY_CHANCE; max], None), Verdict::Pass);
+            assert_eq!(verdict(rule(true, 0), seeds, &vec![BY_CHANCE; max + 1], None), Verdict::Inconclusive);
+        }
+        assert_eq!(verdict(rule(true, 0), 20, &[BY_CHANCE; 2], Some(BY_CHANCE)), Verdict::Inconclusive);
+        assert_eq!(verdict(rule(true, 10), 94, &[BY_CHANCE; 6], None), Verdict::Pass);
+        assert_eq!(verdict(rule(false, 0), 100, &[BY_CHANCE], None), Verdict::Inconclusive);
+    }
+
+    #[test]
+    fn other_reasons_are_allowed_only_if_declared() {
+        for run in [Run::Misses(&[CheckerBudget]), Run::Misses(&[SecondLeader, Determinism])] {
+            assert_eq!(verdict(rule(true, 0), 100, &[run], None), Verdict::Inconclusive);
+            assert_eq!(verdict(rule(true, 1), 100, &[run], None), Verdict::Pass);
+            assert_eq!(verdict(rule(true, 0), 100, &[BY_CHANCE], Some(run)), Verdict::Inconclusive);
+        }
+    }
+
+    #[test]
+    fn a_replacement_must_run_and_its_violation_counts() {
+        let violation = Some(Run::Violates(CheckName::LostWrite));
+        assert_eq!(verdict(rule(true, 0), 100, &[BY_CHANCE], violation), Verdict::Violation);
+        let mut tally = SeedTally::new(rule(true, 0));
+        tally.add(0, &[], &[]);
+        tally.add(u64::MAX, &[], &[InconclusiveReason::new(SecondLeader, String::new())]);
+        assert_eq!(tally.verdict(), Verdict::Inconclusive);
+        tally.add(REPLACEMENT_OFFSET - 1, &[], &[]);
+        assert_eq!(tally.verdict(), Verdict::Pass);
+    }
+
+    #[test]
+    fn known_limitation_is_tolerated_up_to_its_limit() {
+        let unavailable = Run::Violates(CheckName::ConnectedMajority);
+        assert_eq!(verdict(rule(false, 5), 40, &[unavailable; 2], None), Verdict::Pass);
+        assert_eq!(verdict(rule(false, 5), 40, &[unavailable; 3], None), Verdict::Violation);
+        assert_eq!(verdict(rule(false, 0), 40, &[unavailable], None), Verdict::Violation);
+        assert_eq!(verdict(rule(false, 5), 40, &[BY_CHANCE; 2], None), Verdict::Pass);
+        assert_eq!(verdict(rule(false, 5), 40, &[BY_CHANCE; 3], None), Verdict::Inconclusive);
+        let without_evidence = verdict(rule(false, 100), 2, &[BY_CHANCE; 2], None);
+        assert_eq!(without_evidence, Verdict::Inconclusive, "at least one seed must be conclusive");
+    }
+
+    #[test]
+    fn safety_and_liveness_violations_are_never_tolerated() {
+        for check in [CheckName::SplitBrain, CheckName::Panic, CheckName::Liveness, CheckName::CatchUp] {
+            assert_eq!(verdict(rule(true, 100), 40, &[Run::Violates(check)], None), Verdict::Violation, "{check:?}");
+        }
+    }
+}
