@@ -7,5 +7,4 @@
 
 pub mod cli;
 mod comparison_table;
-mod fuzz;
 mod statistics;
