@@ -1,4 +1,4 @@
-//! The `schism` command, with all subcommands and all systems. It implements `check` and `export` itself.
+//! The `schism` command, with all subcommands and all systems. It implements `check`, `export` and `table` itself.
 //!
 //! `cargo run` starts the smaller executable of the root package, which hands over to this one when it needs to.
 
@@ -7,6 +7,7 @@ mod export;
 mod history_input;
 #[cfg(not(target_os = "linux"))]
 mod linux_only;
+mod table;
 
 use clap::Subcommand;
 use schism_commands::help::example;
@@ -21,8 +22,9 @@ enum Command {
     /// Convert a history to a format that other checkers read.
     #[command(after_help = example("export history.jsonl --to jepsen"))]
     Export(export::ExportArgs),
-    #[command(flatten)]
-    Search(schism_search::cli::SearchCommand),
+    /// Compare systems across the scenarios listed in a table file.
+    #[command(after_help = example("table sims/tables/replication-designs.toml --seeds 5"))]
+    Table(table::TableArgs),
     #[command(flatten)]
     Classroom(schism_classroom::cli::ClassroomCommand),
     #[command(flatten)]
@@ -40,7 +42,7 @@ impl CliExtension for Command {
         match self {
             Command::Check(command) => command.run(terminal),
             Command::Export(command) => command.run(terminal),
-            Command::Search(command) => command.run(terminal),
+            Command::Table(command) => command.run(terminal),
             Command::Classroom(command) => command.run(terminal),
             Command::Course(command) => command.run(terminal),
             #[cfg(target_os = "linux")]
@@ -60,4 +62,15 @@ fn main() -> ExitCode {
     schism_node_protocol::register_program_systems();
     schism_system_file::register_systems();
     schism_commands::main::<Command>()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn help_examples_parse() {
+        schism_engines::systems::register_systems();
+        schism_node_protocol::register_program_systems();
+        schism_system_file::register_systems();
+        schism_commands::help::assert_examples_parse::<super::Command>();
+    }
 }

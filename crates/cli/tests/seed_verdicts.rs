@@ -11,7 +11,7 @@ const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/one
 #[schism::test(scenario = "tests/scenarios/one-crash.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
 fn raft() -> System {
-    System::RAFT
+    schism_kv::RAFT
 }
 
 #[schism::test(scenario = "tests/scenarios/one-crash.toml", isolation = "thread")]
@@ -23,7 +23,7 @@ fn raft_memory() -> System {
 #[schism::test(scenario = "tests/scenarios/one-crash.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
 fn dual_primary() -> System {
-    System::DUAL_PRIMARY
+    schism_kv::DUAL_PRIMARY
 }
 
 /// Runs a command in `dir`, and returns its exit code and the counts of its summary.

@@ -59,13 +59,9 @@ mod tests {
     }
 
     #[test]
-    fn help_examples_parse() {
-        assert_examples_parse::<NoExtension>();
-    }
-
-    #[test]
     #[should_panic(expected = "unexpected argument '--no-such-option'")]
     fn invalid_example_is_detected() {
+        schism_core::run::System::register(schism_kv::SYSTEMS);
         assert_examples_parse::<Greeter>();
     }
 

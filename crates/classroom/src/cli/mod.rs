@@ -31,11 +31,3 @@ impl CliExtension for ClassroomCommand {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn help_examples_parse() {
-        schism_commands::help::assert_examples_parse::<super::ClassroomCommand>();
-    }
-}

@@ -4,7 +4,7 @@ use crate::{Defect, GARBAGE, PERIOD};
 use schism::host::Host;
 use schism::host::block_device::BlockDevice;
 use schism::kv::{Command, Key, Op, RequestId, Response, Value};
-use schism::run::{RunTarget, System, create_target};
+use schism::run::{RunTarget, create_target};
 use schism::scenario::Scenario;
 use schism::systems::client_protocol::ClientReply;
 use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties};

@@ -444,7 +444,7 @@ fn background_is_printed_before_the_simulation() {
     for (name, before, after) in
         [("retry-storm", "garbage", "1. The stall is over"), ("dns-is-slow", "Is it an attack", "You have 30 minutes")]
     {
-        let shell_command = format!("{} lesson {name} 2>&1 < /dev/null", env!("CARGO_BIN_EXE_schism").display());
+        let shell_command = format!("{} lesson {name} 2>&1 < /dev/null", env!("CARGO_BIN_EXE_schism"));
         let message =
             String::from_utf8(Command::new("sh").args(["-c", &shell_command]).output().unwrap().stdout).unwrap();
         let offsets = [before, "Simulating ...", after]

@@ -3,14 +3,14 @@
 use super::test_dir::TestDir;
 
 /// The commands that print lists of entries.
-const LISTS: [&str; 2] = ["list --ascii", "list --faults --ascii"];
+const LISTS: [&str; 2] = ["list --all --ascii", "list --faults --ascii"];
 /// An upper bound on the width of an entry's name.
 const MAX_NAME_WIDTH: usize = 40;
 
 #[test]
 fn lists_and_help_fit_in_80_columns() {
     let dir = TestDir::new();
-    let commands = "list run compare sweep fuzz replay shrink check export";
+    let commands = "list run compare sweep fuzz replay shrink check export table";
     let helps = commands.split(' ').map(|command| format!("{command} --help"));
     let all = LISTS.map(String::from).into_iter().chain(["--help".into()]).chain(helps);
     for command in all {

@@ -1,20 +1,7 @@
-//! End-to-end tests of the subcommands that this crate adds.
+//! End-to-end tests of `table`, and of the additional engines.
 
-use crate::test_dir::{SMALL, TestDir, missing_fields};
+use crate::test_dir::{SMALL, TestDir};
 use crate::transcript::assert_transcript;
-
-#[test]
-fn json_output_has_documented_fields_and_ends_with_summary() {
-    let dir = TestDir::new();
-    let kinds = |arguments: &str| {
-        let output = dir.run(arguments);
-        let lines = output.lines();
-        lines.iter().for_each(|line| assert_eq!(missing_fields(line), Vec::<String>::new(), "{arguments}: {line}"));
-        lines.iter().map(|line| line["kind"].as_str().unwrap().to_string()).collect::<Vec<_>>()
-    };
-    assert_eq!(kinds("bugs cas-outside-log --measure --starts 1 --budget 4 --clean 2 --format json"), ["bug", "bugs"]);
-    assert!(kinds("bugs --format json").iter().all(|kind| kind == "bug_info"));
-}
 
 const TABLE: &str = r#"
 title = "Two systems under a partition"
@@ -37,7 +24,7 @@ fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
         cells.all(|line| line["anomalies"].as_object().unwrap().is_empty() && line["seeds"] == 2)
     };
     assert!(lines.len() == 4 && safe("raft") && !safe("dual-primary"), "{}", output.out);
-    snapbox::assert_data_eq!(dir.read("table.md"), snapbox::file!["transcripts/table.md"]);
+    snapbox::assert_data_eq!(dir.read("table.md"), snapbox::file!["../transcripts/table.md"]);
     dir.write(
         "strict.toml",
         &(SMALL.to_owned() + "[expect.dual-primary]\nsafety = \"holds\"\nbecause = \"It should.\"\n"),
@@ -53,22 +40,7 @@ fn invalid_table_inputs_are_reported() {
     dir.write("metric.toml", &TABLE.replace("lost_writes", "lost_write"));
     dir.write("scenario.toml", &TABLE.replace("small.toml", "smal.toml"));
     dir.write("field.toml", &TABLE.replace("seeds = 2", "seeds = 2\nseed = 3"));
-    assert_transcript(&dir, "errors");
-}
-
-#[test]
-fn bugs_are_shown_outside_a_checkout() {
-    assert_transcript(&TestDir::installed(), "installed");
-}
-
-#[test]
-fn lists_and_help_fit_in_80_columns() {
-    let dir = TestDir::new();
-    for command in ["table --help", "bugs --help", "bugs --ascii"] {
-        let output = dir.run(command);
-        assert_eq!(output.code, 0, "{command}: {}", output.err);
-        assert!(output.out.lines().all(|line| line.chars().count() <= 80), "{command}: {}", output.out);
-    }
+    assert_transcript(&dir, "table-errors");
 }
 
 #[test]
@@ -100,9 +72,7 @@ fn outputs_do_not_overwrite_inputs_and_maximal_integers_are_rejected() {
     dir.write("table.toml", table);
     dir.assert_overwrite_is_refused("table table.toml --markdown table.toml");
     dir.assert_overwrite_is_refused("table table.toml --markdown small.toml");
-    for (arguments, code) in
-        [("table table.toml", 65), ("table table.toml --seeds MAX", 64), ("bugs --seed-timeout MAX", 64)]
-    {
+    for (arguments, code) in [("table table.toml", 65), ("table table.toml --seeds MAX", 64)] {
         let output = dir.run(&arguments.replace("MAX", &u64::MAX.to_string()));
         assert_eq!(output.code, code, "{arguments}: {}", output.err);
     }

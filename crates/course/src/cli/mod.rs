@@ -36,11 +36,3 @@ impl CliExtension for CourseCommand {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn help_examples_parse() {
-        schism_commands::help::assert_examples_parse::<super::CourseCommand>();
-    }
-}

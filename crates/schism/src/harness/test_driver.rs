@@ -14,7 +14,7 @@ use crate::scenario::{self, Scenario, SweepTolerance};
 use crate::shrink::{SLOW_BUDGET_RUNS, ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file::{self, file_name_with_hash};
-use crate::sweep::{
+use schism_core::sweep::{
     REPLACEMENT_OFFSET, SeedClass, SeedReport, SeedResult, SeedTally, SweepConfig, SweepControl, TallyRule,
     sweep_unordered,
 };

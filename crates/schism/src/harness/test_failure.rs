@@ -2,7 +2,7 @@
 
 use super::isolated_runner::RunResult;
 use crate::shrink::ShrinkResult;
-use crate::sweep::SeedReport;
+use schism_core::sweep::SeedReport;
 use std::path::PathBuf;
 
 /// The reason why a test failed.

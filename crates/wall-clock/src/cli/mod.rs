@@ -70,11 +70,3 @@ fn run_with_progress(
     bar.finish_and_clear();
     result.map_err(|error| CliError::Harness(error.to_string()))
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn help_examples_parse() {
-        schism_commands::help::assert_examples_parse::<super::RealCommands>();
-    }
-}

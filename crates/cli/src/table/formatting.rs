@@ -1,6 +1,6 @@
 //! Formats a comparison table for the terminal and as Markdown.
 
-use super::ComparisonTable;
+use super::comparison_table::ComparisonTable;
 use super::metrics::{Metric, TableCell};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, pluralize, wrap_name, wrap_text};
 use schism_viewer::text_table::{Column, TextCell, format_rows};

@@ -1,8 +1,13 @@
 //! `schism table`: compares systems across scenarios.
 
-use crate::comparison_table::metrics::RunMetrics;
-use crate::comparison_table::{ComparisonTable, SystemRow, TableSpec, adapt_scenario};
+mod comparison_table;
+mod formatting;
+mod metrics;
+mod statistics;
+
 use clap::Args;
+use comparison_table::{ComparisonTable, SystemRow, TableSpec, adapt_scenario};
+use metrics::RunMetrics;
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
 use schism::run::{RunOptions, System, run};
 use schism_commands::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
@@ -24,7 +29,7 @@ const MAX_SEEDS: u64 = 1_000_000;
 
 /// Arguments of `schism table`.
 #[derive(Args)]
-pub struct TableArgs {
+pub(crate) struct TableArgs {
     /// File that lists the systems, scenarios and metrics (see sims/tables/ for examples).
     file: PathBuf,
     /// Comma-separated systems, as for `compare` [default: those in the file].

@@ -3,10 +3,7 @@
 //! * [`metrics`]: extracts metrics from runs and aggregates them into cells.
 //! * `formatting`: formats a table for the terminal and as Markdown.
 
-mod formatting;
-pub(crate) mod metrics;
-
-use metrics::{Metric, RunMetrics, TableCell};
+use super::metrics::{Metric, RunMetrics, TableCell};
 use schism::run::{System, SystemError, create_target};
 use schism::scenario::{self, Scenario, ScenarioError, is_system_file};
 use schism_core::fault::topology::TargetRole;
@@ -147,10 +144,10 @@ pub(crate) fn adapt_scenario(scenario: &Scenario, system: System) -> Scenario {
 
 /// A comparison table that accumulates run results.
 pub(crate) struct ComparisonTable {
-    spec: TableSpec,
-    seeds: u64,
+    pub(super) spec: TableSpec,
+    pub(super) seeds: u64,
     /// The cells, ordered by system and then by scenario.
-    cells: Vec<TableCell>,
+    pub(super) cells: Vec<TableCell>,
 }
 
 impl ComparisonTable {

@@ -1,6 +1,6 @@
 //! Per-run metrics and their aggregation into table cells.
 
-use crate::statistics::median_and_max;
+use super::statistics::median_and_max;
 use schism::check::CheckName;
 use schism::kv::{Op, RequestId, Response};
 use schism::run::{CompletedRun, System, UnmetRequirement, Verdict};
