@@ -337,7 +337,7 @@ fn unsupported_workloads_suggest_another_checker() {
     for text in [
         "{:process 3, :type :invoke, :value [[:r 1 nil] [:append 2 3]]}\n",
         "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :txn [[:append 1 2]]\n",
-        "0 invoke write 1\n0 ok write 1\n1 invoke transfer {:from 0, :to 1, :amount 5}\n",
+        "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :transfer {:from 0, :to 1, :amount 5}\n",
     ] {
         let error = parse_history(text.as_bytes(), None).unwrap_err();
         assert!(error.reason.contains("Elle"), "{text}: {error}");
