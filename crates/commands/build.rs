@@ -1,4 +1,4 @@
-//! Passes cargo's build profile and target triple to the program. Sweeps print the profile, and the launcher builds for
+//! Passes cargo's build profile and target triple to the program. Sweeps print the profile, and the hand-over builds for
 //! the same target.
 
 fn main() {
