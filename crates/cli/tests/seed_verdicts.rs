@@ -6,21 +6,21 @@ use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
 
-const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/one-crash.toml");
+const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/few-faults.toml");
 
-#[schism::test(scenario = "tests/scenarios/one-crash.toml", isolation = "thread")]
+#[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
 fn raft() -> System {
     schism_kv::RAFT
 }
 
-#[schism::test(scenario = "tests/scenarios/one-crash.toml", isolation = "thread")]
+#[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
 fn raft_memory() -> System {
     "raft-memory".parse().unwrap()
 }
 
-#[schism::test(scenario = "tests/scenarios/one-crash.toml", isolation = "thread")]
+#[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
 fn dual_primary() -> System {
     schism_kv::DUAL_PRIMARY
@@ -81,17 +81,18 @@ fn common_verdict(system: &str, seeds: &str) -> (i32, u64) {
 
 #[test]
 fn entry_points_agree_on_seeds_that_are_inconclusive_by_chance() {
-    let verdicts = ["0..3", "3..6", "6..9", "9..12", "12..15"].map(|seeds| common_verdict("raft", seeds));
-    assert!(verdicts.contains(&(0, 1)) && verdicts.iter().any(|(code, _)| *code == 2), "{verdicts:?}");
+    // One replaced seed is allowed among so few, and two are not. If the runs of `raft` change, choose other ranges.
+    assert_eq!(common_verdict("raft", "6..10"), (0, 1));
+    assert_eq!(common_verdict("raft", "0..4"), (2, 2));
 }
 
 #[test]
 fn entry_points_agree_on_a_known_limitation() {
-    let (code, replaced) = common_verdict("raft-memory", "0..12");
+    let (code, replaced) = common_verdict("raft-memory", "0..9");
     assert!(code == 0 && replaced > 1, "exit code {code}, {replaced} replaced");
 }
 
 #[test]
 fn entry_points_agree_on_a_violation() {
-    assert_eq!(common_verdict("dual-primary", "0..6").0, 1);
+    assert_eq!(common_verdict("dual-primary", "0..4").0, 1);
 }

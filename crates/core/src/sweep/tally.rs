@@ -2,7 +2,7 @@
 //!
 //! 1. One unexpected result is a violation, except for unavailability that the scenario tolerates.
 //! 2. If the scenario generates its faults, a seed that is inconclusive by chance is counted, and replaced once by the
-//!    seed that is [`REPLACEMENT_OFFSET`] higher. Up to [`CHANCE_PERCENT`] of the seeds may be inconclusive in this way.
+//!    seed that is [`REPLACEMENT_OFFSET`] higher. This may apply to up to [`CHANCE_PERCENT`] of the seeds.
 //! 3. Other inconclusive seeds are allowed only as far as the scenario tolerates them.
 //!
 //! Percentages refer to all seeds that ran, and are rounded up. At least one seed must be conclusive. The verdict
@@ -63,7 +63,7 @@ pub struct SeedTally {
 fn is_chance(requirement: UnmetRequirement) -> bool {
     use UnmetRequirement::*;
     match requirement {
-        // To replace the runs that exceed a budget would discard the most complex ones, in which violations are likeliest.
+        // Replacing the runs that exceed a budget would discard the most complex ones, which are likeliest to fail.
         CheckerBudget | Evidence(CheckName::ConnectedMajority) => false,
         Determinism | RoleReported => false,
         SecondLeader | RequiredLeader | Coverage(_) | FaultExercised | FaultEffective => true,

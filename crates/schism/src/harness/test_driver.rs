@@ -151,9 +151,10 @@ impl TestDriver {
         let mut notes = Vec::from_iter(unavailable.map(|(_, (report, _))| report.to_string()));
         if let Some((_, (example, _))) = first(&[SeedClass::Inconclusive]).or(first(&[SeedClass::InconclusiveByChance]))
         {
-            let limit = tally.explain_inconclusive();
+            let is_allowed = self.settings().allows_inconclusive();
+            let limit = if is_allowed { String::new() } else { tally.explain_inconclusive() };
             let summary = format!("{} of {} seeds were inconclusive{limit}", tally.inconclusive, tally.seeds);
-            if tally.verdict() == Verdict::Inconclusive && !self.settings().allows_inconclusive() {
+            if tally.verdict() == Verdict::Inconclusive && !is_allowed {
                 return Err(TestFailure::Inconclusive { summary, example: example.clone() });
             }
             notes.push(format!("{summary}; {example}"));
@@ -165,7 +166,8 @@ impl TestDriver {
         Ok(())
     }
 
-    /// Checks that two runs of `seed` are identical, and returns one. With thread isolation, another seed runs in between.
+    /// Checks that two runs of `seed` are identical, and returns one. With thread isolation, another seed runs in
+    /// between.
     fn check_determinism(&self, seed: u64) -> Result<RunResult, TestFailure> {
         let capture = CaptureOptions { trace: true, ..CaptureOptions::default() };
         let run = |seed, capture| self.runner.run(RunInput::Seed(seed), capture).map_err(TestFailure::Harness);
