@@ -94,7 +94,7 @@ impl ScenarioColumn {
     }
 
     /// Returns the label shown in the table.
-    fn label(&self) -> &str {
+    pub(super) fn label(&self) -> &str {
         let name = self.only.as_deref().unwrap_or(&self.name);
         name.strip_suffix(".toml").unwrap_or(name)
     }
