@@ -73,26 +73,13 @@ impl KvStore {
     }
 
     fn execute(&mut self, op: &Op) -> Response {
-        match *op {
-            Op::Get { key } => Response::Value(self.get(key)),
-            Op::Put { key, value } => {
-                self.values.insert(key, value);
-                Response::Done
-            }
-            Op::Delete { key } => {
-                self.values.remove(&key);
-                Response::Done
-            }
-            Op::Cas { key, expected, new } => {
-                let found = self.get(key);
-                if found == expected {
-                    self.values.insert(key, new);
-                    Response::Swapped
-                } else {
-                    Response::Mismatch { found }
-                }
-            }
-        }
+        let (response, written) = op.evaluate(self.get(op.key()));
+        match written {
+            Some(Some(value)) => self.values.insert(op.key(), value),
+            Some(None) => self.values.remove(&op.key()),
+            None => None,
+        };
+        response
     }
 }
 

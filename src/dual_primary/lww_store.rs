@@ -4,7 +4,7 @@
 
 use crate::kv::ApplyResult;
 use crate::kv::ClientSession;
-use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
+use schism_core::kv::{Command, Key, RequestId, Value};
 use schism_core::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -68,14 +68,7 @@ impl Replica {
             _ => {}
         }
         let key = command.op.key();
-        let found = self.get(key);
-        let (outcome, written) = match command.op {
-            Op::Get { .. } => (Response::Value(found), None),
-            Op::Put { value, .. } => (Response::Done, Some(Some(value))),
-            Op::Delete { .. } => (Response::Done, Some(None)),
-            Op::Cas { expected, new, .. } if found == expected => (Response::Swapped, Some(Some(new))),
-            Op::Cas { .. } => (Response::Mismatch { found }, None),
-        };
+        let (outcome, written) = command.op.evaluate(self.get(key));
         let write = written.map(|value| {
             self.clock = now_ns.max(self.clock + 1);
             (key, VersionedValue { value, version: Version { timestamp: self.clock, node }, request_id })
@@ -111,6 +104,7 @@ impl Replica {
 mod tests {
     use super::*;
     use rand::seq::SliceRandom;
+    use schism_core::kv::{Op, Response};
     use schism_core::rng;
 
     fn command(session: u64, sequence: u64, op: Op) -> Command {

@@ -90,10 +90,8 @@ pub(super) fn apply_behaviour(
             op.node = (op.client < pinned).then_some(HostId((op.client % nodes) as u16 + 1));
             op.op = match op.op {
                 _ if op.client >= clients.saturating_sub(read_only) => Op::Get { key },
-                Op::Get { .. } => Op::Get { key },
-                Op::Put { value, .. } => Op::Put { key, value },
-                Op::Delete { .. } => Op::Delete { key },
                 Op::Cas { new, .. } => Op::Cas { key, expected: expected.filter(|_| chained_cas), new },
+                other => other.with_key(key),
             };
             op.fixed_expectation |= chained_cas && matches!(op.op, Op::Cas { .. });
             if op.op.is_write() && !is_quiet(op) && (!op.fixed_expectation || *value == expected) {

@@ -61,6 +61,28 @@ impl Op {
         }
     }
 
+    /// Returns the same operation on `key`.
+    pub fn with_key(self, key: Key) -> Op {
+        match self {
+            Op::Get { .. } => Op::Get { key },
+            Op::Put { value, .. } => Op::Put { key, value },
+            Op::Delete { .. } => Op::Delete { key },
+            Op::Cas { expected, new, .. } => Op::Cas { key, expected, new },
+        }
+    }
+
+    /// Evaluates the operation on a key that holds `found`. Returns the response, and the key's new content if the
+    /// operation writes.
+    pub fn evaluate(&self, found: Option<Value>) -> (Response, Option<Option<Value>>) {
+        match *self {
+            Op::Get { .. } => (Response::Value(found), None),
+            Op::Put { value, .. } => (Response::Done, Some(Some(value))),
+            Op::Delete { .. } => (Response::Done, Some(None)),
+            Op::Cas { expected, new, .. } if found == expected => (Response::Swapped, Some(Some(new))),
+            Op::Cas { .. } => (Response::Mismatch { found }, None),
+        }
+    }
+
     /// Returns whether the operation can modify the store.
     pub fn is_write(&self) -> bool {
         !matches!(self, Op::Get { .. })

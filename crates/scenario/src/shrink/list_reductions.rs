@@ -107,7 +107,7 @@ pub(super) fn fewer_keys(base: &Scenario) -> Vec<Scenario> {
     let mut compact = with_explicit(base, |explicit| {
         for scripted in &mut explicit.script {
             let key = Key(used.iter().position(|key| *key == scripted.op.key()).unwrap_or(0) as u32);
-            scripted.op = with_key(scripted.op, key);
+            scripted.op = scripted.op.with_key(key);
         }
     });
     compact.workload.keys = (used.len() as u32).max(1);
@@ -119,15 +119,6 @@ pub(super) fn fewer_keys(base: &Scenario) -> Vec<Scenario> {
         lowered
     });
     std::iter::once(compact).chain(lowered).collect()
-}
-
-fn with_key(op: Op, key: Key) -> Op {
-    match op {
-        Op::Get { .. } => Op::Get { key },
-        Op::Put { value, .. } => Op::Put { key, value },
-        Op::Delete { .. } => Op::Delete { key },
-        Op::Cas { expected, new, .. } => Op::Cas { key, expected, new },
-    }
 }
 
 /// Replaces the CAS at position `index` of the script with a put of the same value.

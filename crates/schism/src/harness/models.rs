@@ -27,13 +27,7 @@ impl WorkloadModel for KeyValue {
 
 impl WorkloadModel for Register {
     fn map_operation(&self, op: &Op) -> Op {
-        let key = Key(0);
-        match *op {
-            Op::Get { .. } => Op::Get { key },
-            Op::Put { value, .. } => Op::Put { key, value },
-            Op::Delete { .. } => Op::Delete { key },
-            Op::Cas { expected, new, .. } => Op::Cas { key, expected, new },
-        }
+        op.with_key(Key(0))
     }
 
     fn to_kv_response(&self, ret: &Response) -> Response {

@@ -3,7 +3,7 @@
 //! The primary executes commands and replicates their effects.
 
 use crate::systems::node_states::RowBackedState;
-use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
+use schism_core::kv::{Command, Key, RequestId, Response, Value};
 use schism_core::systems::row_database::DatabaseOpenError;
 use schism_core::systems::typed_rows::{EncodedValue, RowChange};
 use schism_core::trace::HostId;
@@ -173,14 +173,7 @@ impl Replica {
             _ => {}
         }
         let key = command.op.key();
-        let found = self.get(key);
-        let (outcome, write) = match command.op {
-            Op::Get { .. } => (Response::Value(found), None),
-            Op::Put { value, .. } => (Response::Done, Some(Some(value))),
-            Op::Delete { .. } => (Response::Done, Some(None)),
-            Op::Cas { expected, new, .. } if found == expected => (Response::Swapped, Some(Some(new))),
-            Op::Cas { .. } => (Response::Mismatch { found }, None),
-        };
+        let (outcome, write) = command.op.evaluate(self.get(key));
         let position = UpdatePosition { epoch, index: self.progress.position.index + 1 };
         ExecutionResult::Fresh(Update { position, request_id, key, write, outcome, timestamp })
     }

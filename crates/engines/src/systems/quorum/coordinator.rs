@@ -29,16 +29,9 @@ impl QuorumNode {
         if !read.is_claimed {
             return self.complete_claimed(&command, read.newest).await;
         }
-        let value = read.newest.and_then(|record| record.value);
-        let (outcome, written) = match command.op {
-            Op::Get { .. } => (Response::Value(value), None),
-            Op::Put { value, .. } => (Response::Done, Some(Some(value))),
-            Op::Delete { .. } => (Response::Done, Some(None)),
-            // Another coordinator can read the same version and also succeed, so compare-and-set is not linearizable in
-            // this system.
-            Op::Cas { expected, new, .. } if value == expected => (Response::Swapped, Some(Some(new))),
-            Op::Cas { .. } => (Response::Mismatch { found: value }, None),
-        };
+        // Another coordinator can read the same version and also succeed, so compare-and-set is not linearizable in this
+        // system.
+        let (outcome, written) = command.op.evaluate(read.newest.and_then(|record| record.value));
         let returned = match (written, read.newest) {
             (Some(value), newest) => {
                 let counter = newest.map_or(0, |record| record.version.counter) + 1;
