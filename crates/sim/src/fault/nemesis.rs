@@ -14,7 +14,7 @@ use super::pattern::FaultPattern;
 use super::sampler::FaultParameterSampler;
 use super::schedule::{Fault, FaultKind};
 use super::topology::Topology;
-use super::trigger::{Trigger, TriggerEvent};
+use super::trigger::{Trigger, TriggerEvent, is_zero};
 use serde::{Deserialize, Serialize};
 
 /// A generator of fault schedules.
@@ -65,10 +65,6 @@ pub struct Nemesis {
     /// listed twice runs twice as often. Patterns may take down all nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub patterns: Vec<FaultPattern>,
-}
-
-fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 impl Default for Nemesis {

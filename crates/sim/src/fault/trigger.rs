@@ -21,8 +21,8 @@ pub struct Trigger {
     pub delay_ms: u64,
 }
 
-fn is_zero(ms: &u64) -> bool {
-    *ms == 0
+pub(super) fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 macro_rules! trigger_events {

@@ -22,7 +22,7 @@ impl Host {
             self.sleep(Duration::from_nanos(disk.extra_ns)).await;
         }
         if disk.fails || disk.full {
-            self.inner.sim_state.report_disk_failure(self.id());
+            self.inner.sim_state.context().report_disk_failure(self.id());
             return Err(match disk.fails {
                 true => std::io::Error::other("simulated disk failure"),
                 false => std::io::ErrorKind::StorageFull.into(),

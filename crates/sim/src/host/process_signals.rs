@@ -44,7 +44,7 @@ impl Host {
 
     /// Returns a future that completes when this process next resumes from a pause.
     pub fn resumption(&self) -> impl Future<Output = ()> + '_ {
-        self.sim_state().pause_gate(self.id()).resumptions.notified()
+        self.sim_state().processes().pause_gate(self.id()).resumptions.notified()
     }
 }
 

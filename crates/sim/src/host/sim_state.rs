@@ -12,7 +12,6 @@ use crate::clock::local_clock::Clocks;
 use crate::context::RunContext;
 use crate::context::event_recorder::EventRecorder;
 use crate::disk::sim_disk::Disk;
-use crate::executor::pause_gate::PauseGate;
 use crate::executor::process_table::{ProcessTable, SimulatorLimits};
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::kinds::CorruptFile;
@@ -188,12 +187,6 @@ impl SimState {
         &self.processes
     }
 
-    /// Returns the gate that pauses the tasks of `host`.
-    #[inline]
-    pub fn pause_gate(&self, host: HostId) -> &PauseGate {
-        self.processes.pause_gate(host)
-    }
-
     /// Records that a node's process panicked, or that an external process failed in a similar way. The simulator
     /// crashes the process after the current step.
     pub fn report_panic(&self, host: HostId, message: String) {
@@ -233,16 +226,6 @@ impl SimState {
     /// Returns the faults that could not take effect.
     pub fn ineffective_faults(&self) -> Vec<IneffectiveFault> {
         self.context.ineffective_faults()
-    }
-
-    /// Records that a fault made the disk of `host` fail or return corrupt data.
-    pub fn report_disk_failure(&self, host: HostId) {
-        self.context.report_disk_failure(host);
-    }
-
-    /// Takes the recorded disk failures, as (time in nanoseconds, host).
-    pub fn take_disk_failures(&self) -> Vec<(u64, HostId)> {
-        self.context.take_disk_failures()
     }
 
     /// Calls `f` with the active faults. A change that `f` makes is not applied to links, clocks or connections.
@@ -361,10 +344,5 @@ impl SimState {
     pub fn on_crash(&self, host: HostId) {
         self.network.links.on_crash(host);
         self.network.close_connections(host);
-    }
-
-    /// At the end of a run, records undelivered messages older than `grace` as lost.
-    pub fn drop_undelivered(&self, grace: Duration) {
-        self.network.links.drop_undelivered(grace);
     }
 }

@@ -83,7 +83,7 @@ impl FaultInjector {
         }
         for panic in self.sim_state.processes().take_panics() {
             self.update_faults(processes, |_, panicked| panicked.extend([(panic.host, now + RESTART_DELAY)]));
-            self.sim_state.pause_gate(panic.host).resume();
+            self.sim_state.processes().pause_gate(panic.host).resume();
             self.panics.push(panic);
         }
         for id in (0..self.hosts.len() as u16).map(HostId) {
@@ -203,7 +203,7 @@ impl FaultInjector {
         use ProcessState::{Paused, PoweredOff, Running, Stopping, Wiped};
         for (index, (old, new)) in before.iter().zip(after).enumerate() {
             let host = &self.hosts[index];
-            let gate = self.sim_state.pause_gate(host.id());
+            let gate = self.sim_state.processes().pause_gate(host.id());
             if old == new {
                 continue;
             }

@@ -178,7 +178,7 @@ fn finish<W: SimWorkload>(
     simulator: Option<SimulatorKind>,
 ) -> (SimOutput, W::Output) {
     let RunController { sim_state, injector, ended_at, .. } = controller;
-    sim_state.drop_undelivered(DELIVERY_GRACE_PERIOD);
+    sim_state.network().links.drop_undelivered(DELIVERY_GRACE_PERIOD);
     let record = workload.finish(sim_state.recorder());
     let (mut trace, message_faults) = (sim_state.recorder().take_trace(), sim_state.take_message_faults());
     let schedule = injector.executed_schedule(&mut trace);
@@ -188,7 +188,7 @@ fn finish<W: SimWorkload>(
         schedule,
         message_faults,
         ineffective: sim_state.ineffective_faults(),
-        disk_failures: sim_state.take_disk_failures(),
+        disk_failures: sim_state.context().take_disk_failures(),
         panics: injector.into_panics(),
         exits: sim_state.processes().take_exits(),
         limits: sim_state.with_limits(std::mem::take),
