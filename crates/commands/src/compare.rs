@@ -76,10 +76,7 @@ impl CompareArgs {
         if let Some(path) = &self.html {
             let command = format!("{} {}", command_name(), self.reproduce_args(&selected, seed, scenario.simulator()));
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
-            write_errors.warn_on_error(
-                recording_files::write_html_report(&page, path, terminal),
-                "choose another file with --html",
-            )?;
+            write_errors.write_html(&page, path, terminal)?;
         }
         Ok(write_errors.final_status(comparison_status(&comparison)))
     }

@@ -2,7 +2,10 @@
 //! reports its result.
 
 use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::write_html_report;
+use super::terminal::Terminal;
 use super::warn::warn;
+use std::path::Path;
 
 /// The hint that is printed when the recordings directory is not writable.
 pub const UNWRITABLE_DIR_HINT: &str = "run in a writable directory, or choose a file with --out";
@@ -28,6 +31,14 @@ impl DeferredWriteErrors {
             }
             Err(other) => Err(other),
         }
+    }
+
+    /// Writes the report that `--html` requests, and prints its path. On a write error, prints a warning instead.
+    ///
+    /// # Errors
+    /// Returns any error that is not a write error.
+    pub fn write_html(&mut self, page: &str, path: &Path, terminal: &mut Terminal) -> Result<(), CliError> {
+        self.warn_on_error(write_html_report(page, path, terminal), "choose another file with --html").map(drop)
     }
 
     /// Returns the final exit status. If a write has failed, the status is [`CommandStatus::Harness`], unless `result`

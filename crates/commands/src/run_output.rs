@@ -156,10 +156,7 @@ impl RunOutputArgs {
         }
         if let Some(path) = &self.html {
             let page = render_html_report(std::slice::from_ref(run), None, command);
-            write_errors.warn_on_error(
-                recording_files::write_html_report(&page, path, terminal),
-                "choose another file with --html",
-            )?;
+            write_errors.write_html(&page, path, terminal)?;
         }
         // Print the JSON outcome last, so that the files exist by the time a script reads it.
         if terminal.json {

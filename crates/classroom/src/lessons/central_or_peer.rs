@@ -14,9 +14,7 @@ use super::http::{HttpResponse, get_ok, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
-use super::simulation_helpers::{
-    assign_random_kinds, blackhole, count_in, paced_arrivals_with_surge, secs_to_ns, timed_fault, workload_rng,
-};
+use super::simulation_helpers::{blackhole, count_in, paced_arrivals_with_surge, secs_to_ns, timed_fault};
 use hyper::StatusCode;
 use schism::host::Host;
 use schism::rng;
@@ -212,13 +210,8 @@ impl LessonModel for CentralOrPeer {
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
-        let mut stream = workload_rng(seed);
         let normal_load = (self.requests_per_s, self.surge_at_s());
-        assign_random_kinds(
-            paced_arrivals_with_surge(&mut stream, normal_load, (self.surge_per_s, self.surge_s)),
-            &mut stream,
-            self.clients,
-        )
+        paced_arrivals_with_surge(seed, normal_load, (self.surge_per_s, self.surge_s), self.clients)
     }
 
     fn faults(&self) -> Vec<Fault> {

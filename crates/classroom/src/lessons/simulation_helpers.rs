@@ -155,17 +155,20 @@ pub(crate) fn paced_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64, k
     (0..count).map(|number| RequestArrival { at_us: at(number, stream.random_range(0.0..1.0)), kind }).collect()
 }
 
-/// Generates paced arrivals, followed by a surge with its own rate and duration.
+/// Generates paced arrivals, followed by a surge with its own rate and duration. Each request gets a random kind below
+/// `kinds`.
 pub(crate) fn paced_arrivals_with_surge(
-    stream: &mut RngStream,
+    seed: u64,
     (per_s, until_s): (f64, f64),
     (surge_per_s, surge_s): (f64, f64),
+    kinds: u32,
 ) -> Vec<RequestArrival> {
+    let stream = &mut workload_rng(seed);
     let mut load = paced_arrivals(stream, per_s, until_s, 0);
     let surge_us = (until_s * 1e6) as u64;
     let surge = paced_arrivals(stream, surge_per_s, surge_s, 0);
     load.extend(surge.into_iter().map(|arrival| RequestArrival { at_us: surge_us + arrival.at_us, ..arrival }));
-    load
+    assign_random_kinds(load, stream, kinds)
 }
 
 /// Generates a Poisson process of `per_s` requests per second, from time 0 to `until_s`.

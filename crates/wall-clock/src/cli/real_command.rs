@@ -155,10 +155,7 @@ impl RealRunArgs {
             let spec = recording_files::portable_scenario_arg(&name);
             let command = format!("{} real {scenario} --system {spec} --seed {seed}", command_name());
             let page = render_html_report(std::slice::from_ref(run), None, &command);
-            write_errors.warn_on_error(
-                recording_files::write_html_report(&page, path, terminal),
-                "choose another file with --html",
-            )?;
+            write_errors.write_html(&page, path, terminal)?;
         }
         Ok(write_errors.final_status(run.outcome.verdict.into()))
     }
@@ -189,10 +186,7 @@ impl RealCompareArgs {
             let command =
                 format!("{} real compare {scenario_arg} --systems {} --seed {seed}", command_name(), names.join(","));
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
-            write_errors.warn_on_error(
-                recording_files::write_html_report(&page, path, terminal),
-                "choose another file with --html",
-            )?;
+            write_errors.write_html(&page, path, terminal)?;
         }
         Ok(write_errors.final_status(comparison_exit(&comparison)))
     }

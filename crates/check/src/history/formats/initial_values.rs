@@ -1,5 +1,6 @@
 //! Initial register values as given on the command line: `0`, `"text"`, `7=0` or `"x y"="text"`.
 
+use super::literal_number;
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{InternTable, InternedValue};
 use std::collections::BTreeMap;
@@ -88,10 +89,6 @@ impl InitialValue {
         columns.add_initial_values(&by_key.into_iter().collect::<Vec<_>>());
         Ok(())
     }
-}
-
-fn literal_number(interned: &InternedValue) -> Option<u64> {
-    if let InternedValue::Other(spelling) = interned { InternTable::parse_number(spelling) } else { None }
 }
 
 fn value_id(table: &mut InternTable, interned: &InternedValue) -> u64 {

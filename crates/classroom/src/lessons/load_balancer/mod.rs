@@ -18,7 +18,7 @@ use super::model_trait::{
 };
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Predictions, Tolerance};
-use super::simulation_helpers::{assign_random_kinds, blackhole, paced_arrivals_with_surge, timed_fault, workload_rng};
+use super::simulation_helpers::{blackhole, paced_arrivals_with_surge, timed_fault};
 use schism::run::RunError;
 use schism_core::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
@@ -404,13 +404,8 @@ impl LessonModel for LoadBalancer {
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
-        let mut stream = workload_rng(seed);
         let normal_load = (self.requests_per_s, self.surge_at_s());
-        assign_random_kinds(
-            paced_arrivals_with_surge(&mut stream, normal_load, (self.surge_per_s, self.surge_s)),
-            &mut stream,
-            self.clients,
-        )
+        paced_arrivals_with_surge(seed, normal_load, (self.surge_per_s, self.surge_s), self.clients)
     }
 
     fn faults(&self) -> Vec<Fault> {
