@@ -188,18 +188,10 @@ pub fn acks_by_node(history: &History, trace: &Trace) -> BTreeMap<String, u64> {
 mod tests {
     use super::*;
     use crate::history::{Acknowledger, OperationStatus};
-    use schism_trace::Event;
     use schism_trace::kv::{Key, Op, Response};
 
     fn trace(steps: &[(u64, u16, EventKind)]) -> Trace {
-        let event = |(seq, (t_ns, host, kind)): (usize, &(u64, u16, EventKind))| Event {
-            t_ns: *t_ns,
-            host: HostId(*host),
-            seq: seq as u32,
-            kind: *kind,
-        };
-        let names = ["world", "n1", "n2", "n3"].map(str::to_owned).to_vec();
-        Trace { names, nodes: 3, events: steps.iter().enumerate().map(event).collect(), ..Trace::default() }
+        crate::test_trace(3, steps.iter().copied())
     }
 
     fn overlap_ns(trace: &Trace) -> u64 {

@@ -185,3 +185,11 @@ impl CheckName {
         matches!(self, CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp)
     }
 }
+
+/// Creates the trace of a cluster of `nodes` nodes from `(time in nanoseconds, host, event kind)` steps.
+#[cfg(test)]
+fn test_trace(nodes: usize, steps: impl IntoIterator<Item = (u64, u16, EventKind)>) -> Trace {
+    let names = std::iter::once("world".to_owned()).chain((1..=nodes).map(|node| format!("n{node}"))).collect();
+    let events = (0..).zip(steps).map(|(seq, (t_ns, host, kind))| Event { t_ns, host: HostId(host), seq, kind });
+    Trace { names, nodes, events: events.collect(), ..Trace::default() }
+}

@@ -272,7 +272,7 @@ mod tests {
     use super::*;
     use crate::history::{Acknowledger, OperationStatus};
     use schism_trace::kv::{Op, Response};
-    use schism_trace::{Event, KeyScope, LogPosition, Role};
+    use schism_trace::{KeyScope, LogPosition, Role};
 
     const KEY: Key = Key(3);
 
@@ -313,15 +313,7 @@ mod tests {
 
     /// Runs the check on steps with explicit times in milliseconds.
     fn certificates_at(operations: &[Operation], steps: &[(u64, u16, EventKind)]) -> Vec<Certificate> {
-        let event = |(seq, (ms, host, kind)): (usize, &(u64, u16, EventKind))| Event {
-            t_ns: ms * 1_000_000,
-            host: HostId(*host),
-            seq: seq as u32,
-            kind: *kind,
-        };
-        let names = ["world", "n1", "n2"].map(str::to_owned).to_vec();
-        let events = steps.iter().enumerate().map(event).collect();
-        let trace = Trace { names, nodes: 2, events, ..Trace::default() };
+        let trace = crate::test_trace(2, steps.iter().map(|(ms, host, kind)| (ms * 1_000_000, *host, *kind)));
         let history = History { operations: operations.to_vec() };
         let suspect = NonLinearizableKey { key: KEY, operations: vec![1, 2] };
         check(&history, &trace, &[suspect]).into_iter().map(|violation| violation.certificate).collect()

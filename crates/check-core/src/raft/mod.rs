@@ -141,14 +141,7 @@ mod testing {
 
     /// Creates a trace from `(node, event kind)` pairs.
     pub(crate) fn trace(steps: &[(u16, EventKind)]) -> Trace {
-        let names = ["world", "n1", "n2", "n3", "n4", "n5"].map(str::to_owned).to_vec();
-        let event = |(step, (host, kind)): (usize, &(u16, EventKind))| Event {
-            t_ns: (step as u64 + 1) * 1_000_000,
-            host: n(*host),
-            seq: step as u32,
-            kind: *kind,
-        };
-        Trace { names, nodes: 5, events: steps.iter().enumerate().map(event).collect(), ..Trace::default() }
+        crate::test_trace(5, (1..).zip(steps).map(|(ms, (host, kind))| (ms * 1_000_000, *host, *kind)))
     }
 
     /// Returns the checks that the events violate.

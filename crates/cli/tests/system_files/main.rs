@@ -11,12 +11,18 @@ mod wall_clock;
 use std::process::Command;
 use tempfile::TempDir;
 
+/// Returns a `schism` command that runs in `dir`.
+fn command(dir: &TempDir, arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
+    command.current_dir(dir.path()).args(arguments.split_whitespace());
+    command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG");
+    command
+}
+
 /// Runs a command, and asserts its exit code and that it prints `expected`. Returns its output on one line.
 #[track_caller]
 fn assert_prints(dir: &TempDir, arguments: &str, code: i32, expected: &str) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
-    command.current_dir(dir.path()).args(arguments.split_whitespace());
-    let output = command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG").output().unwrap();
+    let output = command(dir, arguments).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(output.status.code() == Some(code) && line.contains(expected), "{arguments}: {}\n{text}", output.status);

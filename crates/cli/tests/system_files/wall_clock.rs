@@ -4,6 +4,7 @@
 
 mod adapter_protocol;
 
+use crate::command;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Output, Stdio};
@@ -55,14 +56,6 @@ fn scenario_dir() -> TempDir {
         std::fs::copy(format!("{example}{name}"), dir.path().join(name)).unwrap();
     }
     dir
-}
-
-/// Returns a `schism` command that runs in `dir`.
-fn command(dir: &TempDir, arguments: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
-    command.current_dir(dir.path()).args(arguments.split_whitespace());
-    command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG");
-    command
 }
 
 /// Returns standard error on one line, without the frame around error messages.

@@ -26,12 +26,16 @@ fn verdict(columns: &ColumnarHistory) -> Option<bool> {
     check_columns(columns, CheckOptions::default()).is_linearizable()
 }
 
-/// Parses events and forces their interpretation as register operations.
-fn register(text: &str) -> ColumnarHistory {
+fn raw(text: &str) -> super::RawHistory {
     let Ok(HistoryFileContents::Events(history)) = parse_history(text.as_bytes(), None) else {
         panic!("expected events: {text}")
     };
-    history.into_register(true).unwrap()
+    history
+}
+
+/// Parses events and forces their interpretation as register operations.
+fn register(text: &str) -> ColumnarHistory {
+    raw(text).into_register(true).unwrap()
 }
 
 fn assert_rejected(text: &str, line: usize, reason: &str) {

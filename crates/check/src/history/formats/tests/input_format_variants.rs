@@ -1,24 +1,17 @@
 //! Tests of the input variants seen in practice, and of histories that must not be mistaken for register histories.
 
 use super::{
-    ColumnarHistory, CompletionType, HistoryFileContents, HistoryFormat, InternedValue, NEVER_NS, RegisterCall,
-    assert_rejected, detect_format, parse_history, parse_register_history, verdict,
+    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, NEVER_NS, RegisterCall, assert_rejected,
+    detect_format, parse_history, parse_register_history, verdict,
 };
-use super::{register, write_jepsen, write_json, write_porcupine};
-use crate::history::formats::{Edn, RawHistory};
+use super::{raw, register, write_jepsen, write_json, write_porcupine};
+use crate::history::formats::Edn;
 
 /// A write of 1 and a read that returns 7.
 const EVENTS: [&str; 4] = ["0 :invoke :write 1", "0 :ok :write 1", "1 :invoke :read nil", "1 :ok :read 7"];
 
 fn lines(prefix: &str, separator: &str) -> String {
     EVENTS.map(|event| format!("{prefix}{}\n", event.replace(' ', separator))).concat()
-}
-
-fn raw(text: &str) -> RawHistory {
-    let Ok(HistoryFileContents::Events(history)) = parse_history(text.as_bytes(), None) else {
-        panic!("expected events: {text}")
-    };
-    history
 }
 
 /// The checker detects a read of a value that was never written, in every format that Jepsen and Maelstrom print.
