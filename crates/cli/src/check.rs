@@ -1,5 +1,7 @@
 //! `schism check`: checks histories from any system for linearizability or another consistency model.
 
+#![allow(clippy::disallowed_methods, reason = "the command reports the time that it took")]
+
 mod check_report;
 mod consistency_arg;
 mod non_register_report;

@@ -1,5 +1,7 @@
 //! `schism shrink`: reproduces a violation with fewer faults, message faults, operations and hosts.
 
+#![allow(clippy::disallowed_methods, reason = "limits and progress are in real time")]
+
 use super::exit_status::{CliError, CommandStatus};
 use super::help::with_system_names;
 use super::output_file_errors::DeferredWriteErrors;

@@ -1,5 +1,7 @@
 //! `schism sweep`: runs one system with many seeds in parallel. `schism fuzz` is the same with other defaults.
 
+#![allow(clippy::disallowed_methods, reason = "limits and progress are in real time")]
+
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};

@@ -14,6 +14,8 @@
 //! * `node_processes`: node processes.
 //! * `unsupported_faults`: faults that have no effect on real processes.
 //! * `error`: the error type.
+
+#![allow(clippy::disallowed_methods, reason = "these runs are in real time")]
 #![cfg(target_os = "linux")]
 
 pub mod cli;

@@ -11,6 +11,8 @@
 //! * [`teacher_api`]: the projected page, served only to the local machine.
 //! * [`phone_api`]: the endpoints exposed to the room's network.
 
+#![allow(clippy::disallowed_methods, reason = "the game runs in real time")]
+
 pub(crate) mod phone_api;
 pub(crate) mod players;
 pub(crate) mod purchase_ledger;

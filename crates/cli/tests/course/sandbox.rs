@@ -3,6 +3,8 @@
 //! Most attacks run twice. In the sandbox, the attack must fail. Without the sandbox, the attack must succeed, which
 //! shows that the test is effective.
 
+#![allow(clippy::disallowed_methods, reason = "the tests use real processes")]
+
 use crate::course::{
     ECHO, ONE_SECOND, PYTHON_MANIFEST, grade_command, grade_records, one_step_course, parse_records, submit,
 };

@@ -7,6 +7,8 @@
 //! replaced. To also survive an abort, a stack overflow or memory exhaustion, run the seeds in child processes with a
 //! [`WorkerPool`](worker_pool::WorkerPool).
 
+#![allow(clippy::disallowed_methods, reason = "a sweep supervises its runs in real time")]
+
 mod seed_report;
 pub mod stderr_tail;
 mod tally;

@@ -52,6 +52,9 @@ impl WorkerPool {
     ///
     /// Use this method to detect state that leaks between requests, by comparing the reply with the one from
     /// [`WorkerPool::call`].
+    ///
+    /// # Errors
+    /// Returns an error if [`WorkerPool::call`] would.
     pub fn call_in_new_worker<R: Serialize, T: DeserializeOwned>(
         &self,
         before: Option<&R>,

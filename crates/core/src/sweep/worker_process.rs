@@ -68,6 +68,7 @@ impl WorkerProcess {
     ///
     /// # Errors
     /// Returns [`WorkerError::Spawn`] if the process cannot be started.
+    #[expect(clippy::missing_panics_doc, reason = "this function pipes stderr")]
     pub fn spawn_with_streams(
         command: &mut Command,
         on_stderr: impl Fn(&str) + Send + 'static,

@@ -1,5 +1,7 @@
 //! Runs a program under the seeds of a trial, and replaces seeds whose runs are inconclusive.
 
+#![allow(clippy::disallowed_methods, reason = "the grader supervises its runs in real time")]
+
 use super::SEED_BITS;
 use super::diagnosis::{Diagnosis, FailureReason, Responsibility};
 use super::limits::Limits;

@@ -4,6 +4,8 @@
 //! Asynchronous requests, such as `Release` and `Forget`, race with the simulation. They only free memory: they do not
 //! advance the time, and change nothing that a program or the simulator can observe.
 
+#![allow(clippy::disallowed_methods, reason = "a thread serves the requests of the kernel")]
+
 use super::fuse_protocol::{FuseReply, FuseRequest, Operation, WRITE_HEADER_LEN};
 use super::fuse_server::{FuseServer, RequestDisposition};
 use super::{SharedDiskState, lock, mount_fuse, read_request, request_buffer, send_reply};

@@ -3,6 +3,8 @@
 //! Simulated time is frozen while the simulator waits for the response. A watchdog thread kills the process after a
 //! wall-clock timeout. Because a timeout depends on the machine, it aborts the run instead of producing a verdict.
 
+#![allow(clippy::disallowed_methods, reason = "processes that hang are detected in real time")]
+
 use super::abbreviation::abbreviate;
 use super::interruptible_pipe::InterruptiblePipe;
 use super::output_parser::{self, NodeOutput};

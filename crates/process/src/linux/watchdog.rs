@@ -3,6 +3,8 @@
 //! The watchdog counts the thread's own CPU time and the polls that find it asleep, so a busy machine does not trigger
 //! it.
 
+#![allow(clippy::disallowed_methods, reason = "processes that hang are detected in real time")]
+
 use crate::ProcessError;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

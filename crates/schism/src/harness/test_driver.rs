@@ -155,7 +155,7 @@ impl TestDriver {
             let limit = if is_allowed { String::new() } else { tally.explain_inconclusive() };
             let summary = format!("{} of {} seeds were inconclusive{limit}", tally.inconclusive, tally.seeds);
             if tally.verdict() == Verdict::Inconclusive && !is_allowed {
-                return Err(TestFailure::Inconclusive { summary, example: example.clone() });
+                return Err(TestFailure::Inconclusive { summary, example: Box::new(example.clone()) });
             }
             notes.push(format!("{summary}; {example}"));
         }

@@ -10,7 +10,7 @@ pub(super) enum TestFailure {
     /// A run failed a check, panicked or hung.
     Violation(Box<FailingRun>),
     /// No run failed, but too many were inconclusive.
-    Inconclusive { summary: String, example: SeedReport },
+    Inconclusive { summary: String, example: Box<SeedReport> },
     /// The test could not be run, or two runs of the same seed differed.
     Harness(String),
 }

@@ -1,6 +1,8 @@
 //! Tests of `#[schism::test]` on unmodified programs. They need Python, FUSE and user namespaces.
 //!
 //! The tests that must fail are marked `#[ignore]` and are run from here as subprocesses.
+
+#![allow(clippy::disallowed_methods, reason = "the tests use real processes")]
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 use schism::host::lock;

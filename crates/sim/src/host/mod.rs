@@ -232,6 +232,9 @@ impl Host {
     }
 
     /// Like [`Host::exit`], but an exit that is not intended fails the run unless a fault explains it.
+    ///
+    /// # Panics
+    /// Panics if this host is not a node.
     pub fn end_process(&self, reason: String, is_intended: bool) -> ! {
         assert!(self.sim_state().is_node(self.id()), "only a node can exit, but {} is a client host", self.name());
         let exit = NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason, is_intended };

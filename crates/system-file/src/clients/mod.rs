@@ -47,6 +47,9 @@ pub trait ClientHosts {
     fn spawn(&self, task: LocalBoxFuture<'static, ()>);
 
     /// Starts an adapter on `host`.
+    ///
+    /// # Errors
+    /// Returns an error if its process cannot be started.
     fn start_adapter(&self, host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes>;
 }
 

@@ -1,5 +1,7 @@
 //! Tests that node processes never outlive the simulator, and that their speed does not affect the result.
 
+#![allow(clippy::disallowed_methods, reason = "the tests use real processes")]
+
 use super::{PARTITION, THREE_NODES, example_path};
 use rustix::process::{Pid, Signal, kill_process};
 use schism::check::CheckName;
