@@ -191,6 +191,10 @@ mod tests {
         SeedResults::new(&test_header(0, 9), ExpectedVerdict::Pass, &ParsedLog::default())
     }
 
+    fn command(seed: u64) -> String {
+        format!("{} run split-brain --system raft --seed {seed} --sim turmoil", schism_viewer::command_name())
+    }
+
     #[test]
     fn junit_has_one_case_per_seed_and_reports_harness_errors_separately() {
         let text = render_junit(&sample_results());
@@ -199,12 +203,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains(r#"<testcase name="seed 1" classname="schism.split-brain.raft""#), "{text}");
-        assert!(
-            text.contains(
-                "<failure message=\"lost_write\">schism run split-brain --system raft --seed 7 --sim turmoil</failure>"
-            ),
-            "{text}"
-        );
+        assert!(text.contains(&format!("<failure message=\"lost_write\">{}</failure>", command(7))), "{text}");
         assert!(text.contains("<error message=\"harness: &lt;a|b&gt; 100 %") && !text.contains('\u{1b}'), "{text}");
     }
 
@@ -212,10 +211,7 @@ mod tests {
     fn markdown_groups_seeds_by_symptom() {
         let text = render_markdown(&sample_results());
         assert!(text.starts_with("## split-brain under raft: 5 seeds, **3 seeds not as expected**\n"), "{text}");
-        assert!(
-            text.contains("| lost_write | 3, 7 | `schism run split-brain --system raft --seed 3 --sim turmoil` |\n"),
-            "{text}"
-        );
+        assert!(text.contains(&format!("| lost_write | 3, 7 | `{}` |\n", command(3))), "{text}");
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
         let mut clean = empty_results();
         clean.add(&SeedEntry::Outcome(Box::new(passing_outcome(0))));
@@ -231,7 +227,10 @@ mod tests {
         let results = sample_results();
         assert_eq!(
             format_annotation(&results.summary, &results.failures[2]),
-            "::error title=split-brain under raft%2C seed 4::harness: <a|b> 100 %25%0Aat \\u001b[1m%0Aschism run split-brain --system raft --seed 4 --sim turmoil"
+            format!(
+                "::error title=split-brain under raft%2C seed 4::harness: <a|b> 100 %25%0Aat \\u001b[1m%0A{}",
+                command(4)
+            )
         );
     }
 }

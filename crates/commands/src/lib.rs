@@ -333,8 +333,7 @@ impl JobsArg {
 pub fn parse_system(text: &str) -> Result<System, Box<dyn Error + Send + Sync>> {
     find_system(text).map_err(|error| match error {
         SystemError::Unknown(_) if !text.contains(':') || is_injected_bug(text) => {
-            let mut names = hand_over::system_names();
-            names.retain(|name| is_injected_bug(name) == is_injected_bug(text));
+            let names = hand_over::system_names();
             let suggestion =
                 similar_name(text, &names).map_or(String::new(), |name| format!("did you mean `{name}`? "));
             let help = format!("{suggestion}`{} list --all` shows the systems", schism_viewer::command_name());

@@ -32,7 +32,7 @@ fn json_lines_have_schema_and_documented_fields_and_summary_is_last() {
 #[test]
 fn missing_field_is_detected() {
     let line = serde_json::json!({ "schema": 1, "kind": "list" });
-    assert_eq!(missing_fields(&line), ["scenarios"]);
+    assert_eq!(missing_fields(&line), ["scenarios", "systems"]);
 }
 
 #[test]

@@ -30,7 +30,8 @@ fn list_entries_wrap_only_when_necessary() {
         let lines: Vec<&str> = out.lines().collect();
         for pair in lines.windows(2) {
             let indent = pair[1].len() - pair[1].trim_start().len();
-            if !(1..MAX_NAME_WIDTH).contains(&indent) {
+            // An entry is indented by at most two columns, and its continuation by more.
+            if !(3..MAX_NAME_WIDTH).contains(&indent) {
                 continue;
             }
             let next = pair[1].split_whitespace().next().unwrap();

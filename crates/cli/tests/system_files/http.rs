@@ -106,7 +106,7 @@ fn files_are_written_only_before_the_first_start_on_a_disk() {
 #[test]
 fn parameters_are_part_of_the_name_in_every_command() {
     let (dir, broken) = (write_store(), format!("{SYSTEM}:bug=blind-cas"));
-    assert_run(&dir, "--set bug=blind-cas --out failure.toml", 1, &format!("replay failure.toml --system {broken}"));
+    assert_run(&dir, "--set bug=blind-cas --out failure.toml", 1, &format!("replay failure.toml --system '{broken}'"));
     assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM} --set bug=blind-cas"), 1, "identical");
     assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM}"), 0, "pass");
     assert_prints(&dir, &format!("sweep calm.toml --system {SYSTEM} --set bug=blind-cas --seeds 1"), 1, &broken);

@@ -82,9 +82,9 @@ fn event_description_uses_names_from_trace() {
 fn event_descriptions_have_no_unresolved_fields() {
     let options = schism_core::run::RunOptions::default();
     let mut kinds = std::collections::BTreeSet::new();
-    for (scenario, system) in [("every-fault", "raft"), ("chaos", "dual-primary")] {
+    for (scenario, system) in [("every-fault", schism_kv::RAFT), ("chaos", schism_kv::DUAL_PRIMARY)] {
         let scenario = schism_core::scenario::load(scenario).unwrap();
-        let trace = schism_core::run::run(&scenario, system.parse().unwrap(), 3, &options).unwrap().trace;
+        let trace = schism_core::run::run(&scenario, system, 3, &options).unwrap().trace;
         for event in &trace.events {
             let line = format_event(&trace, event);
             assert!(!line.contains('?'), "{line}");

@@ -425,7 +425,7 @@ fn fields<T: serde::de::DeserializeOwned>() -> BTreeSet<String> {
 
 #[test]
 fn fault_reference_documents_every_field() {
-    let page = std::fs::read_to_string("../docs/reference/faults.md").unwrap();
+    let page = std::fs::read_to_string("../../docs/reference/faults.md").unwrap();
     let (_, rest) = page.split_once("## Scenario file format").unwrap();
     let (_, file) = rest.split_once("```toml\n").unwrap();
     let (file, _) = file.split_once("```").unwrap();

@@ -343,6 +343,7 @@ fn parsing_a_system_name_rejects_external_programs() {
     let name = "nodes:python3 raft.py";
     assert!(name.parse::<System>().is_err());
     assert_eq!(System::from_trusted_name(name).map(System::name), Ok(name));
+    System::register([RAFT]);
     assert_eq!(System::from_trusted_name("raft"), Ok(RAFT));
     assert!(System::from_trusted_name("nodes/lists:x").unwrap_err().to_string().contains("expected one of lin-kv"));
 }

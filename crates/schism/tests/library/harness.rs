@@ -256,9 +256,9 @@ fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
 /// sets.
 fn env_assignment(lines: &[String], label: &str) -> (String, String) {
     let line = lines.iter().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{lines:#?}"));
-    // The package's dev-dependency on itself enables these features. Testing the whole workspace may enable more.
-    let (_, flags) = line.split_once("cargo test -p schism --test extended --features ").expect(line);
-    assert!(flags.contains("openraft,") && flags.contains(" -- --include-ignored --exact harness::"), "{line}");
+    // The features that follow depend on the packages under test.
+    let (_, flags) = line.split_once("cargo test -p schism --test library ").expect(line);
+    assert!(flags.contains("-- --include-ignored --exact harness::"), "{line}");
     let (name, value) = line.trim().split(' ').next().unwrap().split_once('=').unwrap();
     (name.to_owned(), value.to_owned())
 }

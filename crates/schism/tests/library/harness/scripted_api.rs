@@ -277,7 +277,8 @@ fn failed_assertion_reports_location_and_seed() {
     let first = failure_output("scripted_api::unreplicated_leader", &[("SCHISM_HTML", "1")]);
     assert!(first[0].ends_with("unreplicated_leader failed with seed 0 (1 of 5): assertion"), "{first:#?}");
     assert!(
-        first[1].contains(" s: tests/harness/scripted_api.rs:") && first[1].contains("left == right"),
+        first[1].contains(" s: crates/schism/tests/library/harness/scripted_api.rs:")
+            && first[1].contains("left == right"),
         "{first:#?}"
     );
     assert!(first[4].starts_with("> client 0  Append(2)  [1, 2]  n1  0."), "{first:#?}");
@@ -302,7 +303,8 @@ fn endless_wait_times_out() {
     let lines = failure_output("scripted_api::waiting_forever", &[]);
     let all = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
     assert!(
-        all.contains("the test is stuck: no cluster call") && all.contains("since tests/harness/scripted_api.rs:"),
+        all.contains("the test is stuck: no cluster call")
+            && all.contains("since crates/schism/tests/library/harness/scripted_api.rs:"),
         "{all}"
     );
 }
@@ -310,6 +312,7 @@ fn endless_wait_times_out() {
 #[test]
 fn unknown_target_name_fails_test() {
     let lines = failure_output("scripted_api::partitioning_unknown_node", &[]).join(" ");
+    let lines = Vec::from_iter(lines.split_whitespace()).join(" ");
     assert!(lines.contains("unknown node or site `n4`;") && lines.contains("allowed: n1, n2, n3, lan"), "{lines}");
 }
 

@@ -1,7 +1,7 @@
 //! Tests that the two simulators agree. Each implements latency, partitions and crashes independently, so each checks
 //! the other.
 //!
-//! `SCHISM_SEEDS=20 cargo test --test simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
+//! `SCHISM_SEEDS=20 cargo test --test stores simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
 //! availability.
 
 use schism_core::check::leader_tenures::tenures;

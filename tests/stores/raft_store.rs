@@ -1,9 +1,6 @@
 //! Tests of the Raft store: openraft's storage test suites, and the parts of the protocol that the store must enable.
 
-use schism_kv::{RAFT, RAFT_MEMORY};
-mod disk_storage;
-
-use disk_storage::simulate_single_node;
+use crate::disk_storage::simulate_single_node;
 use openraft::entry::RaftEntry;
 use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
 use openraft::{Membership, StorageError};
@@ -21,6 +18,7 @@ use schism_kv::raft::state_machine::KvStateMachine;
 use schism_kv::raft::type_config::{Entry, TypeConfig};
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::write_queue::WriteQueue;
+use schism_kv::{RAFT, RAFT_MEMORY};
 use std::io;
 use std::sync::{Arc, mpsc};
 

@@ -33,6 +33,6 @@ fn readme_transcript_is_up_to_date() {
         return;
     }
     panic!(
-        "README.md shows\n{shown}\nbut the command prints\n{printed}\nto update it, run: BLESS=1 cargo test --test readme"
+        "README.md shows\n{shown}\nbut the command prints\n{printed}\nto update it, run: BLESS=1 cargo test --test stores readme"
     );
 }
