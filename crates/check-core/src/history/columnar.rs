@@ -427,7 +427,7 @@ impl ColumnarHistory {
         self.ids.iter().position(|other| *other == id)
     }
 
-    /// Sets the initial values of keys. Each value is added as an acknowledged write by [`INITIAL_CLIENT`] that
+    /// Sets the initial values of keys. Each value is added as an acknowledged write by a reserved client that
     /// completes before the first operation starts.
     ///
     /// A history that starts at time 0 is shifted by one nanosecond to make room.

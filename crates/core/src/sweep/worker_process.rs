@@ -116,7 +116,7 @@ impl WorkerProcess {
         }
     }
 
-    /// Waits for the worker to exit and returns its stdout. The worker is killed [`EXIT_GRACE_PERIOD`] after `is_done`
+    /// Waits for the worker to exit and returns its stdout. The worker is killed a grace period after `is_done`
     /// first returns `true`.
     pub fn wait(&mut self, is_done: impl Fn() -> bool) -> String {
         let (started_at, mut done_at) = (Instant::now(), None);
