@@ -130,8 +130,8 @@ fn fault_point_fires_in_some_runs_and_never_during_recovery() {
 #[test]
 fn failed_invariant_and_final_state_are_violations() {
     for (bug, start, end) in [
-        (Bug::SharesToken, "0.099 s: `check_invariants` panicked at tests", "two nodes hold the token"),
-        (Bug::KeepsToken, "2.000 s: `check_final_state` panicked at tests", "the token is still held"),
+        (Bug::SharesToken, "0.099 s: `check_invariants` panicked at crates/schism/tests", "two nodes hold the token"),
+        (Bug::KeepsToken, "2.000 s: `check_final_state` panicked at crates/schism/tests", "the token is still held"),
     ] {
         let outcome = outcome(Instrumented { bug, ..Default::default() }, 0);
         assert_eq!(outcome.failed_checks(), ["assertion"]);
