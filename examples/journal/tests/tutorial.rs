@@ -91,8 +91,8 @@ fn tutorial_excerpts_match_the_source() {
         "files/tests/files/logs.rs",
         "files/tests/files/votes.rs",
         "quorum-kv/tests/chaos.rs",
-        "../tests/harness/instrumentation.rs",
-        "../tests/programs/main.rs",
+        "../crates/schism/tests/library/harness/instrumentation.rs",
+        "../crates/schism/tests/programs/main.rs",
         "../crates/node-protocol/tests/nodes/test_attribute.rs",
     ]
     .map(|name| std::fs::read_to_string(examples.join(name)).unwrap());
