@@ -13,6 +13,7 @@ use schism_core::scenario::{Scenario, SiteConfig, built_in_scenarios};
 use schism_core::trace::{EventKind, HostId, MessageKind, Role};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::Path;
 use strategies::{any_fault, assume_conclusive, config, record_failure};
 
@@ -32,9 +33,20 @@ fn cluster(nodes_per_site: &[u16]) -> Scenario {
     Scenario { sites: (1..).zip(nodes_per_site).map(site).collect(), ..scenario.clone() }
 }
 
+/// A generated scenario. It prints briefly, so that the replay command of a failure stays on the screen.
+struct Case(Scenario);
+
+impl fmt::Debug for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Scenario { sites, messages, faults, .. } = &self.0;
+        write!(f, "nodes per site {:?}, {messages:?}", Vec::from_iter(sites.iter().map(|site| site.nodes)))?;
+        faults.iter().try_for_each(|fault| write!(f, "\n  {fault:?}"))
+    }
+}
+
 /// Generates scenarios with one of `layouts`, a workload, background message faults and up to `max_faults` other
 /// faults.
-fn scenarios(layouts: &'static [&'static [u16]], max_faults: usize) -> impl Strategy<Value = Scenario> {
+fn scenarios(layouts: &'static [&'static [u16]], max_faults: usize) -> impl Strategy<Value = Case> {
     let messages = (0..30_000u32, 0..100_000u32, 0..60_000u32, 0..4u64).prop_map(
         |(loss_ppm, reorder_ppm, duplicate_ppm, jitter_ms)| MessageChaos {
             loss_ppm,
@@ -49,7 +61,7 @@ fn scenarios(layouts: &'static [&'static [u16]], max_faults: usize) -> impl Stra
     });
     (with_faults, messages, 200..400u32, 2..6u32).prop_map(|(mut scenario, messages, operations, keys)| {
         (scenario.messages, scenario.workload.operations, scenario.workload.keys) = (messages, operations, keys);
-        scenario
+        Case(scenario)
     })
 }
 
@@ -72,26 +84,26 @@ proptest! {
     #![proptest_config(config(32))]
 
     #[test]
-    fn raft_is_safe_under_every_kind_of_fault(scenario in scenarios(LAYOUTS, 4), seed: u64) {
+    fn raft_is_safe_under_every_kind_of_fault(Case(scenario) in scenarios(LAYOUTS, 4), seed: u64) {
         let run = run(&scenario, RAFT, seed, &RunOptions::default()).unwrap();
         assert_checks_pass("raft_is_safe", &run, CheckName::is_safety)?;
     }
 
     #[test]
-    fn raft_is_live_after_every_kind_of_fault(scenario in scenarios(LAYOUTS, 4), seed: u64) {
+    fn raft_is_live_after_every_kind_of_fault(Case(scenario) in scenarios(LAYOUTS, 4), seed: u64) {
         let run = run(&scenario, RAFT, seed, &RunOptions::default()).unwrap();
         assert_checks_pass("raft_is_live", &run, CheckName::is_liveness)?;
     }
 
     #[test]
-    fn raft_passes_every_check_under_message_faults_alone(scenario in scenarios(LAYOUTS, 0), seed: u64) {
+    fn raft_passes_every_check_under_message_faults_alone(Case(scenario) in scenarios(LAYOUTS, 0), seed: u64) {
         let run = run(&scenario, RAFT, seed, &RunOptions::default()).unwrap();
         assert_checks_pass("raft_under_message_faults", &run, |_| true)?;
     }
 
     /// Messages are lost, delayed and duplicated, but no node is silent long enough to be suspected of having crashed.
     #[test]
-    fn dual_primary_passes_every_check_without_a_partition(scenario in scenarios(&[&[3, 2]], 0), seed: u64) {
+    fn dual_primary_passes_every_check_without_a_partition(Case(scenario) in scenarios(&[&[3, 2]], 0), seed: u64) {
         let run = run(&scenario, DUAL_PRIMARY, seed, &RunOptions::default()).unwrap();
         assert_checks_pass("dual_primary_without_partition", &run, |_| true)?;
     }
