@@ -4,23 +4,17 @@
 //! For any other subcommand or system, it builds the complete executable (`crates/cli`) and hands the command line over.
 //! The first comparison therefore does not wait for the rest of the workspace to compile.
 
+use schism_commands::hand_over::{self, OtherSystems};
 use schism_core::run::System;
 use std::process::ExitCode;
 
 /// The systems of `crates/engines`, other than injected bugs. Any other unknown name is reported without a build.
-const OTHER_SYSTEMS: &[&str] = &[
-    "primary-backup-async",
-    "primary-backup-sync",
-    "lease",
-    "quorum",
-    "raft-rs",
-    "raft-rs-fixed-timeout",
-    "raft-paper",
-    "raft-paper-figure-8",
-    "omnipaxos",
-];
+const OTHER_SYSTEMS: OtherSystems = OtherSystems {
+    designs: &["primary-backup-async", "primary-backup-sync", "lease", "quorum"],
+    libraries: &["raft-rs", "raft-rs-fixed-timeout", "raft-paper", "raft-paper-figure-8", "omnipaxos"],
+};
 
 fn main() -> ExitCode {
     System::register(schism_kv::SYSTEMS);
-    schism_commands::hand_over::main(OTHER_SYSTEMS)
+    hand_over::main(OTHER_SYSTEMS)
 }

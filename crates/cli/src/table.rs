@@ -11,13 +11,12 @@ use metrics::RunMetrics;
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
 use schism::run::{RunOptions, System, run};
 use schism_commands::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
-use schism_commands::recording_files::shell_quote;
 use schism_commands::warn::warn_about_latency;
 use schism_commands::{CliError, CommandStatus, JobsArg, ParameterArgs, Terminal, ensure_program_starts, parse_system};
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::json_lines;
 use schism_core::sweep::{SeedResult, SweepConfig, sweep};
-use schism_viewer::command_name;
+use schism_viewer::{command_name, shell_quote};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

@@ -17,8 +17,6 @@ fn raft() -> System {
 #[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
 fn raft_memory() -> System {
-    // A system inherits the known limitations of another one only if it is registered.
-    System::register([schism_kv::RAFT_MEMORY]);
     schism_kv::RAFT_MEMORY
 }
 

@@ -4,12 +4,12 @@ use super::exit_status::{CliError, CommandStatus};
 use super::help::with_system_names;
 use super::output_file_errors::DeferredWriteErrors;
 use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
-use super::recording_files::{self, shell_quote};
+use super::recording_files;
 use super::terminal::Terminal;
 use super::warn::warn;
 use super::{ParameterArgs, ScenarioArgs, SeedArg, SimArg, ensure_program_starts, parse_system, scenario_program};
 use crate::report::system_comparison::ComparisonReport;
-use crate::{default_stores, hand_over};
+use crate::{default_store, default_stores, hand_over};
 use clap::Args;
 use schism_core::report::html::render_html_report;
 use schism_core::report::recording_file::{recording_file_name, save_run};
@@ -17,8 +17,7 @@ use schism_core::run::System;
 use schism_core::run::SystemKind;
 use schism_core::run::{SimulatorKind, SystemComparison, compare};
 use schism_core::scenario::Scenario;
-use schism_core::scenario::is_injected_bug;
-use schism_viewer::command_name;
+use schism_viewer::{command_name, shell_quote};
 use std::path::PathBuf;
 
 /// Arguments of `schism compare`.
@@ -106,9 +105,9 @@ fn write_recordings(comparison: &SystemComparison, paths: &[PathBuf]) -> Result<
 /// such systems, they are the stores.
 fn default_systems(scenario: &Scenario) -> Result<Vec<System>, CliError> {
     if let Some(program) = scenario_program(scenario)? {
-        return Ok(vec![default_stores()[0], program]);
+        return Ok(vec![default_store()?, program]);
     }
-    hand_over::require_systems(scenario.expect.keys().filter(|name| !is_injected_bug(name)));
+    hand_over::require_designs(scenario);
     let mut systems = System::all();
     systems.retain(|system| matches!(system.kind(), SystemKind::Store | SystemKind::Design));
     systems.retain(|system| scenario.expect.contains_key(system.name()));

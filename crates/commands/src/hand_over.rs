@@ -10,13 +10,13 @@ use super::{Cli, OutputFormat, run_command_line};
 use clap::{Command, CommandFactory, Subcommand, ValueEnum};
 use schism_core::run::System;
 use schism_core::scenario::stores::SYSTEM_FILES;
-use schism_core::scenario::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
+use schism_core::scenario::{BUG_PREFIX, Scenario, is_injected_bug, is_program, is_system_file};
 use std::path::Path;
 use std::process::{self, ExitCode};
 use std::sync::OnceLock;
 
 /// The name and description of each subcommand that the complete executable adds.
-pub const OTHER_SUBCOMMANDS: [(&str, &str); 7] = [
+const OTHER_SUBCOMMANDS: [(&str, &str); 7] = [
     ("check", "Check histories from any system for linearizability, and explain violations"),
     ("export", "Convert a history to a format that other checkers read"),
     ("table", "Compare systems across the scenarios listed in a table file"),
@@ -26,8 +26,23 @@ pub const OTHER_SUBCOMMANDS: [(&str, &str); 7] = [
     ("real", "Run a scenario against real processes, such as third-party stores, in real time"),
 ];
 
-/// The names of the systems that only the complete executable has. It is unset in that executable.
-static OTHER_SYSTEMS: OnceLock<Vec<&str>> = OnceLock::new();
+/// The names of the built-in systems that only the complete executable has, other than injected bugs.
+pub struct OtherSystems {
+    /// The replication designs, which `compare` runs if the scenario states a result for them.
+    pub designs: &'static [&'static str],
+    /// The stores on other consensus libraries.
+    pub libraries: &'static [&'static str],
+}
+
+impl OtherSystems {
+    /// Returns these names and those of the embedded system files.
+    fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.designs.iter().chain(self.libraries).chain(SYSTEM_FILES.iter().map(|(name, _)| name)).copied()
+    }
+}
+
+/// Unset in the complete executable.
+static OTHER_SYSTEMS: OnceLock<OtherSystems> = OnceLock::new();
 
 #[derive(Subcommand)]
 pub(crate) enum NoExtension {}
@@ -38,33 +53,42 @@ impl super::CliExtension for NoExtension {
     }
 }
 
-/// Runs the command line. It is handed over if it needs one of [`OTHER_SUBCOMMANDS`], one of `other_systems`, an injected
+/// Runs the command line. It is handed over if it needs another crate's subcommand, one of `other_systems`, an injected
 /// bug, a system file or a program.
-pub fn main(other_systems: &[&'static str]) -> ExitCode {
+pub fn main(other_systems: OtherSystems) -> ExitCode {
     let mut words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
     let is_global_option = |word: &str| word.starts_with('-') || OutputFormat::from_str(word, false).is_ok();
     let subcommand = words.find(|word| word != "help" && !is_global_option(word));
     if OTHER_SUBCOMMANDS.iter().any(|(name, _)| subcommand.as_deref() == Some(name)) {
         hand_over();
     }
-    let system_files = SYSTEM_FILES.iter().map(|(name, _)| name);
-    OTHER_SYSTEMS.get_or_init(|| other_systems.iter().chain(system_files).chain([&BUG_PREFIX]).copied().collect());
+    OTHER_SYSTEMS.get_or_init(|| other_systems);
     let listed = OTHER_SUBCOMMANDS.map(|(name, about)| Command::new(name).about(about));
     run_command_line::<NoExtension>(Cli::<NoExtension>::command().subcommands(listed))
 }
 
 /// Returns the names of the systems of the complete executable. In the small one, [`BUG_PREFIX`] stands for the injected bugs.
 pub(crate) fn system_names() -> Vec<&'static str> {
-    [System::names(), OTHER_SYSTEMS.get().cloned().unwrap_or_default()].concat()
+    let others = OTHER_SYSTEMS.get().into_iter().flat_map(|others| others.names().chain([BUG_PREFIX]));
+    System::names().into_iter().chain(others).collect()
 }
 
 /// Hands the command line over if this is the small executable and one of `systems` names a system that it lacks. Only
 /// the small executable evaluates the iterator.
 pub(crate) fn require_systems(systems: impl IntoIterator<Item: AsRef<str>>) {
     let Some(others) = OTHER_SYSTEMS.get() else { return };
-    let is_other =
-        |name: &str| others.contains(&name) || is_injected_bug(name) || is_program(name) || is_system_file(name);
+    let is_other = |name: &str| {
+        others.names().any(|other| other == name) || is_injected_bug(name) || is_program(name) || is_system_file(name)
+    };
     if systems.into_iter().any(|name| is_other(name.as_ref())) {
+        hand_over();
+    }
+}
+
+/// Hands the command line over if this is the small executable and `scenario` states a result for a design that it lacks.
+pub(crate) fn require_designs(scenario: &Scenario) {
+    let mut designs = OTHER_SYSTEMS.get().into_iter().flat_map(|others| others.designs);
+    if designs.any(|name| scenario.expect.contains_key(*name)) {
         hand_over();
     }
 }

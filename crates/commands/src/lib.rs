@@ -254,7 +254,7 @@ impl SystemArg {
         let system = match (self.selected()?, &scenario.explicit) {
             (Some(system), _) => system,
             (None, Some(explicit)) => recorded_system(&explicit.system)?,
-            (None, None) => scenario_program(scenario)?.unwrap_or_else(|| default_stores()[0]),
+            (None, None) => scenario_program(scenario)?.map_or_else(default_store, Ok)?,
         };
         ensure_program_starts(system)
     }
@@ -263,6 +263,11 @@ impl SystemArg {
 /// Returns the registered systems that commands use by default.
 pub fn default_stores() -> Vec<System> {
     System::all().into_iter().filter(|system| system.kind() == SystemKind::Store).collect()
+}
+
+/// Returns the first of [`default_stores`].
+fn default_store() -> Result<System, CliError> {
+    default_stores().first().copied().ok_or_else(|| CliError::Harness("this executable has registered no store".into()))
 }
 
 /// Looks up a system by a name that may contain a command line.

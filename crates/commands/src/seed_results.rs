@@ -2,13 +2,14 @@
 
 use super::exit_status::CommandStatus;
 use super::random_sequences::RandomSequencesArg;
-use super::recording_files::{format_run_command, shell_quote};
+use super::recording_files::format_run_command;
 use crate::report::{Report, TextBuilder};
 use crate::sweep_results::SweepSummary;
 use crate::sweep_results::log::{LogHeader, ParsedLog, SeedEntry};
 use clap::ValueEnum;
 use schism_core::run::Verdict;
 use schism_core::sweep::{SeedClass, SeedReport, Symptom};
+use schism_viewer::shell_quote;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use super::exit_status::{CliError, CommandStatus};
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::scenario_inputs;
 use super::random_sequences::RandomSequencesArg;
-use super::recording_files::{self, RECORDINGS_DIR, build_id, shell_quote};
+use super::recording_files::{self, RECORDINGS_DIR, build_id};
 use super::seed_results::{ExpectedVerdict, SeedResults};
 use super::seed_runner::{CompletedSeed, DeterminismSample, IsolationMode, SeedRunner};
 use super::stop_signals::InterruptFlag;
@@ -27,8 +27,8 @@ use schism_core::run::{System, adapt_scenario};
 use schism_core::scenario::Scenario;
 use schism_core::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
 use schism_core::trace::digest;
-use schism_viewer::command_name;
 use schism_viewer::terminal_style::pluralize;
+use schism_viewer::{command_name, shell_quote};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -205,7 +205,7 @@ impl SweepArgs {
             argument: self.scenario_args.scenario.clone(),
             system: system.name().into(),
             sim: scenario.simulator(),
-            tolerate: find_tolerance(scenario, system.name()).cloned(),
+            tolerate: find_tolerance(scenario, system).cloned(),
             is_generated: scenario.is_generated(),
             random_sequences: self.sequences.random_sequences,
             first_seed: seeds.iter().start,

@@ -1,7 +1,7 @@
 //! Scenario validation. Each error has a location, a message and help text.
 
 use super::name_suggestions::allowed_names_help;
-use super::system_names::{is_program, is_system_file};
+use super::system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 use super::{ExplicitRun, Scenario, ScriptedOp, SiteConfig, SwarmConfig, SystemExpectation, size_limits};
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::schedule::{Fault, FaultKind};
@@ -163,7 +163,7 @@ fn is_name(name: &str) -> bool {
 }
 
 fn validate_system_name(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<PathSegment>) -> ValidationResult {
-    let allows = |known: &&str| *known == name || known.ends_with(':') && name.starts_with(known);
+    let allows = |known: &&str| *known == name || *known == BUG_PREFIX && is_injected_bug(name);
     match systems {
         Some(systems) if !systems.iter().any(allows) && !is_program(name) && !is_system_file(name) => {
             invalid(path(), format!("unknown system `{name}`"), allowed_names_help(name, systems.to_vec()))

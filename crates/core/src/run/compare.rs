@@ -237,13 +237,14 @@ impl ObservedResult {
 
 /// Returns the known limitations that `scenario` declares for `system`. If the scenario has no expectations for
 /// `system`, this function uses those of the system that `system` inherits from.
-pub fn find_tolerance<'a>(scenario: &'a Scenario, system: &str) -> Option<&'a SweepTolerance> {
-    let inherited = || scenario.expect.get(system.parse::<System>().ok()?.expectations_from());
-    scenario.expect.get(system).or_else(inherited)?.tolerate.as_ref()
+pub fn find_tolerance(scenario: &Scenario, system: System) -> Option<&SweepTolerance> {
+    let inherited = || scenario.expect.get(system.expectations_from());
+    scenario.expect.get(system.name()).or_else(inherited)?.tolerate.as_ref()
 }
 
 /// Describes each way in which `outcome` fails the scenario's expectations. A system that the scenario does not mention
-/// is expected to be safe and live.
+/// is expected to be safe and live. An outcome holds only the system's name, so the system inherits known limitations only
+/// if it is registered.
 pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<String> {
     let default = SystemExpectation::default();
     let expected = scenario.expect.get(&outcome.system).unwrap_or(&default);
@@ -273,10 +274,9 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
         return if safety_violations.is_empty() { Vec::new() } else { unmet };
     }
     let mut violation = outcome.violations.iter().filter(|violation| violation.check == CheckName::ConnectedMajority);
+    let tolerance = system.parse().map_or(expected.tolerate.as_ref(), |system| find_tolerance(scenario, system));
     match (expected.strands_majority, violation.next()) {
-        (false, Some(violation))
-            if find_tolerance(scenario, system).is_none_or(|known| known.unavailable_percent == 0) =>
-        {
+        (false, Some(violation)) if tolerance.is_none_or(|known| known.unavailable_percent == 0) => {
             unmet.push(format!(
                 "{system} was expected to stay available during faults, but: {}",
                 violation.certificate.explanation

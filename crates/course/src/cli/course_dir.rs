@@ -3,9 +3,8 @@
 use crate::course::{Course, CourseStep, LoadedStep, Trial};
 use clap::Args;
 use schism::scenario::name_suggestions::allowed_names_help;
-use schism_commands::recording_files::shell_quote;
 use schism_commands::{CliError, load_scenario};
-use schism_viewer::command_name;
+use schism_viewer::{command_name, shell_quote};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 

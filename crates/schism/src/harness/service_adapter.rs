@@ -65,7 +65,7 @@ impl TestTarget for System {
         let target = RunTarget { name: name.to_owned(), ..create_target(scenario, self, seed) };
         let mut scenario = scenario.clone();
         self.add_expectation(&mut scenario);
-        Ok(TestInstance { target, driver: None, tolerate: find_tolerance(&scenario, self.name()).cloned() })
+        Ok(TestInstance { target, driver: None, tolerate: find_tolerance(&scenario, self).cloned() })
     }
 }
 

@@ -7,7 +7,6 @@ use super::progress_line::ProgressLine;
 use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
-use crate::run::compare::find_tolerance;
 use crate::run::{UnmetRequirement, Verdict};
 use crate::scenario::program_hashes::describe_changed_programs;
 use crate::scenario::{self, Scenario, SweepTolerance};
@@ -79,7 +78,8 @@ impl TestDriver {
     /// system. A seed that the user has requested alone is not replaced.
     fn tally_rule(&self, of_system: Option<SweepTolerance>, is_single_seed: bool) -> TallyRule {
         let scenario = &self.runner.scenario;
-        let mut tolerate = find_tolerance(scenario, &self.settings().qualified_name()).cloned().or(of_system);
+        let of_test = scenario.expect.get(&self.settings().qualified_name());
+        let mut tolerate = of_test.and_then(|expectation| expectation.tolerate.clone()).or(of_system);
         if let Some(percent) = self.settings().inconclusive_percent {
             tolerate.get_or_insert_with(SweepTolerance::default).inconclusive_percent = percent;
         }
