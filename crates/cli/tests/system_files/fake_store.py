@@ -12,6 +12,8 @@ from xmlrpc.client import Marshaller, ServerProxy
 from xmlrpc.server import SimpleXMLRPCServer
 
 PORT = 7000
+# More than the requests with which the clients warm up before the scenario starts.
+WARM_UP_OPERATIONS = 10
 # Values are 64-bit integers. Python can read this XML-RPC extension but cannot write it.
 Marshaller.dispatch[int] = lambda _, value, write: write(f"<value><i8>{value}</i8></value>")
 operations = itertools.count(1)
@@ -30,7 +32,7 @@ def run_server(bug):
             is_write = f in ("put", "delete") or f == "cas" and found == expected
             if is_write and not (bug == "loses-writes" and number % 3 == 0):
                 data[key] = value
-        if os.access(here, os.W_OK):  # It is read-only in a simulation.
+        if number > WARM_UP_OPERATIONS and os.access(here, os.W_OK):  # It is read-only in a simulation.
             (here / "serving").touch()
         if bug == "responds-late" and number % 15 == 0:
             time.sleep(0.6)

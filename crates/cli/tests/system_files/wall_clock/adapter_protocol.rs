@@ -53,6 +53,13 @@ fn correct_store_passes_and_lossy_store_fails() {
 
 #[test]
 #[ignore = "needs python3, user namespaces and /dev/net/tun"]
+fn value_that_no_client_writes_is_a_violation() {
+    let invalid = outcome("returns-text");
+    assert_eq!(invalid["violations"][0]["check"], "valid_response", "{invalid}");
+}
+
+#[test]
+#[ignore = "needs python3, user namespaces and /dev/net/tun"]
 fn late_responses_are_indeterminate_and_not_violations() {
     let late = outcome("responds-late");
     assert_eq!(late["verdict"], "pass", "{late}");
@@ -66,7 +73,6 @@ fn failed_adapter_ends_the_run_without_a_verdict() {
         ("exits", "", "ValueError: a bug in the adapter"),
         ("hangs", "", "did not respond to \"ping\""),
         ("prints-garbage", "", "printed `garbage`"),
-        ("returns-text", "", "without a valid `value`"),
         ("none", "import fake_client", "'fake_client' Install its dependencies with: pip install fake-client==1.0"),
     ];
     for (bug, prelude, message) in cases {
