@@ -1,7 +1,9 @@
 //! The main result: under generated partitions, reordering, loss and crashes, Raft never has a split-brain, whereas
 //! dual-primary does.
 //!
-//! Every case runs a five-node cluster and its clients on turmoil's network.
+//! *Split-brain* means that two nodes act as leader at the same time, and each acknowledges writes that the other does not
+//! know about. Every case runs a five-node cluster and its clients on turmoil's network. A case is *inconclusive* if it
+//! did not test what it should, for example because a fault had no effect, and is then replaced by another.
 //!
 //! ```text
 //! cargo test --test split_brain
@@ -33,7 +35,9 @@ fn cluster() -> Scenario {
     let mut scenario = scenario::load("split-brain").unwrap();
     scenario.faults.clear();
     scenario.expect.clear();
-    (scenario.timing.duration_ms, scenario.timing.tick_ms, scenario.latency.local_ms) = (12_000, 2, 2);
+    scenario.timing.duration_ms = 12_000;
+    scenario.timing.tick_ms = 2;
+    scenario.latency.local_ms = 2;
     scenario.workload.operations = 600;
     scenario
 }
@@ -84,7 +88,9 @@ fn raft_never_split_brains() {
         if let Some(violation) = raft.outcome.safety_violations().next() {
             return fail("raft_never_split_brains", &raft, &violation.certificate.explanation);
         }
-        prop_assert_eq!(raft.outcome.two_writers_s, 0.0);
+        if raft.outcome.two_writers_s > 0.0 {
+            return fail("raft_never_split_brains", &raft, "two leaders served writes at the same time");
+        }
         assume_conclusive(&raft)?;
         outcomes.borrow_mut().push(raft.outcome);
     });
@@ -145,8 +151,9 @@ fn proptest_shrinks_a_dual_primary_split_brain_to_one_partition() {
 
 /// Searches for a case in which dual-primary split-brains, and shrinks it.
 fn minimal_split_brain(cases: impl Strategy<Value = (Vec<Fault>, u64)>) -> (Vec<Fault>, u64) {
-    // The failure is expected, so it is not persisted. Shrinking can end in a local minimum, so the seed is fixed.
-    let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(0), failure_persistence: None, ..config(0) };
+    // The failure is expected, so it is not persisted. Shrinking can end in a local minimum, so the environment must
+    // not change the search.
+    let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(0), failure_persistence: None, ..config(100) };
     let result = TestRunner::new(config).run(&cases, |(faults, seed)| {
         prop_assert!(!run(DUAL_PRIMARY, &faults, seed).outcome.violates(CheckName::SplitBrain));
         Ok(())

@@ -143,7 +143,9 @@ fn every_fault_scenario_tears_a_record() {
         let detector = Arc::new(TornRecordDetector { cluster: target.cluster, has_found: AtomicBool::new(false) });
         let target = RunTarget { cluster: detector.clone(), ..target };
         let outcome = run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome;
-        assert_eq!(outcome.violations, [], "seed {seed}");
+        if let Some(violation) = outcome.violations.first() {
+            panic!("{}\n{}", violation.certificate.explanation, crate::reproduce_hint(&outcome));
+        }
         detector.has_found.load(Ordering::Relaxed)
     };
     let mut seeds = (0..40).filter(|seed| build_plan(&scenario, *seed).faults().iter().any(waits_for_seek));

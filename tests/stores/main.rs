@@ -8,3 +8,11 @@ mod raft_store;
 mod readme;
 mod regressions;
 mod simulator_agreement;
+
+use schism_core::run::RunOutcome;
+
+/// Returns a line with the command that repeats a run of a built-in scenario.
+fn reproduce_hint(RunOutcome { scenario, system, seed, sim, .. }: &RunOutcome) -> String {
+    let sim = sim.expect("a store should run on a simulator");
+    format!("reproduce: `cargo run -- run {scenario} --system {system} --seed {seed} --sim {sim}`")
+}

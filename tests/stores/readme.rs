@@ -24,7 +24,7 @@ fn readme_transcript_is_up_to_date() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism-kv"));
     let output = command.args(COMMAND.split(' ')).arg("--ascii").output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
-    assert!(printed.lines().count() <= MAX_LINES, "{printed}");
+    assert!(printed.lines().count() <= MAX_LINES, "`cargo run -- {COMMAND}` prints too much for README.md:\n{printed}");
     if shown == printed {
         return;
     }
@@ -32,7 +32,11 @@ fn readme_transcript_is_up_to_date() {
         std::fs::write(&path, format!("{before}{printed}{after}")).unwrap();
         return;
     }
+    let pairs = shown.lines().chain(["(end)"]).zip(printed.lines().chain(["(end)"]));
+    let changes = pairs.filter(|(old, new)| old != new).map(|(old, new)| format!("- {old}\n+ {new}\n"));
     panic!(
-        "README.md shows\n{shown}\nbut the command prints\n{printed}\nto update it, run: BLESS=1 cargo test --test stores readme"
+        "`cargo run -- {COMMAND}` no longer prints what README.md shows:\n{}\
+         Fix any other failing test first. If the change is intended, run: BLESS=1 cargo test --test stores readme",
+        String::from_iter(changes)
     );
 }

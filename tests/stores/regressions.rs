@@ -13,7 +13,11 @@ fn committed_recordings_replay_identically() {
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{out}{err}");
     let lines = out.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-    let changed = Vec::from_iter(lines.filter(|line| line.get("result").is_some_and(|result| result != "identical")));
-    assert!(changed.is_empty(), "{changed:#?}\nto update them, run: cargo run -- replay sims/regressions --update");
+    let changed = lines.filter(|line| line.get("result").is_some_and(|result| result != "identical")).count();
+    assert!(
+        changed == 0,
+        "the verdicts are unchanged, but {changed} of the recordings diverged: see `cargo run -- replay sims/regressions`.\n\
+         Fix any other failing test first. If the change is intended, add --update to that command."
+    );
     assert!(out.contains(r#""result":"identical""#), "no recording was replayed: {out}");
 }

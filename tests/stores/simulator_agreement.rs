@@ -4,6 +4,7 @@
 //! `SCHISM_SEEDS=20 cargo test --test stores simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
 //! availability.
 
+use crate::reproduce_hint;
 use schism_core::check::leader_tenures::tenures;
 use schism_core::rng::seed_range::SeedRange;
 use schism_core::run::compare::unmet_expectations;
@@ -36,11 +37,7 @@ fn assert_simulators_agree(system: System) {
                 {
                     problems.extend(outcome.inconclusive.iter().map(|reason| format!("inconclusive: {reason}")));
                 }
-                errors.extend(
-                    problems
-                        .iter()
-                        .map(|reason| format!("{} --seed {seed} --sim {simulator}: {reason}", scenario.name)),
-                );
+                errors.extend(problems.iter().map(|problem| format!("{problem}\n{}", reproduce_hint(&outcome))));
             }
             let OperationCounts { offered, served_in_time, .. } = outcome.operation_counts("run");
             100.0 * served_in_time as f64 / offered as f64
@@ -48,15 +45,17 @@ fn assert_simulators_agree(system: System) {
         let difference =
             |seed| served_percent(SimulatorKind::Turmoil, seed) - served_percent(SimulatorKind::Fast, seed);
         let (mean, error) = mean_and_standard_error(&seeds.iter().map(difference).collect::<Vec<_>>());
-        let line = format!(
-            "{system} in {}: availability on turmoil minus fast is {mean:+.1} points (standard error {error:.1})",
-            scenario.name
-        );
-        println!("{line}");
         // The result of a single run depends on which node wins the election, so a systematic difference shows only
         // over many seeds.
-        if seeds.count() >= 10 && mean.abs() > 1.0 + 4.0 * error {
-            errors.push(line);
+        if seeds.count() >= 10 {
+            let line = format!(
+                "{system} in {}: availability on turmoil minus fast is {mean:+.1} points (standard error {error:.1})",
+                scenario.name
+            );
+            println!("{line}");
+            if mean.abs() > 1.0 + 4.0 * error {
+                errors.push(line);
+            }
         }
         gaps.push(mean.abs());
     }

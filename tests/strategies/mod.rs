@@ -20,7 +20,8 @@ use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism_core::report::recording_file;
 use schism_core::run::CompletedRun;
 use schism_core::scenario::Scenario;
-use schism_viewer::command_name;
+use schism_viewer::{command_name, shell_quote};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Generates a partition of the nodes into two groups. Clients can still reach every node.
@@ -136,14 +137,16 @@ pub(crate) fn assume_conclusive(run: &CompletedRun) -> TestCaseResult {
     }
 }
 
-/// Saves `run` to `path`, and returns a failure with `message` and the command that replays the run.
+/// Saves `run` to `path`, and returns a failure with `message`, the failed checks, and the commands that use the file.
 ///
 /// Shrinking overwrites the file, so it ends up holding the minimal case.
 pub(crate) fn record_failure(run: &CompletedRun, message: &str, path: &Path) -> TestCaseError {
-    let file = path.display();
+    let (file, command) = (shell_quote(&path.display().to_string()), command_name());
+    let checks = run.outcome.violations.iter().map(|violation| format!("failed check: {}\n", violation.check.name()));
+    let message = format!("{message}\n{}", String::from_iter(BTreeSet::from_iter(checks)));
     TestCaseError::fail(match recording_file::save_run(run, path) {
-        Ok(()) => format!("{message}\nreplay: `{} replay {file}`\n", command_name()),
-        Err(error) => format!("{message}\ncannot save the run to {file}: {error}"),
+        Ok(()) => format!("{message}minimize: `{command} shrink {file}`\nreplay: `{command} replay {file}`"),
+        Err(error) => format!("{message}cannot save the run to {file}: {error}"),
     })
 }
 
