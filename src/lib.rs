@@ -3,10 +3,12 @@
 //!
 //! Read the modules in this order:
 //!
-//! * [`kv`]: the state machine that both stores replicate.
+//! * [`kv`]: the state machine that Raft replicates. Dual-primary shares its sessions, and adds a version to each value.
 //! * [`dual_primary`]: failover after a timeout, without consensus.
 //! * [`raft`]: the store on openraft. [`raft::client_requests`] has its read and write paths.
 //! * [`storage`]: how a node keeps its log and its state on a simulated disk.
+//!
+//! Many items are public only so that `crates/engines` can replace one part of a store with an injected bug.
 //!
 //! A node reaches the network, the clock and the disk only through its [`Host`](schism_core::host::Host).
 //! [`schism_core`] runs the nodes on turmoil, injects the faults of a scenario from `sims/`, and checks the responses.

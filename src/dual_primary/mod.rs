@@ -1,10 +1,12 @@
 //! Dual-primary replication: timeout-based failover between sites, without consensus.
 //!
-//! Each site is the home of one shard of the keys (the key modulo the number of home sites). One node, the *holder*,
-//! serves the shard, and other nodes proxy requests to it. Replication is synchronous within a site, so a single crash
-//! loses nothing, and asynchronous across sites. A holder that has been silent for `takeover_after` is presumed to have
-//! crashed. The next node in the succession order then takes over its shard, and hands it back when a preferred node
-//! returns. Divergent state is merged by last-writer-wins.
+//! Each site is the home of one shard of the keys (the key modulo the number of home sites). There are two exceptions: a
+//! *standby* site only takes over the shards of others, and a *witness* site never has a shard. One node, the shard's
+//! primary or *holder*, serves the shard, and other nodes proxy requests to it.
+//!
+//! Replication is synchronous within a site, so a single crash loses nothing, and asynchronous across sites. A holder
+//! that has been silent for `takeover_after` is presumed to have crashed. The next node in the succession order then
+//! takes over its shard, and hands it back when a preferred node returns. Divergent state is merged by last-writer-wins.
 //!
 //! Without faults, the system is linearizable. During a partition longer than `takeover_after`, each side takes over
 //! the other's keys, because it cannot distinguish a partition from a crash. This split-brain demonstrates the need for

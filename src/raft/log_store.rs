@@ -1,4 +1,4 @@
-//! A node's log, vote and snapshot. Reads are served from memory, and writes are made durable through a [`WriteQueue`].
+//! A node's log and vote. Reads are served from memory, and writes are made durable through a [`WriteQueue`].
 //!
 //! Without a queue (the `raft-memory` system), the in-memory state survives restarts, as if every completed write were
 //! synced. With a queue, the state is reloaded from disk on each start.
@@ -23,14 +23,14 @@ use std::sync::{Arc, Mutex};
 /// An implementation of openraft's log storage on a [`RaftPersistentState`].
 #[derive(Clone)]
 pub struct LogStore {
-    disk: Arc<Mutex<RaftPersistentState>>,
+    state: Arc<Mutex<RaftPersistentState>>,
     queue: Option<WriteQueue<RaftStateChange>>,
 }
 
 impl LogStore {
-    /// Creates a log store on `disk`. Without a queue, the state is kept in memory only.
-    pub fn new(disk: Arc<Mutex<RaftPersistentState>>, queue: Option<WriteQueue<RaftStateChange>>) -> LogStore {
-        LogStore { disk, queue }
+    /// Creates a log store on `state`. Without a queue, the state is kept in memory only.
+    pub fn new(state: Arc<Mutex<RaftPersistentState>>, queue: Option<WriteQueue<RaftStateChange>>) -> LogStore {
+        LogStore { state, queue }
     }
 
     fn enqueue(&self, change: impl FnOnce() -> RaftStateChange) {
@@ -45,11 +45,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
         &mut self,
         range: RB,
     ) -> io::Result<Vec<Entry>> {
-        Ok(lock(&self.disk).log.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(lock(&self.state).log.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(lock(&self.disk).vote)
+        Ok(lock(&self.state).vote)
     }
 }
 
@@ -57,8 +57,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = LogStore;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
-        let disk = lock(&self.disk);
-        Ok(LogState { last_purged_log_id: disk.purged, last_log_id: disk.last_position() })
+        let state = lock(&self.state);
+        Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last_position() })
     }
 
     async fn get_log_reader(&mut self) -> LogStore {
@@ -66,7 +66,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        lock(&self.disk).vote = Some(*vote);
+        lock(&self.state).vote = Some(*vote);
         self.enqueue(|| RaftStateChange::Vote(*vote));
         // A vote must be durable before the node responds. A node that forgot its vote could vote twice in one term,
         // which could elect two leaders (Raft paper, section 5.2).
@@ -77,14 +77,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        lock(&self.disk).committed = committed;
+        lock(&self.state).committed = committed;
         self.enqueue(|| RaftStateChange::Committed(committed));
         // Deliberately not flushed; see the module documentation.
         Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(lock(&self.disk).committed)
+        Ok(lock(&self.state).committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
@@ -94,7 +94,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.enqueue(|| RaftStateChange::Append(entries.clone()));
-        lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+        lock(&self.state).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
         // Do not wait for the disk, so that a leader writes in parallel with its followers (Raft dissertation, section
         // 10.2.1). openraft counts this node towards a majority only after the callback.
         match &self.queue {
@@ -105,16 +105,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        lock(&self.disk).log.split_off(&last.next_index());
+        lock(&self.state).log.split_off(&last.next_index());
         self.enqueue(|| RaftStateChange::Truncate(last.next_index()));
         Ok(())
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         {
-            let mut disk = lock(&self.disk);
-            disk.log = disk.log.split_off(&(log_id.index + 1));
-            disk.purged = Some(log_id);
+            let mut state = lock(&self.state);
+            state.log = state.log.split_off(&(log_id.index + 1));
+            state.purged = Some(log_id);
         }
         self.enqueue(|| RaftStateChange::Purge(log_id));
         Ok(())

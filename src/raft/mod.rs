@@ -30,7 +30,7 @@ pub mod type_config;
 use crate::storage::node_supervisor;
 use crate::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use client_requests::ReadMode;
-use node::{PersistentState, RaftClusterConfig, StorageMedium};
+use node::{RaftClusterConfig, SharedNodeState, StorageMedium};
 use openraft::network::RPCOption;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
 use schism_core::host::{Host, lock};
@@ -61,7 +61,7 @@ pub struct RaftCluster {
     /// The configuration shared by all nodes.
     pub config: Rc<RaftClusterConfig>,
     /// The state of each node that survives restarts.
-    pub nodes: BTreeMap<HostId, PersistentState>,
+    pub nodes: BTreeMap<HostId, SharedNodeState>,
 }
 
 impl RaftCluster {
@@ -99,7 +99,7 @@ impl RaftCluster {
         let RaftVariant { medium, read_mode } = variant;
         RaftCluster {
             config: Rc::new(RaftClusterConfig { config, members, medium, read_mode }),
-            nodes: deployment.nodes().map(|node| (node, PersistentState::default())).collect(),
+            nodes: deployment.nodes().map(|node| (node, SharedNodeState::default())).collect(),
         }
     }
 }
@@ -115,6 +115,7 @@ impl Cluster for RaftCluster {
             needs_warm_up: false,
             exposes_state: true,
             reads_consume: false,
+            // The checks of Raft's own invariants include election safety.
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,
@@ -124,20 +125,22 @@ impl Cluster for RaftCluster {
             },
             observability: Observability::AppliedLog,
             executor: ExecutorRequirement::Any,
+            // The scenario sets the timeout.
             election_timeout: None,
             max_round_trip: Some(vote_timeout.min(append_timeout)),
         }
     }
 
-    /// The safety of Raft does not depend on clocks (Raft paper, section 5.6).
+    /// The safety of Raft does not depend on clocks (Raft paper, section 5.6), so generated faults may change the rate
+    /// of a clock by as much as 60 %.
     fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
         schism_core::systems::FaultAssumptions { max_drift_ppm: 600_000, ..Default::default() }
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (config, persistent) = (self.config.clone(), self.nodes[&host.id()].clone());
+        let (config, shared) = (self.config.clone(), self.nodes[&host.id()].clone());
         Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
-            node::start_node(&config, host, &persistent).await
+            node::start_node(&config, host, &shared).await
         }))
     }
 

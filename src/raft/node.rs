@@ -46,9 +46,9 @@ pub struct RaftClusterConfig {
     pub read_mode: ReadMode,
 }
 
-/// The state of a node that survives restarts.
+/// The state that a node shares with the cluster, which outlives the node's processes.
 #[derive(Default, Clone)]
-pub struct PersistentState {
+pub struct SharedNodeState {
     /// The node's state if the medium is [`StorageMedium::Memory`].
     pub memory: Arc<Mutex<RaftPersistentState>>,
     /// The state machine of the most recent process, for inspecting the node from outside.
@@ -68,11 +68,11 @@ pub struct RaftNode<M: StateMachine> {
 pub async fn start_node(
     config: &RaftClusterConfig,
     host: &Host,
-    persistent: &PersistentState,
+    shared: &SharedNodeState,
 ) -> Result<Rc<RaftNode<KvStateMachine>>, Box<dyn Error>> {
     let (disk, machine, queue) = match config.medium {
         // openraft rebuilds the state machine from the snapshot and the log.
-        StorageMedium::Memory => (persistent.memory.clone(), RaftAppliedState::default(), None),
+        StorageMedium::Memory => (shared.memory.clone(), RaftAppliedState::default(), None),
         StorageMedium::Disk => {
             let database = disk_layout::open_database::<TypeConfig>(host.disk())?;
             let (disk, machine) = disk_layout::load_node_state(&database)?;
@@ -84,7 +84,7 @@ pub async fn start_node(
     let log = LogStore::new(disk.clone(), queue.clone());
     let machine = KvStateMachine::new(host.clone(), machine, disk, queue);
     let store = machine.shared_state();
-    *lock(&persistent.applied_state) = Some(store.clone());
+    *lock(&shared.applied_state) = Some(store.clone());
     let network = HostNetworkFactory::new(host.clone());
     let raft = start_raft(config, host, network, log, machine).await?;
     let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
@@ -128,8 +128,8 @@ impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
     const HAS_ELECTION_TIMER: bool = true;
 
     async fn expire_election_timer(&self) {
-        // Skip the pre-vote, which openraft does not start during the leader's lease. This fails only if
-        // openraft has stopped.
+        // Skip the pre-vote, which openraft does not start if it has recently heard from a leader. This fails only
+        // if openraft has stopped.
         let _ = self.raft.trigger().elect(false).await;
     }
 

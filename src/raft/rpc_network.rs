@@ -196,6 +196,7 @@ pub async fn handle_rpc(raft: &Raft<impl StateMachine>, incoming: &RpcRequest) -
             let SnapshotRequest { vote, meta, data } = decode(payload)?;
             encode(&Box::pin(raft.install_full_snapshot(vote, Snapshot { meta, snapshot: data })).await.ok()?)
         }
+        // The trace has no kind of its own for a leadership transfer.
         MessageKind::Other => encode(&Box::pin(raft.handle_transfer_leader(decode(payload)?)).await.ok()?),
         _ => return None,
     })

@@ -26,7 +26,7 @@ const APPLY_BATCH_SIZE: usize = 64;
 pub struct KvStateMachine {
     host: Host,
     machine: Arc<Mutex<RaftAppliedState>>,
-    disk: Arc<Mutex<RaftPersistentState>>,
+    persistent: Arc<Mutex<RaftPersistentState>>,
     queue: Option<WriteQueue<RaftStateChange>>,
     /// The effects of the entries applied since the last [`RaftStateChange::Apply`].
     unwritten: Arc<Mutex<RaftApplyEffects>>,
@@ -37,10 +37,10 @@ impl KvStateMachine {
     pub fn new(
         host: Host,
         machine: RaftAppliedState,
-        disk: Arc<Mutex<RaftPersistentState>>,
+        persistent: Arc<Mutex<RaftPersistentState>>,
         queue: Option<WriteQueue<RaftStateChange>>,
     ) -> KvStateMachine {
-        KvStateMachine { host, machine: Arc::new(Mutex::new(machine)), disk, queue, unwritten: Arc::default() }
+        KvStateMachine { host, machine: Arc::new(Mutex::new(machine)), persistent, queue, unwritten: Arc::default() }
     }
 
     /// Returns a shared handle to the applied state, for serving reads.
@@ -78,6 +78,7 @@ impl KvStateMachine {
         let Some(queue) = &self.queue else { return };
         let mut unwritten = lock(&self.unwritten);
         unwritten.extend(effects);
+        // Each command updates one session.
         if unwritten.sessions.len() >= APPLY_BATCH_SIZE {
             queue.push(RaftStateChange::Apply(std::mem::take(&mut *unwritten)));
         }
@@ -94,7 +95,7 @@ impl KvStateMachine {
     /// # Errors
     /// Returns an error if the write fails.
     pub async fn save_snapshot(&self, snapshot: StoredSnapshot) -> io::Result<()> {
-        lock(&self.disk).snapshot = Some(snapshot.clone());
+        lock(&self.persistent).snapshot = Some(snapshot.clone());
         self.persist_with_snapshot([RaftStateChange::Snapshot(snapshot)]).await
     }
 
@@ -105,7 +106,7 @@ impl KvStateMachine {
     /// Returns an error if the write fails.
     pub async fn replace_state(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> io::Result<()> {
         lock(&self.machine).clone_from(&machine);
-        lock(&self.disk).snapshot = Some(snapshot.clone());
+        lock(&self.persistent).snapshot = Some(snapshot.clone());
         self.persist_with_snapshot([
             RaftStateChange::ReplaceState(Box::new(machine)),
             RaftStateChange::Snapshot(snapshot),
@@ -163,6 +164,6 @@ impl RaftStateMachine<TypeConfig> for KvStateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        Ok(lock(&self.disk).snapshot.clone().map(Snapshot::from))
+        Ok(lock(&self.persistent).snapshot.clone().map(Snapshot::from))
     }
 }

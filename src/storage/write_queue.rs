@@ -27,7 +27,7 @@ type DurabilityProbe<C> = Arc<dyn Fn(&Database, &[C]) -> Option<[EventKind; 2]> 
 pub enum FlushFailurePolicy {
     /// All later writes fail.
     Stop,
-    /// The node continues as if the flush had succeeded.
+    /// The node continues as if the flush had succeeded, which is a bug. Only injected bugs select this.
     Ignore,
 }
 

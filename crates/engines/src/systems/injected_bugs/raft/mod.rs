@@ -32,7 +32,7 @@ use schism_core::systems::{
 use schism_core::trace::{HostId, MessageKind};
 use schism_kv::raft::client_requests::RaftClientService;
 use schism_kv::raft::log_store::LogStore;
-use schism_kv::raft::node::{PersistentState, RaftClusterConfig, RaftNode, start_raft};
+use schism_kv::raft::node::{RaftClusterConfig, RaftNode, SharedNodeState, start_raft};
 use schism_kv::raft::state_machine::KvStateMachine;
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{Raft, TypeConfig};
@@ -67,10 +67,8 @@ impl Cluster for BuggyRaftCluster {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (config, persistent, bug) = (self.cluster.config.clone(), self.cluster.nodes[&host.id()].clone(), self.bug);
-        Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
-            start(&config, host, &persistent, bug).await
-        }))
+        let (config, shared, bug) = (self.cluster.config.clone(), self.cluster.nodes[&host.id()].clone(), self.bug);
+        Box::pin(node_supervisor::supervise(host, async move |host: &Host| start(&config, host, &shared, bug).await))
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
@@ -96,7 +94,7 @@ struct BuggyNode {
 async fn start(
     config: &RaftClusterConfig,
     host: &Host,
-    persistent: &PersistentState,
+    shared: &SharedNodeState,
     bug: Bug,
 ) -> Result<Rc<BuggyNode>, Box<dyn Error>> {
     let database = open::<TypeConfig>(host, bug)?;
@@ -130,14 +128,14 @@ async fn start(
     let machine = buggy_state_machine::recover(machine, &lock(&disk), config, bug);
     let machine = KvStateMachine::new(host.clone(), machine, disk.clone(), Some(queue.clone()));
     let store = machine.shared_state();
-    *lock(&persistent.applied_state) = Some(store.clone());
+    *lock(&shared.applied_state) = Some(store.clone());
     let machine = BuggyStateMachine::new(machine, host.clone(), (disk.clone(), queue), config, bug);
     let values = machine.value_cache();
     let raft = start_raft(config, host, BuggyNetwork::new(host.clone(), bug), log.clone(), machine).await?;
     log.finish_recovery();
     let service = || RaftClientService::new(host.clone(), raft.clone(), store.clone(), config.read_mode);
-    let shared = (disk.clone(), store.clone(), values);
-    let buggy_service = BuggyService::new(service(), host.clone(), raft.clone(), shared, config, bug);
+    let state = (disk.clone(), store.clone(), values);
+    let buggy_service = BuggyService::new(service(), host.clone(), raft.clone(), state, config, bug);
     let node = Rc::new(RaftNode::new(raft.clone(), service()));
     Ok(Rc::new(BuggyNode { node, disk, service: buggy_service, raft, rpc_lock: Default::default(), bug }))
 }
