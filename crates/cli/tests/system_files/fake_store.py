@@ -36,6 +36,8 @@ def run_server(bug):
             (here / "serving").touch()
         if bug == "responds-late" and number % 15 == 0:
             time.sleep(0.6)
+        if bug == "stops-responding" and number > WARM_UP_OPERATIONS:
+            time.sleep(3600)
         return found
 
     class Server(socketserver.ThreadingMixIn, SimpleXMLRPCServer):

@@ -100,8 +100,11 @@ fn node_that_cannot_start_is_reported_with_its_error() {
 
 #[test]
 #[ignore = "needs python3, user namespaces and /dev/net/tun"]
-fn run_that_is_suspended_past_its_recovery_deadline_is_inconclusive() {
-    let (mut command, dir) = prepare("none", "", &with_short_deadline());
+fn missed_recovery_deadline_is_a_violation_unless_the_run_was_suspended() {
+    let undisturbed = parse_outcome(&run("stops-responding", "", &with_short_deadline()));
+    assert_eq!(undisturbed["violations"][0]["check"], "liveness", "{undisturbed}");
+
+    let (mut command, dir) = prepare("stops-responding", "", &with_short_deadline());
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     while !dir.path().join("store/serving").exists() && child.try_wait().unwrap().is_none() {
         std::thread::sleep(Duration::from_millis(10));
