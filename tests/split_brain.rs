@@ -1,163 +1,201 @@
-//! The main result: under generated partitions, reordering, loss and crashes, Raft never has a split-brain, whereas
-//! dual-primary does.
+//! The main result: under partitions, reordering, loss and crashes, Raft never has a split-brain, whereas dual-primary
+//! does.
 //!
 //! *Split-brain* means that two nodes act as leader at the same time, and each acknowledges writes that the other does not
-//! know about. Every case runs a five-node cluster and its clients on turmoil's network. A case is *inconclusive* if it
-//! did not test what it should, for example because a fault had no effect, and is then replaced by another.
+//! know about. Every case runs a cluster and its clients on turmoil's network for about two simulated seconds. A case
+//! is *inconclusive* if it did not test what it should, for example because no leader was deposed, and is then replaced
+//! by another.
 //!
 //! ```text
 //! cargo test --test split_brain
-//! PROPTEST_CASES=1000 PROPTEST_RNG_SEED=1 cargo test --test split_brain
+//! PROPTEST_CASES=10000 PROPTEST_RNG_SEED=1 cargo test --test split_brain
 //! ```
 //!
 //! A failing case is shrunk, persisted in `tests/split_brain.proptest-regressions`, and printed with its replay
-//! command.
+//! command. `docs/results/mutants.md` shows which bugs these tests detect.
 
-mod strategies;
+mod property_runner;
 
+use property_runner::{check_property, config, describe_failure, situations};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::sample::subsequence;
+use proptest::sample::select;
 use proptest::test_runner::{RngSeed, TestError, TestRunner};
 use schism_core::check::CheckName;
-use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos};
-use schism_core::run::{CompletedRun, RunOptions, RunOutcome, SimulatorKind, System};
-use schism_core::scenario::{self, CoveragePoint, Scenario};
+use schism_core::fault::kinds::Clock;
+use schism_core::fault::pattern::FaultPattern;
+use schism_core::fault::schedule::Fault;
+use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, System};
+use schism_core::scenario::{self, Scenario, ScheduleBound};
+use schism_core::shrink::{InProcessOracle, ShrinkLimits, shrink};
 use schism_kv::{DUAL_PRIMARY, RAFT};
-use std::cell::RefCell;
-use std::path::Path;
-use strategies::{assume_conclusive, config, record_failure};
-use strategies::{crash, leader_isolation, message_loss, one_way_partition, partition, reordering, site_partition};
+use std::sync::LazyLock;
+use strum::VariantArray;
 
-/// Returns the cluster of the `split-brain` scenario: two nodes in the west, including the first leader, and three in
-/// the east.
-fn cluster() -> Scenario {
-    let mut scenario = scenario::load("split-brain").unwrap();
-    scenario.faults.clear();
-    scenario.expect.clear();
-    scenario.timing.duration_ms = 12_000;
-    scenario.timing.tick_ms = 2;
-    scenario.latency.local_ms = 2;
-    scenario.workload.operations = 600;
-    scenario
+/// The timeouts, the mix of operations, and the kinds of fault.
+static BASE: LazyLock<Scenario> = LazyLock::new(|| scenario::load("small-cluster").unwrap());
+
+/// The patterns after which a node with a long but outdated log campaigns. Independent faults rarely achieve that.
+const DIVERGENT_LOGS: &[FaultPattern] = &[FaultPattern::LeaderChurn, FaultPattern::LongLogCandidate];
+
+/// A cluster, its settings, its clients and its faults.
+#[derive(Debug, Clone)]
+struct Case {
+    nodes: u16,
+    pre_vote: bool,
+    entries_per_message: u64,
+    snapshot_entries: u64,
+    duration_ms: u64,
+    clients: u16,
+    operations: u32,
+    /// A long timeout lets a client wait for a deposed leader until that leader has rejoined.
+    attempt_timeout_ms: u64,
+    /// The largest number of independent faults. Some start at a fixed time, and others at an event such as an election.
+    faults: u32,
+    /// Whether most faults are membership changes, to which several rules are specific.
+    has_many_reconfigurations: bool,
+    /// Sequences of faults in which each step waits for the cluster to react, such as figure 8 of the Raft paper.
+    patterns: Vec<FaultPattern>,
+    /// Whether the clock of the first leader runs at a third of its rate. The safety of Raft must not depend on clocks.
+    has_slow_clock: bool,
+    /// Selects the kinds, targets and times of the faults, and every other random choice of the run.
+    seed: u64,
 }
 
-/// Generates a partition between the sites that lasts long enough for a takeover and for writes on both sides.
-fn long_partition() -> impl Strategy<Value = Fault> {
-    let min_ms = 3 * cluster().takeover_timeout_ms();
-    site_partition(&cluster()).prop_map(move |fault| Fault { for_ms: fault.for_ms.max(Some(min_ms)), ..fault })
+prop_compose! {
+    /// Generates a case. It shrinks towards smaller numbers, and towards the first value in each list.
+    fn cases()(
+        nodes in select(&[2, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7][..]),
+        pre_vote in select(&[true, false][..]),
+        entries_per_message in select(&[300, 4, 1][..]),
+        snapshot_entries in select(&[1000, 16, 4][..]),
+        duration_ms in 1300..=2500u64,
+        clients in 2..=10u16,
+        operations in 15..=60u32,
+        attempt_timeout_ms in select(&[100, 100, 1000][..]),
+        faults in 0..=10u32,
+        has_many_reconfigurations in prop::bool::weighted(0.25),
+        mut patterns in vec(prop_oneof![select(FaultPattern::VARIANTS), select(DIVERGENT_LOGS)], 0..=3),
+        has_slow_clock in prop::bool::weighted(0.1),
+        seed in (0..1_000_000_000u64).no_shrink(),
+    ) -> Case {
+        patterns.retain(|pattern| pattern.min_nodes() <= usize::from(nodes));
+        Case {
+            nodes, pre_vote, entries_per_message, snapshot_entries, duration_ms, clients, operations, attempt_timeout_ms,
+            faults, has_many_reconfigurations, patterns, has_slow_clock, seed,
+        }
+    }
 }
 
-/// Generates one to five faults, which may overlap. proptest shrinks towards fewer faults and towards the kinds listed
-/// first.
-fn schedule() -> impl Strategy<Value = Vec<Fault>> {
-    let cluster = cluster();
-    let fault = prop_oneof![
-        long_partition(),
-        partition(&cluster),
-        one_way_partition(&cluster),
-        leader_isolation(&cluster),
-        reordering(&cluster),
-        message_loss(&cluster),
-        crash(&cluster),
-    ];
-    vec(fault, 1..=5)
+impl Case {
+    fn run(&self, system: System) -> CompletedRun {
+        let mut scenario = BASE.clone();
+        let (swarm, nemesis) = (scenario.swarm.as_mut().unwrap(), scenario.nemesis.as_mut().unwrap());
+        swarm.nodes = [self.nodes; 2];
+        swarm.clients = [self.clients; 2];
+        swarm.snapshot_entries = [self.snapshot_entries; 2];
+        scenario.retained_entries = Some(self.snapshot_entries / 4);
+        scenario.pre_vote = Some(self.pre_vote);
+        scenario.entries_per_message = Some(self.entries_per_message);
+        scenario.workload.operations = self.operations;
+        scenario.timing.attempt_timeout_ms = self.attempt_timeout_ms;
+        scenario.timing.late_refusal_ms = Some(50);
+        scenario.timing.duration_ms = self.duration_ms;
+        nemesis.until_ms = self.duration_ms - nemesis.failover_ms;
+        nemesis.faults = self.faults;
+        nemesis.patterns.clone_from(&self.patterns);
+        if self.has_many_reconfigurations {
+            // A node's mistake about the configuration shows only once it leads.
+            let kinds = ["membership", "leadership_transfer", "membership", "isolate", "membership", "crash"];
+            (nemesis.kinds, nemesis.faults) =
+                (kinds.repeat(2).into_iter().map(String::from).collect(), self.faults + 12);
+        }
+        if self.has_slow_clock {
+            let kind = Clock { target: "n1".into(), offset_ms: 0, drift_ppm: -667_000 }.into();
+            scenario.faults.push(Fault { at_ms: 0, for_ms: Some(nemesis.until_ms), when: None, kind });
+            // Drifts add up, and a timer that starts on a nearly stopped clock would outlast the recovery deadline.
+            nemesis.excluded_kinds.push("clock".into());
+        }
+        run(&scenario, system, self.seed)
+    }
 }
 
-/// Runs a system under a fault schedule, with a low rate of background message loss and reordering.
-fn run(system: System, faults: &[Fault], seed: u64) -> CompletedRun {
-    let messages = MessageChaos { loss_ppm: 2_000, reorder_ppm: 10_000, reorder_ms: 30, ..MessageChaos::NONE };
-    let scenario = Scenario { faults: faults.to_vec(), messages, ..cluster() };
-    let run = schism_core::run::run(&scenario, system, seed, &RunOptions::default()).unwrap();
+fn run(scenario: &Scenario, system: System, seed: u64) -> CompletedRun {
+    let run = schism_core::run::run(scenario, system, seed, &RunOptions::default()).unwrap();
     assert_eq!(run.outcome.sim, Some(SimulatorKind::Turmoil));
     run
 }
 
-/// Fails the test case and records its run for `schism replay`.
-fn fail(property: &str, run: &CompletedRun, message: &str) -> Result<(), TestCaseError> {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{property}.toml"));
-    Err(record_failure(run, message, &path))
+/// Safety: no split-brain, no lost write, a linearizable history, and all invariants of the Raft paper's figure 3.
+/// Liveness: once the faults have ended, every client is served and the replicas converge within ten failover times.
+fn is_safe_and_recovers(run: &CompletedRun) -> bool {
+    let outcome = &run.outcome;
+    outcome.two_writers_s == 0.0 && outcome.safety_violations().chain(outcome.liveness_violations()).next().is_none()
 }
 
-/// Safety: no split-brain, no lost write, a linearizable history, and all invariants of the Raft paper's Figure 3.
 #[test]
-fn raft_never_split_brains() {
-    let outcomes = RefCell::new(Vec::new());
-    proptest!(config(40), |(faults in schedule(), seed: u64)| {
-        let raft = run(RAFT, &faults, seed);
-        if let Some(violation) = raft.outcome.safety_violations().next() {
-            return fail("raft_never_split_brains", &raft, &violation.certificate.explanation);
-        }
-        if raft.outcome.two_writers_s > 0.0 {
-            return fail("raft_never_split_brains", &raft, "two leaders served writes at the same time");
-        }
-        assume_conclusive(&raft)?;
-        outcomes.borrow_mut().push(raft.outcome);
-    });
-
+fn raft_never_split_brains_in_generated_cases() {
+    let counts = check_property(config(1500), cases(), |case| case.run(RAFT), is_safe_and_recovers);
     // Guard against vacuity: the property would also hold if the faults had no effect.
-    let assert_occurred = |description: &str, count: fn(&RunOutcome) -> u64| {
-        assert!(
-            outcomes.borrow().iter().any(|outcome| count(outcome) > 0),
-            "expected a case that {description}; raise PROPTEST_CASES"
-        );
-    };
-    assert_occurred("dropped a message", |outcome| outcome.counters.messages_dropped);
-    assert_occurred("reordered a message", |outcome| outcome.counters.messages_reordered);
-    assert_occurred("isolated a leader", |outcome| outcome.coverage[&CoveragePoint::TwoLeadersAtOnce]);
-    assert_occurred("changed leaders", |outcome| outcome.leader_changes);
+    let missing = Vec::from_iter(counts.iter().filter(|(_, count)| **count == 0).map(|(situation, _)| situation));
+    assert!(missing.is_empty(), "no case reached {missing:?}; raise PROPTEST_CASES");
 }
 
-proptest! {
-    #![proptest_config(config(16))]
-
-    /// Liveness: once the faults have ended, every client is served and the replicas converge within ten election
-    /// timeouts.
-    #[test]
-    fn raft_recovers_when_the_faults_end(faults in schedule(), seed: u64) {
-        let raft = run(RAFT, &faults, seed);
-        if let Some(violation) = raft.outcome.liveness_violations().next() {
-            return fail("raft_recovers_when_the_faults_end", &raft, &violation.certificate.explanation);
-        }
-        assume_conclusive(&raft)?;
-    }
-
-    /// Both systems get the same partition, requests and seed.
-    #[test]
-    fn dual_primary_split_brains_where_raft_does_not(partition in long_partition(), seed: u64) {
-        let faults = [partition];
-        let dual_primary = run(DUAL_PRIMARY, &faults, seed);
-        if !dual_primary.outcome.violates(CheckName::SplitBrain) {
-            return fail("dual_primary_split_brains", &dual_primary, "dual-primary did not split-brain");
-        }
-        let raft = run(RAFT, &faults, seed);
-        if let Some(violation) = raft.outcome.safety_violations().next() {
-            return fail("dual_primary_split_brains", &raft, &violation.certificate.explanation);
-        }
-        assume_conclusive(&raft)?;
-    }
-}
-
-/// The same search that finds no violation in Raft must find a split-brain in dual-primary, and must shrink the
-/// schedule to the fault that causes it.
+/// The guard must not be satisfied by anything but the generated faults.
 #[test]
-fn proptest_shrinks_a_dual_primary_split_brain_to_one_partition() {
-    let (faults, seed) = minimal_split_brain((schedule(), any::<u64>().no_shrink()));
-    // proptest first tries to delete faults and then simplifies the remaining ones. Simplifying can make another fault
-    // redundant, so shrink a second time.
-    let (faults, _) = minimal_split_brain((subsequence(faults.clone(), 1..=faults.len()), Just(seed)));
-    assert!(matches!(faults[..], [Fault { kind: FaultKind::Partition(_), .. }]), "shrunk only to {faults:#?}");
+fn no_guarded_situation_occurs_without_faults() {
+    for nodes in 2..=7 {
+        let mut scenario = Scenario { nemesis: None, ..BASE.clone() };
+        scenario.swarm.as_mut().unwrap().nodes = [nodes; 2];
+        for (situation, has_occurred) in situations::find(&run(&scenario, RAFT, nodes.into())) {
+            assert!(!has_occurred, "{situation} occurred on {nodes} nodes without faults");
+        }
+    }
 }
 
-/// Searches for a case in which dual-primary split-brains, and shrinks it.
-fn minimal_split_brain(cases: impl Strategy<Value = (Vec<Fault>, u64)>) -> (Vec<Fault>, u64) {
+/// Runs `system` under every fault schedule within `bound`. `cargo run -- sweep --enumerate` takes larger bounds.
+fn every_schedule(bound: &str, system: System) -> impl Iterator<Item = CompletedRun> {
+    let bound: ScheduleBound = bound.parse().unwrap();
+    let scenario = Scenario { enumerate: Some(bound.clone()), entries_per_message: Some(1), ..BASE.clone() };
+    (0..bound.count()).map(move |seed| run(&scenario, system, seed))
+}
+
+#[test]
+fn raft_never_split_brains_in_any_small_schedule() {
+    let bounds = [
+        "nodes=3,phases=1,links=directed,restarts",
+        "nodes=3,phases=3,links=partitions,until=leader_elected",
+        "nodes=4,phases=2,links=partitions",
+    ];
+    for (number, run) in (1..).zip(bounds.into_iter().flat_map(|bound| every_schedule(bound, RAFT))) {
+        assert!(is_safe_and_recovers(&run), "{}", describe_failure(&run, number));
+        assert!(run.outcome.is_conclusive(), "{}", describe_failure(&run, number));
+    }
+}
+
+#[test]
+fn dual_primary_split_brains_under_every_long_partition() {
+    for run in every_schedule("nodes=4,phases=1,length=6,links=partitions", DUAL_PRIMARY) {
+        let faults = run.plan.faults();
+        assert_eq!(run.outcome.violates(CheckName::SplitBrain), !faults.is_empty(), "{faults:?}");
+    }
+}
+
+/// The same search that finds no violation in Raft must find a split-brain in dual-primary, and must shrink the case to
+/// the fault that causes it.
+#[test]
+fn generated_cases_find_a_dual_primary_split_brain_and_shrink_it_to_one_fault() {
     // The failure is expected, so it is not persisted. Shrinking can end in a local minimum, so the environment must
     // not change the search.
     let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(0), failure_persistence: None, ..config(100) };
-    let result = TestRunner::new(config).run(&cases, |(faults, seed)| {
-        prop_assert!(!run(DUAL_PRIMARY, &faults, seed).outcome.violates(CheckName::SplitBrain));
+    let result = TestRunner::new(config).run(&cases(), |case| {
+        prop_assert!(!case.run(DUAL_PRIMARY).outcome.violates(CheckName::SplitBrain));
         Ok(())
     });
-    let Err(TestError::Fail(_, minimal)) = result else { panic!("dual-primary never split-brained: {result:?}") };
-    minimal
+    let Err(TestError::Fail(_, case)) = result else { panic!("dual-primary never split-brained: {result:?}") };
+    let oracle = InProcessOracle { system: DUAL_PRIMARY, options: RunOptions::default() };
+    let limits = ShrinkLimits { jobs: 1, simulated_ms: 1_000_000 };
+    let minimal =
+        shrink(&case.run(DUAL_PRIMARY).to_recording(), CheckName::SplitBrain.name(), &oracle, &limits).unwrap();
+    assert_eq!((minimal.after.nodes, minimal.after.faults), (2, 1), "{case:?}");
 }

@@ -104,6 +104,8 @@ mod tests {
             takeover_after: Duration::from_millis(1),
             snapshot_entries: None,
             retained_entries: None,
+            entries_per_message: None,
+            pre_vote: None,
             disk_bytes: None,
         })
     }

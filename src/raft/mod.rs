@@ -71,6 +71,7 @@ impl RaftCluster {
     /// Panics if the deployment's timeouts are not a valid Raft configuration. Scenario validation rules this out.
     pub fn new(deployment: &Deployment, variant: RaftVariant) -> RaftCluster {
         let millis = |span: Duration| span.as_millis() as u64;
+        let defaults = Config::default();
         let config = Config {
             cluster_name: "schism".to_owned(),
             heartbeat_interval: millis(deployment.heartbeat),
@@ -82,9 +83,10 @@ impl RaftCluster {
             election_timeout_max: millis(deployment.election_timeout.1),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
             max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
+            max_payload_entries: deployment.entries_per_message.unwrap_or(defaults.max_payload_entries),
             install_snapshot_timeout: millis(deployment.election_timeout.0),
             // A node that cannot win an election does not depose the leader (Raft dissertation, section 9.6).
-            enable_pre_vote: Some(true),
+            enable_pre_vote: deployment.pre_vote.or(Some(true)),
             // By default, a restarted leader skips the pre-vote, and so can depose its successor.
             enable_leader_restore: Some(false),
             // A leader without a quorum suspends its heartbeats, so that its remaining followers can vote for another
@@ -92,7 +94,7 @@ impl RaftCluster {
             quorum_loss_probe_interval: Some(2 * millis(deployment.election_timeout.1)),
             // Retry an unreachable node at a constant rate. The transport already backs off between connections.
             backoff: Some(format!("{0}us ...{0}us", (deployment.heartbeat / 2).as_micros())),
-            ..Config::default()
+            ..defaults
         };
         let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
         let members = deployment.nodes().map(|node| (node_id(node), EmptyNode {})).collect();

@@ -14,6 +14,7 @@ use openraft::network::{NetSnapshot, RaftNetworkFactory};
 use openraft::rt::WatchReceiver;
 use openraft::storage::RaftLogStorage;
 use openraft::{Config, EmptyNode};
+use schism_core::fault::effect::ElectionFault;
 use schism_core::host::{Host, lock};
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::rng;
@@ -125,12 +126,15 @@ impl<M: StateMachine> RaftNode<M> {
 }
 
 impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
-    const HAS_ELECTION_TIMER: bool = true;
+    const HAS_ELECTION_FAULTS: bool = true;
 
-    async fn expire_election_timer(&self) {
-        // Skip the pre-vote, which openraft does not start if it has recently heard from a leader. This fails only
-        // if openraft has stopped.
-        let _ = self.raft.trigger().elect(false).await;
+    async fn apply_election_fault(&self, fault: ElectionFault) {
+        // These calls fail only if openraft has stopped.
+        let _ = match fault {
+            // Skip the pre-vote, which openraft does not start if it has recently heard from a leader.
+            ElectionFault::Timeout => self.raft.trigger().elect(false).await,
+            ElectionFault::Transfer(successor) => self.raft.trigger().transfer_leader(node_id(successor)).await,
+        };
     }
 
     async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {

@@ -2,6 +2,7 @@
 //! a storage failure.
 
 use schism_core::executor::host_task::RESTART_DELAY;
+use schism_core::fault::effect::ElectionFault;
 use schism_core::host::Host;
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::trace::EventKind;
@@ -14,11 +15,11 @@ use std::rc::Rc;
 
 /// A node that runs under [`supervise`].
 pub trait SupervisedNode: 'static {
-    /// Whether the node implements [`SupervisedNode::expire_election_timer`].
-    const HAS_ELECTION_TIMER: bool = false;
+    /// Whether the node implements [`SupervisedNode::apply_election_fault`].
+    const HAS_ELECTION_FAULTS: bool = false;
 
-    /// Acts as if the node's election timer had expired.
-    fn expire_election_timer(&self) -> impl Future<Output = ()> {
+    /// Starts an election or a leadership transfer.
+    fn apply_election_fault(&self, _fault: ElectionFault) -> impl Future<Output = ()> {
         std::future::ready(())
     }
 
@@ -62,7 +63,7 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
                 tokio::select! {
                     biased;
                     () = node.wait_for_storage_failure() => {}
-                    never = forward_election_timeouts(&host, &*node), if N::HAS_ELECTION_TIMER => match never {},
+                    never = forward_election_faults(&host, &*node), if N::HAS_ELECTION_FAULTS => match never {},
                 }
                 *current.borrow_mut() = None;
                 node.shutdown().await;
@@ -80,11 +81,11 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
     }
 }
 
-/// Passes each `election_timeout` fault to `node`.
-async fn forward_election_timeouts(host: &Host, node: &impl SupervisedNode) -> Infallible {
-    let mut faults = host.election_timeout_faults();
-    while faults.recv().await.is_some() {
-        node.expire_election_timer().await;
+/// Passes each election fault to `node`.
+async fn forward_election_faults(host: &Host, node: &impl SupervisedNode) -> Infallible {
+    let mut faults = host.election_faults();
+    while let Some(fault) = faults.recv().await {
+        node.apply_election_fault(fault).await;
     }
     std::future::pending().await
 }

@@ -4,6 +4,7 @@
 //! so that a bug is first reported as a minimal case with its replay command.
 
 mod disk_storage;
+mod dual_primary;
 mod raft_store;
 mod readme;
 mod regressions;

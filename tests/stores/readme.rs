@@ -1,30 +1,34 @@
-//! Tests that the README's transcript matches the command's output.
+//! Tests that the README's transcripts match the commands' output.
 
 use std::path::Path;
 use std::process::Command;
 
-/// The command in the README, without `cargo run -- `.
-const COMMAND: &str = "compare split-brain --seed 7";
-/// The maximum length of the transcript, in lines.
+/// The commands in the README, without `cargo run -- `.
+const COMMANDS: [&str; 2] = ["compare split-brain --seed 7", "partitions"];
+/// The maximum length of a transcript, in lines.
 const MAX_LINES: usize = 36;
 
 /// Splits the README into the text before the transcript, the transcript, and the rest.
-fn split(readme: &str) -> (&str, &str, &str) {
-    let start = format!("```console\n$ cargo run -- {COMMAND}\n");
+fn split<'a>(readme: &'a str, command: &str) -> (&'a str, &'a str, &'a str) {
+    let start = format!("```console\n$ cargo run -- {command}\n");
     let body_start = readme.find(&start).expect("the README should show the command") + start.len();
     let end = body_start + readme[body_start..].find("```").unwrap();
     (&readme[..body_start], &readme[body_start..end], &readme[end..])
 }
 
 #[test]
-fn readme_transcript_is_up_to_date() {
+fn readme_transcripts_are_up_to_date() {
+    COMMANDS.into_iter().for_each(check_transcript);
+}
+
+fn check_transcript(command: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
     let readme = std::fs::read_to_string(&path).unwrap();
-    let (before, shown, after) = split(&readme);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schism-kv"));
-    let output = command.args(COMMAND.split(' ')).arg("--ascii").output().unwrap();
+    let (before, shown, after) = split(&readme, command);
+    let mut process = Command::new(env!("CARGO_BIN_EXE_schism-kv"));
+    let output = process.args(command.split(' ')).arg("--ascii").output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
-    assert!(printed.lines().count() <= MAX_LINES, "`cargo run -- {COMMAND}` prints too much for README.md:\n{printed}");
+    assert!(printed.lines().count() <= MAX_LINES, "`cargo run -- {command}` prints too much for README.md:\n{printed}");
     if shown == printed {
         return;
     }
@@ -35,7 +39,7 @@ fn readme_transcript_is_up_to_date() {
     let pairs = shown.lines().chain(["(end)"]).zip(printed.lines().chain(["(end)"]));
     let changes = pairs.filter(|(old, new)| old != new).map(|(old, new)| format!("- {old}\n+ {new}\n"));
     panic!(
-        "`cargo run -- {COMMAND}` no longer prints what README.md shows:\n{}\
+        "`cargo run -- {command}` no longer prints what README.md shows:\n{}\
          Fix any other failing test first. If the change is intended, run: BLESS=1 cargo test --test stores readme",
         String::from_iter(changes)
     );

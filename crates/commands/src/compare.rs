@@ -20,16 +20,35 @@ use schism_core::scenario::Scenario;
 use schism_viewer::{command_name, shell_quote};
 use std::path::PathBuf;
 
-/// Arguments of `schism compare`.
+/// The `--systems` and `--set` options.
 #[derive(Args)]
-pub(crate) struct CompareArgs {
-    #[command(flatten)]
-    scenario_args: ScenarioArgs,
+pub(crate) struct SystemsArg {
     #[arg(long, value_delimiter = ',', value_parser = parse_system)]
     #[arg(help = with_system_names("Comma-separated systems [default: the built-in ones with an expectation in the scenario]"))]
     systems: Vec<System>,
     #[command(flatten)]
     parameters: ParameterArgs,
+}
+
+impl SystemsArg {
+    /// Returns the selected systems, or else the default ones for `scenario`.
+    pub(crate) fn resolve(&self, scenario: &Scenario) -> Result<Vec<System>, CliError> {
+        let selected = self.parameters.apply(&self.systems)?;
+        if selected.is_empty() {
+            default_systems(scenario)
+        } else {
+            selected.into_iter().map(ensure_program_starts).collect()
+        }
+    }
+}
+
+/// Arguments of `schism compare`.
+#[derive(Args)]
+pub(crate) struct CompareArgs {
+    #[command(flatten)]
+    scenario_args: ScenarioArgs,
+    #[command(flatten)]
+    systems: SystemsArg,
     #[command(flatten)]
     seed: SeedArg,
     #[command(flatten)]
@@ -49,12 +68,7 @@ impl CompareArgs {
     /// Runs every system and prints the comparison.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let scenario = self.scenario_args.load()?;
-        let selected = self.parameters.apply(&self.systems)?;
-        let systems = if selected.is_empty() {
-            default_systems(&scenario)?
-        } else {
-            selected.iter().map(|system| ensure_program_starts(*system)).collect::<Result<_, _>>()?
-        };
+        let systems = self.systems.resolve(&scenario)?;
         let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &systems);
         ensure_no_overwrite(&inputs, &[("--html", &self.html)])?;
         let seed = self.seed.resolve(&scenario);
@@ -73,7 +87,7 @@ impl CompareArgs {
         }
         terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose })?;
         if let Some(path) = &self.html {
-            let command = format!("{} {}", command_name(), self.reproduce_args(&selected, seed, scenario.simulator()));
+            let command = format!("{} {}", command_name(), self.reproduce_args(&systems, seed, scenario.simulator()));
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.write_html(&page, path, terminal)?;
         }
@@ -81,11 +95,11 @@ impl CompareArgs {
     }
 
     /// Returns the arguments that reproduce this comparison.
-    fn reproduce_args(&self, selected: &[System], seed: u64, simulator: SimulatorKind) -> String {
+    fn reproduce_args(&self, systems: &[System], seed: u64, simulator: SimulatorKind) -> String {
         let scenario = recording_files::portable_scenario_arg(&self.scenario_args.scenario);
         let mut args = format!("compare {scenario} --seed {seed} --sim {simulator}");
-        if !selected.is_empty() {
-            let names: Vec<String> = selected.iter().map(|system| shell_quote(system.name())).collect();
+        if !self.systems.systems.is_empty() {
+            let names: Vec<String> = systems.iter().map(|system| shell_quote(system.name())).collect();
             args.push_str(&format!(" --systems {}", names.join(",")));
         }
         args

@@ -15,13 +15,14 @@ mod ci_reports;
 mod compare;
 mod determinism_check;
 mod exit_status;
+mod fault_args;
 pub mod hand_over;
 pub mod help;
 mod list;
 pub mod output_file_errors;
 pub mod overwrite_guard;
 mod parameter_args;
-mod random_sequences;
+mod partitions;
 pub mod recording_files;
 mod replay;
 mod replay_batch;
@@ -106,6 +107,9 @@ enum Command<M: CliExtension> {
     /// Run several systems with the same faults and workload, and compare the results.
     #[command(after_help = example("compare split-brain --seed 7"))]
     Compare(compare::CompareArgs),
+    /// Draw which nodes serve, and where there is split-brain, under every partition of a small cluster.
+    #[command(after_help = example("partitions --nodes 3 --html partitions.html"))]
+    Partitions(partitions::PartitionsArgs),
     /// Run one system with many seeds in parallel; `fuzz` is short for a sweep of `service`.
     #[command(after_help = example("sweep chaos --system raft --seeds 0..100"))]
     Sweep(sweep_merge::SweepOrMerge),
@@ -391,6 +395,7 @@ fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
         Command::List(command) => command.run(terminal),
         Command::Run(command) => command.run(terminal),
         Command::Compare(command) => command.run(terminal),
+        Command::Partitions(command) => command.run(terminal),
         Command::Sweep(command) => command.run(terminal),
         Command::Fuzz(command) => command.with_fuzz_defaults().run(terminal),
         Command::Worker => worker_process::serve(),

@@ -2,8 +2,8 @@
 
 use super::determinism_check::DeterminismCheck;
 use super::exit_status::{CliError, CommandStatus};
+use super::fault_args::FaultArgs;
 use super::overwrite_guard::scenario_inputs;
-use super::random_sequences::RandomSequencesArg;
 use super::recording_files::{format_run_command, portable_scenario_arg};
 use super::replay::{ReplayOverrides, replay};
 use super::run_output::RunOutputArgs;
@@ -24,7 +24,7 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     sim: SimArg,
     #[command(flatten)]
-    sequences: RandomSequencesArg,
+    faults: FaultArgs,
     #[command(flatten)]
     output: RunOutputArgs,
 }
@@ -34,7 +34,7 @@ impl RunArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (ScenarioArgs { scenario: argument, .. }, options) =
             (&self.scenario_args, self.scenario_args.run_options());
-        let scenario = self.sequences.apply(self.scenario_args.load()?)?;
+        let scenario = self.faults.apply(self.scenario_args.load()?)?;
         if scenario.explicit.is_some() {
             let overrides =
                 ReplayOverrides { system_arg: self.system_arg.clone(), seed: self.seed.explicit(), sim: self.sim };
@@ -45,7 +45,7 @@ impl RunArgs {
         let scenario = self.sim.apply(scenario, &[system])?;
         let result = run(&scenario, system, seed, &options.with_message_descriptions(self.output.writes_html()))?;
         let determinism = DeterminismCheck { scenario: &scenario, system, seed, options: &options };
-        let arguments = portable_scenario_arg(argument) + self.sequences.as_option();
+        let arguments = portable_scenario_arg(argument) + &self.faults.to_options();
         let command = format_run_command(&arguments, system.name(), seed, scenario.simulator());
         let output_status = self.output.write_output(&result, &determinism, (&command, false), terminal)?;
         Ok(output_status.status(result.outcome.verdict.into()))

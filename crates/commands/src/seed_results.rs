@@ -1,7 +1,7 @@
 //! Collects the results of a sweep's seeds, whether they have just run or come from a log.
 
 use super::exit_status::CommandStatus;
-use super::random_sequences::RandomSequencesArg;
+use super::fault_args::FaultArgs;
 use super::recording_files::format_run_command;
 use crate::report::{Report, TextBuilder};
 use crate::sweep_results::SweepSummary;
@@ -129,9 +129,9 @@ impl SeedResults {
 
     /// Returns the command that runs one seed of the sweep.
     pub(crate) fn reproduce_command(&self, seed: u64) -> String {
-        let LogHeader { argument, system, sim, random_sequences, .. } = &self.header;
-        let option = RandomSequencesArg { random_sequences: *random_sequences }.as_option();
-        format_run_command(&(shell_quote(argument) + option), system, seed, *sim)
+        let LogHeader { argument, system, sim, random_sequences, enumerate, .. } = &self.header;
+        let options = FaultArgs { random_sequences: *random_sequences, enumerate: enumerate.clone() }.to_options();
+        format_run_command(&(shell_quote(argument) + &options), system, seed, *sim)
     }
 
     /// Returns the failures that are not tolerated. Call this after the sweep, because tolerances are fractions of the

@@ -4,9 +4,9 @@
 
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
+use super::fault_args::FaultArgs;
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::scenario_inputs;
-use super::random_sequences::RandomSequencesArg;
 use super::recording_files::{self, RECORDINGS_DIR, build_id};
 use super::seed_results::{ExpectedVerdict, SeedResults};
 use super::seed_runner::{CompletedSeed, DeterminismSample, IsolationMode, SeedRunner};
@@ -46,7 +46,7 @@ pub(crate) struct SweepArgs {
     #[command(flatten)]
     sim: SimArg,
     #[command(flatten)]
-    sequences: RandomSequencesArg,
+    faults: FaultArgs,
     #[command(flatten)]
     limits: SweepLimits,
     #[command(flatten)]
@@ -106,9 +106,12 @@ impl SweepArgs {
     }
 
     /// Runs every seed and prints the summary.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let seeds = self.limits.seeds()?;
+    pub(crate) fn run(mut self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (scenario, system) = self.prepare()?;
+        if let Some(bound) = scenario.enumerate.as_ref().filter(|_| scenario.explicit.is_none()) {
+            self.limits.set_default_count(bound.count());
+        }
+        let seeds = self.limits.seeds()?;
         let runner = self.seed_runner(&scenario, system, seeds)?;
         let interrupt = InterruptFlag::install()?;
         let header = self.header(&scenario, system, seeds);
@@ -118,7 +121,7 @@ impl SweepArgs {
             terminal.print_report(profile)?;
         }
         let mut state = SweepState {
-            sweep: self,
+            sweep: &self,
             scenario: &scenario,
             bar: terminal.progress_bar(self.limits.progress_length(seeds), ""),
             terminal,
@@ -160,7 +163,7 @@ impl SweepArgs {
 
     /// Loads the scenario and selects the system. If the scenario is adaptive, measures the system for all workers.
     fn prepare(&self) -> Result<(Scenario, System), CliError> {
-        let scenario = self.sequences.apply(self.scenario_args.load()?)?;
+        let scenario = self.faults.apply(self.scenario_args.load()?)?;
         let system = self.system_arg.resolve(&scenario)?;
         let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
         self.reports.ensure_no_overwrite(&inputs, &self.out)?;
@@ -207,7 +210,8 @@ impl SweepArgs {
             sim: scenario.simulator(),
             tolerate: find_tolerance(scenario, system).cloned(),
             is_generated: scenario.is_generated(),
-            random_sequences: self.sequences.random_sequences,
+            random_sequences: self.faults.random_sequences,
+            enumerate: scenario.enumerate.clone().filter(|_| scenario.explicit.is_none()),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
             check_steps: self.scenario_args.run_options().budget.steps,

@@ -20,8 +20,8 @@ const FUZZ_TIME_LIMIT: Duration = Duration::from_secs(300);
 /// The arguments that select a sweep's seeds and stop conditions.
 #[derive(Args, Clone)]
 pub(crate) struct SweepLimits {
-    /// Seeds to run: a range such as 0..500, or a number of seeds starting at 0 [default: 100, or unbounded with
-    /// --time-limit or --max-failures].
+    /// Seeds to run: a range such as 0..500, or a number of seeds starting at 0 [default: 100, one for each schedule
+    /// with --enumerate, or else unbounded with --time-limit or --max-failures].
     #[arg(long, env = SEEDS_ENV_VAR)]
     seeds: Option<SeedRange>,
     /// Start at this seed instead of 0, so that an unbounded sweep does not repeat an earlier one.
@@ -48,6 +48,11 @@ impl SweepLimits {
         self.time_limit = self.time_limit.or(self.seeds.is_none().then_some(FUZZ_TIME_LIMIT));
     }
 
+    /// Selects `count` seeds, unless others are given.
+    pub(crate) fn set_default_count(&mut self, count: u64) {
+        self.seeds = Some(self.seeds_or(count));
+    }
+
     /// Returns `true` if the sweep has no last seed and ends on a time or failure limit.
     pub(crate) fn is_unbounded(&self) -> bool {
         self.seeds.is_none() && (self.time_limit.is_some() || self.failure_limit().is_some())
@@ -56,7 +61,11 @@ impl SweepLimits {
     /// Returns the seeds of all shards.
     fn all_seeds(&self) -> SeedRange {
         let shards = self.shard.map_or(1, |shard| shard.of);
-        let default_count = if self.is_unbounded() { UNBOUNDED_SEEDS.saturating_mul(shards) } else { DEFAULT_SEEDS };
+        self.seeds_or(if self.is_unbounded() { UNBOUNDED_SEEDS.saturating_mul(shards) } else { DEFAULT_SEEDS })
+    }
+
+    /// Returns the given seeds, or else `default_count` of them.
+    fn seeds_or(&self, default_count: u64) -> SeedRange {
         // The range ends early if it would exceed the largest seed.
         let first = self.first_seed.unwrap_or(0).min(u64::MAX - 1);
         self.seeds

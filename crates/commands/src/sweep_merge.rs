@@ -50,7 +50,7 @@ pub(crate) struct MergeArgs {
 
 impl SweepOrMerge {
     /// Runs the sweep or the merge.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+    pub(crate) fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             SweepOrMerge::Sweep(sweep) => sweep.run(terminal),
             SweepOrMerge::Merge(merge) => merge.run(terminal),

@@ -124,8 +124,8 @@ impl StorageObserver {
         }
     }
 
-    /// Records the membership that the entry at `at` puts into effect. `configs` holds one configuration, or the old
-    /// and new ones during joint consensus.
+    /// Records the membership that the entry at `at` puts into effect. `configs` holds one set of voters, or the old
+    /// and new ones during joint consensus. openraft 0.10 adds a further set for each change that starts in the meantime.
     pub(crate) fn on_membership_appended(
         &self,
         at: LogPosition,
@@ -133,12 +133,12 @@ impl StorageObserver {
         learners: impl Iterator<Item = u64>,
     ) {
         let set = |nodes: &BTreeSet<u64>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
-        let (voters, joint) = match configs {
-            [] => (HostSet::EMPTY, HostSet::EMPTY),
-            [voters] => (set(voters), HostSet::EMPTY),
-            [joint, voters, ..] => (set(voters), set(joint)),
-        };
-        self.host.record(EventKind::Members { at, voters, joint, learners: learners.map(host_id).collect() });
+        let learners = learners.map(host_id).collect();
+        let record = |voters, joint| self.host.record(EventKind::Members { at, voters, joint, learners });
+        match configs {
+            [] | [_] => record(configs.first().map_or(HostSet::EMPTY, set), HostSet::EMPTY),
+            _ => configs.windows(2).for_each(|pair| record(set(&pair[1]), set(&pair[0]))),
+        }
     }
 
     /// Records that the entries from index `from` onwards are being removed.

@@ -20,7 +20,7 @@ const LONG_RUN_MS: u64 = 60_000;
 /// The longest attempt and the longest fault, in failover times.
 const MAX_FAILOVERS: u64 = 4;
 /// The shortest attempt, as a multiple of the system's latency.
-const MIN_TIMEOUT_LATENCIES: u64 = 8;
+pub(super) const MIN_TIMEOUT_LATENCIES: u64 = 8;
 /// The time after which a refusal is late, as a multiple of the system's latency.
 const LATE_REFUSAL_LATENCIES: u64 = 2;
 /// The smallest number of operations on each cold key.
@@ -79,7 +79,7 @@ impl Scenario {
 
     /// Returns whether an adaptive scenario is left unchanged for `seed` and a system of these sizes.
     pub fn is_run_as_written(&self, seed: u64, [min_nodes, max_nodes]: [u16; 2]) -> bool {
-        seed == 0 && (min_nodes..=max_nodes).contains(&(self.topology().node_count as u16))
+        seed == 0 && self.enumerate.is_none() && (min_nodes..=max_nodes).contains(&(self.topology().node_count as u16))
     }
 }
 
@@ -149,6 +149,8 @@ impl AdaptiveSampler<'_> {
             "clock" => assumptions.max_drift_ppm + assumptions.max_offset_ms > 0,
             "slow_disk" | "disk_errors" | "full_disk" => self.profile.syncs,
             "membership" => self.profile.records_log,
+            // The measurement does not show whether a system supports it.
+            "leadership_transfer" => false,
             _ => true,
         };
         let mut kinds = Nemesis::possible_kinds(&topology);

@@ -14,6 +14,7 @@ pub mod client_script;
 mod compact_row_format;
 mod coverage_points;
 mod display_names;
+mod enumerated_scenario;
 mod materialize;
 pub mod name_suggestions;
 mod nemesis_overrides;
@@ -34,6 +35,7 @@ pub use materialize::{MaterializedRun, materialize};
 pub use nemesis_overrides::override_nemesis;
 pub use parse::ScenarioError;
 pub use parse::TomlDocument;
+pub use schism_sim::fault::enumeration::ScheduleBound;
 pub use schism_sim::fault::nemesis::Nemesis;
 pub use schism_trace::FaultAssumptions;
 pub use swarm_testing::SwarmConfig;
@@ -95,6 +97,10 @@ pub struct Scenario {
     /// Parameters that are sampled per seed: the cluster shape, and the kinds and intensity of the nemesis's faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub swarm: Option<SwarmConfig>,
+    /// A bound on fault schedules. If set, each seed runs one schedule within it, in place of the scenario's own sites and
+    /// faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enumerate: Option<ScheduleBound>,
     /// The number of log entries between snapshots. `None` uses the system's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_entries: Option<u64>,
@@ -102,6 +108,12 @@ pub struct Scenario {
     /// system's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retained_entries: Option<u64>,
+    /// The number of log entries that openraft passes to the network at a time. `None` uses its default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entries_per_message: Option<u64>,
+    /// Whether the systems built on openraft hold a pre-vote before an election. `None` means that they do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pre_vote: Option<bool>,
     /// The storage quota of each node of an external program, in bytes of keys and values. `None` means unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<u64>,
@@ -461,7 +473,7 @@ impl Scenario {
 
     /// Returns `true` if each seed generates its own faults, with a nemesis or a swarm configuration.
     pub fn is_generated(&self) -> bool {
-        self.explicit.is_none() && (self.nemesis.is_some() || self.swarm.is_some())
+        self.explicit.is_none() && self.enumerate.is_none() && (self.nemesis.is_some() || self.swarm.is_some())
     }
 
     /// Returns the hosts and sites of a run.

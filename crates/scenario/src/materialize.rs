@@ -47,14 +47,15 @@ fn script(scenario: &Scenario, seed: u64) -> Vec<ScriptedOp> {
 }
 
 impl Scenario {
-    /// Returns the scenario that `seed` samples from the swarm configuration.
+    /// Returns the scenario that `seed` samples from the swarm configuration, or the one that fits its bound.
     ///
-    /// Returns the scenario unchanged if it has no swarm configuration or contains a recorded run.
+    /// Returns the scenario unchanged if it has neither, or contains a recorded run.
     #[must_use]
     pub fn sample_for_seed(&self, seed: u64) -> Scenario {
-        match (&self.swarm, &self.explicit) {
-            (Some(swarm), None) if swarm.adaptive => adaptive_sampling::sample(self, swarm, seed),
-            (Some(swarm), None) => self.sample_swarm(swarm, seed),
+        match (&self.enumerate, &self.swarm, &self.explicit) {
+            (Some(bound), _, None) => self.fit_to_bound(bound),
+            (_, Some(swarm), None) if swarm.adaptive => adaptive_sampling::sample(self, swarm, seed),
+            (_, Some(swarm), None) => self.sample_swarm(swarm, seed),
             _ => self.clone(),
         }
     }

@@ -130,9 +130,14 @@ pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> Validat
     if scenario.snapshot_entries == Some(0) {
         return invalid(path!["snapshot_entries"], "the snapshot interval must not be zero", "allowed: 1 or more");
     }
-    for (field, count) in
-        [("snapshot_entries", scenario.snapshot_entries), ("retained_entries", scenario.retained_entries)]
-    {
+    if scenario.entries_per_message == Some(0) {
+        return invalid(path!["entries_per_message"], "a message must have room for an entry", "allowed: 1 or more");
+    }
+    for (field, count) in [
+        ("snapshot_entries", scenario.snapshot_entries),
+        ("retained_entries", scenario.retained_entries),
+        ("entries_per_message", scenario.entries_per_message),
+    ] {
         validate_at_most(path![field], "number of entries", count.unwrap_or(0), MAX_COUNT)?;
     }
     if scenario.disk_bytes.is_some_and(|bytes| bytes < 512) {

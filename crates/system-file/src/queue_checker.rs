@@ -1,5 +1,6 @@
 //! The checker for queues. Writes in the history are enqueues, and reads are dequeues.
 
+use schism::check::linearizability::verify::verify_model_violation;
 use schism::check::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
 use schism::harness::WorkloadModel;
 use schism::harness::models::{Queue, QueueOp, QueueResponse};
@@ -17,18 +18,19 @@ impl ModelChecker for QueueChecker {
         CheckName::Linearizability
     }
 
-    fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult {
+    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, String> {
         let mut violations = lost_items(history);
         let operations: Vec<&Operation> =
             history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail).collect();
-        let queue_calls: Vec<_> = operations.iter().map(|operation| to_queue_call(operation)).collect();
-        let calls = operations
-            .iter()
-            .zip(&queue_calls)
-            .map(|(operation, (op, ret))| Invocation::from_operation(operation, op, ret.as_ref()));
-        let linearizable = match Queue.fast_check(&calls.collect::<Vec<_>>(), budget) {
+        let to_call = |operation: &&Operation| {
+            let (op, ret) = to_queue_call(operation);
+            Invocation::from_operation(operation, op, ret)
+        };
+        let calls = Vec::from_iter(operations.iter().map(to_call));
+        let linearizable = match Queue.fast_check(&Vec::from_iter(calls.iter().map(Invocation::as_ref)), budget) {
             Some(ModelVerdict::Valid) => Some(true),
             Some(ModelVerdict::Invalid(evidence)) => {
+                evidence.iter().try_for_each(|item| verify_model_violation(&Queue, &calls, item))?;
                 violations.extend(
                     evidence.into_iter().map(|item| item.into_violation(CheckName::Linearizability, &operations)),
                 );
@@ -36,7 +38,7 @@ impl ModelChecker for QueueChecker {
             }
             Some(ModelVerdict::Inconclusive(_)) | None => None,
         };
-        ModelCheckResult { linearizable, violations }
+        Ok(ModelCheckResult { linearizable, violations })
     }
 }
 
@@ -134,7 +136,7 @@ mod tests {
             }
         };
         let operations = (0..).zip(operations).map(operation).collect();
-        QueueChecker.check(&History { operations }, SearchBudget::default())
+        QueueChecker.check(&History { operations }, SearchBudget::default()).unwrap()
     }
 
     const EMPTY: (Option<Value>, Option<Response>) = (None, Some(Response::Value(None)));

@@ -459,7 +459,8 @@ pub enum EventKind {
     },
     /// The process panicked. A `Crash` event follows.
     Panic,
-    /// The entry appended just before this event changes the membership.
+    /// The entry appended just before this event changes the membership. A joint configuration with more than two sets
+    /// of voters takes one event for each consecutive pair.
     Members {
         /// The entry's position.
         at: LogPosition,

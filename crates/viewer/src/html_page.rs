@@ -75,6 +75,16 @@ pub fn render_viewer(title: &str, data: &str, summary: &str) -> String {
         .replacen("{{strip}}", summary, 1)
 }
 
+/// Renders the picture of all partitions. `title` is plain text, and `rows` holds the rows of an HTML table.
+pub fn render_partitions(title: &str, rows: &str) -> String {
+    let style = include_str!("../page/partitions.css");
+    include_str!("../page/partitions.html")
+        .replacen("{{policy}}", &content_security_policy("", style), 1)
+        .replacen("{{style}}", style, 1)
+        .replace("{{title}}", &escape_html(title))
+        .replacen("{{rows}}", rows, 1)
+}
+
 /// Returns the viewer's Content Security Policy, which allows only the viewer's own script and stylesheet. Even if text
 /// from a scenario or trace is not escaped, that text cannot run scripts or send requests.
 fn policy() -> String {

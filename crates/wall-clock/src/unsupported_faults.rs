@@ -9,7 +9,7 @@ use schism_core::sim::SimulationSpec;
 /// Returns a reason for each scheduled fault that cannot be applied to real processes.
 pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec) -> Vec<IneffectiveFault> {
     let mut reasons = Vec::new();
-    if !sim_spec.patterns.patterns.is_empty() {
+    if !sim_spec.patterns.is_empty() {
         let reason = "fault patterns are only supported in simulated runs".to_owned();
         reasons.push(IneffectiveFault { reason, kind: "pattern".to_owned() });
     }
@@ -18,7 +18,7 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec) -> Vec<Ineffect
         let reason = match fault.kind.descriptor().family {
             _ if fault.when.is_some() => "faults with a `when` trigger are only supported in simulated runs",
             _ if matches!(fault.kind, FaultKind::ElectionTimeout(_)) => "timers can only be expired in simulated runs",
-            _ if matches!(fault.kind, FaultKind::Stop(_) | FaultKind::Reset(_)) => {
+            _ if matches!(fault.kind, FaultKind::Stop(_) | FaultKind::Reset(_) | FaultKind::LeadershipTransfer(_)) => {
                 "it is only supported in simulated runs"
             }
             FaultFamily::Disk => unreachable!("a run with a disk fault is refused before it starts"),

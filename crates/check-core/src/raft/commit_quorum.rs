@@ -16,20 +16,20 @@
 //! A node may crash after syncing entries but before recording the event for them. A restarted node is therefore
 //! assumed to hold every entry up to the end of the log that it recovered.
 
+mod quorum_overlap;
+
 use super::{ClusterState, LeaderId, Property, current_term_commit, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
-/// The voters of a configuration; the second set is empty unless it is joint.
-type Voters = [HostSet; 2];
-
 /// A membership configuration and the nodes on which it may be active.
 struct Configuration {
     /// The leader that created the configuration entry.
     leader: LeaderId,
-    voters: Voters,
+    /// The sets of voters. A joint configuration has several, which may take more than one event to report.
+    voters: Vec<HostSet>,
     /// The nodes that have applied the entry, or `None` if configurations take effect when appended.
     applied: Option<HostSet>,
     /// The nodes that have appended the entry, durably or not, and have not lost it since.
@@ -47,11 +47,13 @@ pub(crate) struct CommitQuorum {
     /// The last entry of its own term that each former leader could have committed when it was deposed. openraft may
     /// pass such a commit to its storage only in a later term.
     committable: BTreeMap<HostId, LogPosition>,
+    /// The nodes that have not recorded a vote since they started. They may have synced one just before a crash.
+    unknown_votes: HostSet,
 }
 
 impl CommitQuorum {
-    /// Returns the voters of the newest configuration in the log or snapshot of `host`.
-    fn active_voters(&self, host: HostId, cluster: &ClusterState) -> Option<Voters> {
+    /// Returns the newest configuration in the log or snapshot of `host`, and its index.
+    fn active_configuration(&self, host: HostId, cluster: &ClusterState) -> Option<(u64, &Configuration)> {
         let node = cluster.node(host);
         self.configurations.iter().rev().find_map(|(index, candidates)| {
             let is_active = |known: &&Configuration| match node.leader_at(*index) {
@@ -63,31 +65,29 @@ impl CommitQuorum {
                     node.covers(*index) && committed.is_none_or(|entry| entry.leader == known.leader)
                 }
             };
-            candidates.iter().find(is_active).map(|known| known.voters)
+            candidates.iter().find(is_active).map(|known| (*index, known))
         })
     }
 
     /// Returns the nodes that hold the entry at `at`, and an active configuration of `host` in which they are not a
     /// majority, if there is one.
     fn missing_quorum(&self, host: HostId, at: LogPosition, cluster: &ClusterState) -> Option<(HostSet, HostSet)> {
-        let voters = self.active_voters(host, cluster)?;
+        let (_, Configuration { voters, .. }) = self.active_configuration(host, cluster)?;
         let holders: HostSet = self.hosts.iter().filter(|host| holds_entry(cluster, *host, at)).collect();
-        // An empty set means that the configuration is not joint.
-        let is_lacking = |set: &HostSet| !set.is_empty() && holders.intersection(*set).len() * 2 <= set.len();
-        Some((holders, voters.into_iter().find(is_lacking)?))
+        Some((holders, find_without_majority(voters, holders)?))
     }
 
     /// If `host` is a leader, returns the last entry of its term that a quorum holds.
     fn last_committable(&self, host: HostId, cluster: &ClusterState) -> Option<LogPosition> {
         let node = cluster.node(host);
         let (leader, _) = node.vote.filter(|(leader, is_elected)| *is_elected && leader.node == host)?;
-        self.active_voters(host, cluster)?;
+        self.active_configuration(host, cluster)?;
         let own = node.log.iter().rev().take_while(|(_, entry)| entry.leader == leader);
         own.map(|(&index, _)| LogPosition { term: leader.term, leader: host, index })
             .find(|at| self.missing_quorum(host, *at, cluster).is_none())
     }
 
-    fn record_configuration(&mut self, host: HostId, at: LogPosition, voters: Voters) {
+    fn record_configuration(&mut self, host: HostId, at: LogPosition, voters: Vec<HostSet>) {
         // A node that activates configurations on append reports them before it applies them.
         let host_set = HostSet::singleton(host);
         let is_applied = self.applied.get(&host) == Some(&at);
@@ -95,6 +95,7 @@ impl CommitQuorum {
         let known = self.configurations.entry(at.index).or_default();
         match known.iter_mut().find(|known| known.leader == at.into()) {
             Some(known) => {
+                known.voters.extend(Vec::from_iter(voters.into_iter().filter(|set| !known.voters.contains(set))));
                 known.applied = known.applied.zip(applied).map(|(nodes, node)| nodes.union(node));
                 known.appended = known.appended.union(appended);
             }
@@ -125,8 +126,10 @@ impl Property for CommitQuorum {
         self.hosts = self.hosts.union(HostSet::singleton(event.host));
         match event.kind {
             EventKind::Members { at, voters, joint, .. } => {
-                self.record_configuration(event.host, at, [voters, joint]);
-                None
+                let voters = Vec::from_iter([voters, joint].into_iter().filter(|set| !set.is_empty()));
+                let violation = self.check_configuration_change(event, at, &voters, before);
+                self.record_configuration(event.host, at, voters);
+                violation
             }
             EventKind::ApplyEntry { at, .. } => {
                 self.applied.insert(event.host, at);
@@ -137,6 +140,7 @@ impl Property for CommitQuorum {
                 None
             }
             EventKind::FoundLog { last } => {
+                self.unknown_votes = self.unknown_votes.union(HostSet::singleton(event.host));
                 self.forget(event.host, last.map_or(0, |last| last.index + 1)..);
                 None
             }
@@ -148,9 +152,11 @@ impl Property for CommitQuorum {
                 self.forget(event.host, ..=upto.index);
                 None
             }
-            EventKind::Vote { .. } => {
-                self.committable.insert(event.host, self.last_committable(event.host, before)?);
-                None
+            EventKind::Vote { term, candidate, committed } => {
+                self.committable.extend(self.last_committable(event.host, before).map(|at| (event.host, at)));
+                self.unknown_votes = self.unknown_votes.difference(HostSet::singleton(event.host));
+                let has_won = committed && candidate == event.host;
+                has_won.then(|| self.check_election(event, LeaderId { term, node: candidate }, before))?
             }
             EventKind::Commit { upto } => {
                 if before.committed.last_key_value().is_some_and(|(known, _)| *known >= upto.index) {
@@ -176,6 +182,11 @@ impl Property for CommitQuorum {
     }
 }
 
+/// Returns a set of `voters` in which `nodes` are not a majority, if there is one.
+fn find_without_majority(voters: &[HostSet], nodes: HostSet) -> Option<HostSet> {
+    voters.iter().copied().find(|set| nodes.intersection(*set).len() * 2 <= set.len())
+}
+
 fn holds_entry(cluster: &ClusterState, host: HostId, at: LogPosition) -> bool {
     let node = cluster.node(host);
     match node.leader_at(at.index) {
@@ -189,7 +200,7 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
-    fn members(index: u64, voters: &[u16], joint: &[u16]) -> EventKind {
+    pub(super) fn members(index: u64, voters: &[u16], joint: &[u16]) -> EventKind {
         let set = |nodes: &[u16]| nodes.iter().map(|node| n(*node)).collect();
         let at = if index == 0 { at(0, 0, 0) } else { at(1, 1, index) };
         EventKind::Members { at, voters: set(voters), joint: set(joint), learners: HostSet::EMPTY }
@@ -210,9 +221,10 @@ mod tests {
     #[test]
     fn commit_may_be_recorded_in_a_later_term_if_the_quorum_preceded_it() {
         let violated_by = |[first, second]: [(u16, EventKind); 2]| {
-            let led = [(1, members(0, &[1, 2, 3], &[])), (1, vote(1, 1, true)), (1, append(at(1, 1, 1), 1))];
+            let elected = |term| [(3, vote(term, 1, false)), (1, vote(term, 1, true))];
+            let (initial, entry) = ((1, members(0, &[1, 2, 3], &[])), (1, append(at(1, 1, 1), 1)));
             let commit = (1, EventKind::Commit { upto: at(1, 1, 1) });
-            violated(&[&led[..], &[first, second, (1, vote(3, 1, true)), commit]].concat())
+            violated(&[&[initial][..], &elected(1), &[entry, first, second], &elected(3), &[commit]].concat())
         };
         let (replicated, deposed) = ((2, append(at(1, 1, 1), 1)), (1, vote(2, 3, false)));
         assert_eq!(violated_by([replicated, deposed]), []);

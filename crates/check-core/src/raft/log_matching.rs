@@ -7,7 +7,7 @@
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, EventKind, HostId};
+use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
 /// The first entry seen at an index for one leader.
@@ -29,7 +29,13 @@ pub(crate) struct LogMatching {
 
 impl Property for LogMatching {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        let EventKind::Append { at, payload, .. } = event.kind else { return None };
+        let (at, payload) = match event.kind {
+            EventKind::Append { at, payload, .. } => (at, payload),
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } | EventKind::Purge { upto } => {
+                return check_remaining_entries(event, upto, before);
+            }
+            _ => return None,
+        };
         let leader = LeaderId::from(at);
         let previous = at.index.checked_sub(1).and_then(|index| before.node(event.host).leader_at(index));
         let seen = self.seen.entry(at.index).or_default();
@@ -66,10 +72,29 @@ impl Property for LogMatching {
     }
 }
 
+/// Checks that the entries which remain after a snapshot follow its last entry (Raft paper, section 7).
+fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+    let log = &before.node(event.host).log;
+    let own =
+        log.get(&upto.index).filter(|own| own.leader != upto.into() && log.contains_key(&(upto.index + 1)))?.leader;
+    let (node, index, time) = (event.host, upto.index, format_seconds(event.t_ns));
+    let message = format!(
+        "{node} kept its entries after index {index} at {time}, although its entry there, from {own}, conflicts with a snapshot"
+    );
+    Some(violation(CheckName::LogMatching, event, &[node], &[own.term, upto.term], message))
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::testing::*;
     use super::*;
+
+    #[test]
+    fn entries_may_remain_only_after_a_snapshot_that_they_follow() {
+        let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
+        let is_allowed = |upto| violated(&[log[0], log[1], (1, EventKind::Purge { upto })]).is_empty();
+        assert_eq!([at(1, 1, 1), at(2, 2, 1), at(2, 2, 2)].map(is_allowed), [true, false, true]);
+    }
 
     #[test]
     fn different_leaders_may_differ_at_one_index() {

@@ -42,6 +42,29 @@ fn results_do_not_depend_on_jobs_or_isolation() {
 }
 
 #[test]
+fn enumeration_counts_its_schedules_across_shards_and_its_failures_replay() {
+    let (dir, sweep) = (TestDir::new(), "sweep small-cluster --enumerate nodes=2,until=leader_elected");
+    let first = dir.run(&format!("{sweep} --shard 1/2 --out 1.jsonl"));
+    assert!(first.out.contains("enumerated: 16 of the 32 schedules") && first.code == 0, "{}", first.out);
+    dir.run(&format!("{sweep} --shard 2/2 --out 2.jsonl"));
+    assert!(dir.run("sweep merge 1.jsonl 2.jsonl").out.contains("enumerated: all 32 schedules"));
+    let failed = dir.run(&format!("{sweep} --system dual-primary --until-failure"));
+    let replays = dir.run("replay target/schism --format json").last();
+    assert_eq!((failed.code, &replays["identical"]), (1, &replays["files"]), "{}", failed.out);
+}
+
+#[test]
+fn each_cell_of_the_partitions_has_the_command_that_replays_it() {
+    let dir = TestDir::new();
+    let (grid, page) = (dir.run("partitions --nodes 2 --format json --html page.html").last(), dir.read("page.html"));
+    for cell in grid["rows"].as_array().unwrap().iter().flat_map(|row| row["cells"].as_array().unwrap()) {
+        let command = cell["replay"].as_str().unwrap();
+        let outcome = dir.run(&command[command.find("run small-cluster").unwrap()..]);
+        assert_eq!((outcome.code == 1, page.contains(command)), (cell["problem"] == "split-brain", true), "{cell}");
+    }
+}
+
+#[test]
 fn expect_violation_inverts_exit_code() {
     let dir = TestDir::new();
     assert_transcript(&dir, "sweep-expect");

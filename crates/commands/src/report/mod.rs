@@ -3,13 +3,14 @@
 //!
 //! * [`system_comparison`]: several systems under the same faults, side by side.
 //! * [`text_timeline`]: runs as a text diagram.
-//! * `run_outcome`, `sweep_summary`, `replay_result`, `shrink_result`, `fault_table`: the results of the other
-//!   commands.
+//! * `run_outcome`, `sweep_summary`, `replay_result`, `shrink_result`, `fault_table`, `partition_grid`: the
+//!   results of the other commands.
 //! * `perfetto_export`: traces for an external viewer.
 
 mod comparison_rows;
 pub(crate) mod fault_table;
 pub(crate) mod log_text;
+pub(crate) mod partition_grid;
 pub mod perfetto_export;
 pub(crate) mod replay_result;
 mod report_trait;

@@ -2,7 +2,7 @@
 
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use super::run_outcome::{format_fault_counters, format_message_counters};
-use crate::sweep_results::SweepSummary;
+use crate::sweep_results::{EnumerationProgress, SweepSummary};
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::scenario::SystemProfile;
 use schism_core::sweep::SeedClass;
@@ -78,6 +78,7 @@ impl Report for SweepSummary {
                 simulator_suffix(self.sim)
             ),
         );
+        self.enumeration.iter().for_each(|progress| write_enumeration(text, progress));
         verdict_lines(self).iter().for_each(|(line, highlight)| text.list_item(*highlight, line));
         let mut metric = |name: &str, value: String| {
             if !value.is_empty() {
@@ -137,6 +138,19 @@ impl Report for SweepSummary {
             text.line(format!("resume: {command}"));
         }
     }
+}
+
+fn write_enumeration(
+    text: &mut TextBuilder,
+    EnumerationProgress { bound, schedules, covered, .. }: &EnumerationProgress,
+) {
+    let share = if covered == schedules { "all".to_owned() } else { format!("{covered} of the") };
+    text.list_item(None, format!("enumerated: {share} {schedules} schedules of {bound}: {}", bound.describe()));
+    let omitted = "the timing within a phase, the clients' requests and other kinds of fault";
+    text.list_item(
+        None,
+        format!("not enumerated: {omitted}. Each seed samples the first two, so this is not a proof."),
+    );
 }
 
 /// Returns `prefix` followed by the comma-separated items, or an empty string if there are none.

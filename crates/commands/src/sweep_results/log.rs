@@ -7,7 +7,7 @@
 
 use schism_core::rng::seed_range::{SeedRange, SeedShard};
 use schism_core::run::{RunOutcome, SimulatorKind};
-use schism_core::scenario::SweepTolerance;
+use schism_core::scenario::{ScheduleBound, SweepTolerance};
 use schism_core::sweep::REPLACEMENT_OFFSET;
 use schism_core::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
@@ -45,6 +45,9 @@ pub(crate) struct LogHeader {
     /// Whether random sequences were added to the scenario.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub random_sequences: bool,
+    /// The bound whose schedules the seeds select.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enumerate: Option<ScheduleBound>,
     /// The first seed.
     pub first_seed: u64,
     /// The number of seeds, starting at `first_seed`.
@@ -137,7 +140,7 @@ pub(crate) enum AbortReason {
 #[derive(Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 enum LogLine {
-    Log(LogHeader),
+    Log(Box<LogHeader>),
     Outcome(Box<RunOutcome>),
     NoOutcome(AbortedSeed),
 }
@@ -260,7 +263,7 @@ impl ParsedLog {
                     if self.headers.first().is_some_and(|first| !first.is_same_sweep(&header)) {
                         return Err(LogError::DifferentSweep { line: line_number });
                     }
-                    self.headers.push(header);
+                    self.headers.push(*header);
                 }
                 _ if line_number == 1 => return Err(LogError::NoHeader),
                 Ok(LogLine::Outcome(outcome)) => {
@@ -361,6 +364,7 @@ pub(crate) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
         tolerate: None,
         is_generated: false,
         random_sequences: false,
+        enumerate: None,
         first_seed,
         seeds,
         check_steps: 9,

@@ -3,7 +3,7 @@
 use super::log::{AbortReason, AbortedSeed, LogHeader};
 use schism_core::check::CheckName;
 use schism_core::run::{RunCounters, RunOutcome, SimulatorKind, Verdict};
-use schism_core::scenario::CoveragePoint;
+use schism_core::scenario::{CoveragePoint, ScheduleBound};
 use schism_core::shrink::FailedCheck;
 use schism_core::sweep::{SeedClass, SeedReport, SeedTally, TallyRule};
 use serde::Serialize;
@@ -25,6 +25,9 @@ pub(crate) struct SweepSummary {
     /// The counts from which the verdict follows.
     #[serde(flatten)]
     pub tally: SeedTally,
+    /// The progress through the schedules of a bound.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enumeration: Option<EnumerationProgress>,
     /// The number of seeds in which a check failed.
     pub violations: u64,
     /// The number of seeds that violate a safety property.
@@ -115,6 +118,18 @@ pub(crate) struct SweepSummary {
     metric_values: BTreeMap<&'static str, Vec<u64>>,
 }
 
+/// The schedules of a bound that have an outcome.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub(crate) struct EnumerationProgress {
+    pub bound: ScheduleBound,
+    /// The number of schedules within the bound.
+    pub schedules: u64,
+    /// The number of different schedules that have run.
+    pub covered: u64,
+    #[serde(skip)]
+    numbers: BTreeSet<u64>,
+}
+
 /// The distribution of a count over the seeds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct SeedDistribution {
@@ -140,13 +155,30 @@ impl SeedDistribution {
 impl SweepSummary {
     /// Creates an empty summary for the sweep that `header` describes.
     pub(crate) fn new(header: &LogHeader, expects_violation: bool) -> SweepSummary {
-        let LogHeader { scenario, system, sim, tolerate, is_generated, .. } = header.clone();
+        let LogHeader { scenario, system, sim, tolerate, is_generated, enumerate, .. } = header.clone();
+        let enumeration = enumerate.map(|bound| EnumerationProgress {
+            schedules: bound.count(),
+            bound,
+            covered: 0,
+            numbers: BTreeSet::new(),
+        });
         let tally = SeedTally::new(TallyRule { is_generated, expects_violation, tolerate });
-        SweepSummary { scenario, system, sim: Some(sim), tally, profile: PROFILE, ..SweepSummary::default() }
+        SweepSummary {
+            scenario,
+            system,
+            sim: Some(sim),
+            tally,
+            enumeration,
+            profile: PROFILE,
+            ..SweepSummary::default()
+        }
     }
 
     /// Adds the outcome of one seed to the totals, and returns the report on it.
     pub(crate) fn add(&mut self, outcome: &RunOutcome) -> SeedReport {
+        if let Some(progress) = &mut self.enumeration {
+            progress.covered += u64::from(progress.numbers.insert(outcome.seed % progress.schedules));
+        }
         self.violations += u64::from(outcome.verdict == Verdict::Violation);
         self.safety_violations += u64::from(outcome.safety_violations().next().is_some());
         self.liveness_failures += u64::from(outcome.liveness_violations().next().is_some());

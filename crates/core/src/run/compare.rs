@@ -126,7 +126,7 @@ pub fn compare_while(
     for system in systems {
         let run = run_while(pinned.as_ref().unwrap_or(scenario), *system, seed, options, should_continue)?;
         let has_triggers = || materialize(&run.scenario, seed).schedule.faults.iter().any(|fault| fault.when.is_some());
-        if pinned.is_none() && (has_triggers() || !run.plan.spec.patterns.patterns.is_empty()) {
+        if pinned.is_none() && (has_triggers() || !run.plan.spec.patterns.is_empty()) {
             let mut explicit = run.scenario.to_explicit(system.name(), seed).with_simulator(scenario.simulator());
             explicit.explicit.as_mut().expect("the scenario was just converted to explicit form").schedule =
                 run.plan.faults().to_vec();

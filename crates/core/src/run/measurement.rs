@@ -105,6 +105,7 @@ fn probe(base: &Scenario, nodes: u16, isolation_ms: Option<u64>) -> Scenario {
         names: Default::default(),
         nemesis: None,
         swarm: None,
+        enumerate: None,
         coverage: Vec::new(),
         expect: Default::default(),
         ..base.clone()

@@ -60,22 +60,31 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
     // An explicit run lists the faults that its patterns injected.
     let nemesis = scenario.nemesis.as_ref().filter(|_| scenario.explicit.is_none());
     let is_replay = nemesis.is_none() && scenario.nemesis.iter().any(|nemesis| !nemesis.patterns.is_empty());
-    let patterns =
-        nemesis.map_or(PatternSchedule { is_replay, ..PatternSchedule::default() }, |nemesis| PatternSchedule {
-            patterns: nemesis.patterns.clone(),
-            kinds: nemesis.enabled_kinds(&topology),
-            ranges: nemesis.ranges.clone(),
-            excluded_kinds: nemesis.excluded_kinds.clone(),
-            failover_ms: timing.failover_ms.unwrap_or(timing.election_max_ms),
-            restart_wait_ms: timing.attempt_timeout_ms.max(2 * timing.failover_ms.unwrap_or(0)),
-            start_ms: nemesis.start_ms,
-            until_ms: nemesis.until_ms,
-            max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * election_ms,
-            attempt_timeout_ms: timing.attempt_timeout_ms,
-            // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
-            max_failures: load.script.len() as u64 / 4,
-            is_replay,
-        });
+    let bound = scenario.enumerate.as_ref().filter(|_| scenario.explicit.is_none());
+    let without_nemesis = PatternSchedule {
+        phases: bound.map_or(Vec::new(), |bound| bound.schedule(seed)),
+        start_ms: timing.failover_ms.unwrap_or(0),
+        until_ms: timing.duration_ms,
+        max_failures: u64::MAX,
+        is_replay,
+        ..PatternSchedule::default()
+    };
+    let patterns = nemesis.map_or(without_nemesis, |nemesis| PatternSchedule {
+        patterns: nemesis.patterns.clone(),
+        phases: Vec::new(),
+        kinds: nemesis.enabled_kinds(&topology),
+        ranges: nemesis.ranges.clone(),
+        excluded_kinds: nemesis.excluded_kinds.clone(),
+        failover_ms: timing.failover_ms.unwrap_or(timing.election_max_ms),
+        restart_wait_ms: timing.attempt_timeout_ms.max(2 * timing.failover_ms.unwrap_or(0)),
+        start_ms: nemesis.start_ms,
+        until_ms: nemesis.until_ms,
+        max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * election_ms,
+        attempt_timeout_ms: timing.attempt_timeout_ms,
+        // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
+        max_failures: load.script.len() as u64 / 4,
+        is_replay,
+    });
     let spec = SimulationSpec {
         seed,
         simulator: scenario.simulator(),
@@ -111,6 +120,8 @@ pub fn build_deployment(scenario: &Scenario, plan: &RunPlan) -> Deployment {
         takeover_after: millis(scenario.takeover_timeout_ms()),
         snapshot_entries: scenario.snapshot_entries,
         retained_entries: scenario.retained_entries,
+        entries_per_message: scenario.entries_per_message,
+        pre_vote: scenario.pre_vote,
         disk_bytes: scenario.disk_bytes,
     }
 }

@@ -19,7 +19,10 @@ pub struct RunTarget {
 /// A checker for histories of a model other than the key-value store.
 pub trait ModelChecker {
     /// Checks `history` within `budget`.
-    fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult;
+    ///
+    /// # Errors
+    /// Returns the reason why the independent verifier rejects a violation that the checker has found.
+    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, String>;
 
     /// Returns the property that this checker decides.
     fn property(&self) -> CheckName;

@@ -98,7 +98,7 @@ impl CheckInput<'_> {
     fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
         let (history, trace) = (self.history, &self.output.trace);
         let ModelCheckResult { linearizable, mut violations } = match &self.target.checker {
-            Some(checker) => checker.check(history, options.budget),
+            Some(checker) => checker.check(history, options.budget).map_err(RunError::InvalidWitness)?,
             None => {
                 let report = linearizability::check(history, options.budget);
                 linearizability::verify::verify_violations(history, &report).map_err(RunError::InvalidWitness)?;

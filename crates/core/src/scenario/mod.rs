@@ -51,6 +51,7 @@ pub fn built_in_sources() -> &'static [(&'static str, &'static str)] {
         "service",
         "every-fault",
         "swarm",
+        "small-cluster",
         "reference",
         "raft-basics",
     ]

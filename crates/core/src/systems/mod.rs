@@ -248,6 +248,10 @@ pub struct Deployment {
     pub snapshot_entries: Option<u64>,
     /// The number of log entries to keep after they have been included in a snapshot. `None` uses the system's default.
     pub retained_entries: Option<u64>,
+    /// The number of log entries to pass to the network at a time. `None` uses the system's default.
+    pub entries_per_message: Option<u64>,
+    /// Whether a pre-vote precedes each election. `None` uses the system's default.
+    pub pre_vote: Option<bool>,
     /// The storage quota of each node of an external program, in bytes. `None` means unlimited.
     pub disk_bytes: Option<u64>,
 }

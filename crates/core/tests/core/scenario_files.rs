@@ -46,7 +46,7 @@ fn builtin_scenarios() -> impl Iterator<Item = (&'static str, Scenario)> {
 #[test]
 fn builtin_scenarios_have_descriptions_and_expectations() {
     assert_eq!(builtin_scenarios().map(|(_, scenario)| scenario).collect::<Vec<_>>(), built_in_scenarios());
-    assert_eq!(builtin_scenarios().count(), 27);
+    assert_eq!(builtin_scenarios().count(), 28);
     for (name, scenario) in builtin_scenarios() {
         assert_eq!(scenario.name, name);
         assert!(scenario.description.lines().count() >= 8, "{name} needs a description");
@@ -361,6 +361,9 @@ prop_compose! {
             sim: live.map(|live| if live { SimulatorKind::Turmoil } else { SimulatorKind::Fast }),
             snapshot_entries: None,
             retained_entries: None,
+            entries_per_message: None,
+            pre_vote: None,
+            enumerate: None,
             disk_bytes: None,
             crash_model: None,
 requires_raft_state: false,

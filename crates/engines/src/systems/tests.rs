@@ -127,8 +127,9 @@ fn message_fields_are_recorded_on_request_and_leave_the_digest_unchanged() {
 }
 
 #[test]
-fn election_timeout_starts_an_election_or_is_reported_as_ineffective() {
-    let run_with = |system, faults: &str| {
+fn election_faults_start_an_election_or_are_reported_as_ineffective() {
+    let (timeout, transfer) = ("election_timeout", "leadership_transfer");
+    let run_with = |system, kind: &str, faults: &str| {
         let text = format!(
             r#"version = 1
             name = "timeout"
@@ -137,24 +138,28 @@ fn election_timeout_starts_an_election_or_is_reported_as_ineffective() {
             sites = [{{ name = "here", nodes = 3, clients = 2 }}]
             timing = {{ duration_ms = 4000 }}
             workload = {{ operations = 30, start_ms = 500, keys = 1 }}
-            faults = [{{ fault = "election_timeout", at_ms = 2000, {faults} }}]"#
+            faults = [{{ fault = "{kind}", at_ms = 2000, {faults} }}]"#
         );
         run(&Scenario::parse("timeout", &text).unwrap(), system, 0, &RunOptions::default()).unwrap()
     };
     for system in [RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
-        let run = run_with(system, r#"target = "n2""#);
+        let outcome = run_with(system, transfer, r#"target = "@follower""#).outcome;
+        assert_eq!((outcome.verdict, outcome.leader_changes), (Verdict::Pass, 1), "{system}");
+        let run = run_with(system, timeout, r#"target = "n2""#);
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{system}: {:?}", run.outcome.inconclusive);
         let mut at_n2 = run.trace.events.iter().filter(|event| event.host == HostId(2));
         let campaign = at_n2.find(|event| matches!(event.kind, EventKind::Role { role: Role::Candidate, .. }));
         assert_eq!(campaign.map(|event| event.t_ns / 100_000_000), Some(20), "{system}");
     }
     let crashed = r#"target = "n2" }, { fault = "crash", target = "n2", at_ms = 1500, for_ms = 1000"#;
-    for (system, faults, reason) in [
-        (systems::RAFT_PAPER, r#"target = "@leader""#, "a leader has no election timer"),
-        (systems::RAFT_PAPER, crashed, "the node is down"),
-        (systems::OMNIPAXOS, r#"target = "n2""#, "access to its election timer"),
+    for (system, kind, faults, reason) in [
+        (RAFT, transfer, r#"target = "@leader""#, "it is already the leader"),
+        (systems::OMNIPAXOS, transfer, r#"target = "n2""#, "a way to request one"),
+        (systems::RAFT_PAPER, timeout, r#"target = "@leader""#, "a leader has no election timer"),
+        (systems::RAFT_PAPER, timeout, crashed, "the node is down"),
+        (systems::OMNIPAXOS, timeout, r#"target = "n2""#, "access to its election timer"),
     ] {
-        let reasons = run_with(system, faults).outcome.inconclusive;
+        let reasons = run_with(system, kind, faults).outcome.inconclusive;
         assert!(reasons.iter().any(|found| found.contains(reason)), "{reason}: {reasons:?}");
     }
 }

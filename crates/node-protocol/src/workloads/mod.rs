@@ -65,7 +65,7 @@ impl ModelChecker for WorkloadChecker {
         CheckName::Service
     }
 
-    fn check(&self, history: &History, _budget: SearchBudget) -> ModelCheckResult {
+    fn check(&self, history: &History, _budget: SearchBudget) -> Result<ModelCheckResult, String> {
         let (leaders, final_reads) = (self.cluster.leaders(), self.cluster.final_reads());
         let context = CheckContext { leaders, final_reads };
         let mut violations = self.workload.check(&recorded_calls(history, &self.cluster.exchanges()), &context);
@@ -75,7 +75,7 @@ impl ModelChecker for WorkloadChecker {
             let certificate = Certificate { explanation, operations: vec![read], ..Certificate::default() };
             Violation { check: CheckName::Convergence, certificate }
         }));
-        ModelCheckResult { linearizable, violations }
+        Ok(ModelCheckResult { linearizable, violations })
     }
 }
 

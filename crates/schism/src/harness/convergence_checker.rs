@@ -31,7 +31,7 @@ impl<M: WorkloadModel> ModelChecker for ConvergenceChecker<M> {
         CheckName::Service
     }
 
-    fn check(&self, history: &History, _: SearchBudget) -> ModelCheckResult {
+    fn check(&self, history: &History, _: SearchBudget) -> Result<ModelCheckResult, String> {
         let (call_log, final_reads) = (lock(&self.calls), lock(&self.final_reads));
         let mut keys: BTreeMap<u64, Vec<Call<'_, M>>> = BTreeMap::new();
         for operation in history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail) {
@@ -41,7 +41,7 @@ impl<M: WorkloadModel> ModelChecker for ConvergenceChecker<M> {
         let mut violations: Vec<Violation> =
             keys.values().filter_map(|calls| self.check_key(calls, &final_reads)).collect();
         violations.extend(find_unread_node(history, &final_reads));
-        ModelCheckResult { linearizable: Some(violations.is_empty()), violations }
+        Ok(ModelCheckResult { linearizable: Some(violations.is_empty()), violations })
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn find_duplicate_write(
         }
         history.operations.sort_by_key(|operation| operation.start_ns);
         let linearizable = match &target.checker {
-            Some(checker) => checker.check(&history, budget).linearizable,
+            Some(checker) => checker.check(&history, budget).ok().and_then(|result| result.linearizable),
             None => linearizability::check(&history, budget).is_linearizable(),
         };
         linearizable == Some(true)

@@ -1,6 +1,7 @@
 //! Linearizability checking for models other than the key-value store.
 
 use super::service_traits::WorkloadModel;
+use crate::check::linearizability::verify::verify_model_violation;
 use crate::check::{Certificate, CheckName, Invocation, ModelVerdict, SearchBudget, Violation, check};
 use crate::history::{History, OperationStatus};
 use crate::host::lock;
@@ -28,7 +29,7 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
         CheckName::Linearizability
     }
 
-    fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult {
+    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, String> {
         let call_log = lock(&self.calls);
         let (mut operations, mut calls) = (Vec::new(), Vec::new());
         // Operations that definitely failed or were never sent had no effect.
@@ -43,9 +44,10 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
             ModelVerdict::Invalid(evidence) => (Some(false), evidence),
             ModelVerdict::Inconclusive(_) => (None, Vec::new()),
         };
+        evidence.iter().try_for_each(|witness| verify_model_violation(&*self.model, &calls, witness))?;
         let violations =
             evidence.into_iter().map(|witness| witness.into_violation(CheckName::Linearizability, &operations));
-        ModelCheckResult { linearizable, violations: violations.chain(self.check_progress(&call_log)).collect() }
+        Ok(ModelCheckResult { linearizable, violations: violations.chain(self.check_progress(&call_log)).collect() })
     }
 }
 

@@ -3,6 +3,7 @@
 use super::pause_gate::PauseGate;
 use crate::context::RunContext;
 use crate::fault::combined_effects::ProcessState;
+use crate::fault::effect::ElectionFault;
 use crate::mutex::lock;
 use rand::Rng;
 use schism_trace::rng::{self, RngStream};
@@ -84,8 +85,8 @@ pub struct ProcessTable {
     /// For each host, see [`ProcessTable::is_halted`].
     halted: Vec<AtomicBool>,
     runtimes: Mutex<BTreeMap<HostId, Handle>>,
-    /// The channel for `election_timeout` faults to the latest process of each node that supports them.
-    pub(crate) election_timers: Mutex<BTreeMap<HostId, mpsc::UnboundedSender<()>>>,
+    /// The channel for election faults to the latest process of each node that supports them.
+    pub(crate) election_faults: Mutex<BTreeMap<HostId, mpsc::UnboundedSender<ElectionFault>>>,
     /// Whether a `stop` fault has asked each process to shut down.
     pub(crate) stop_requests: Mutex<BTreeMap<HostId, watch::Sender<bool>>>,
     /// The random stream of each host that orders its ready tasks.
@@ -109,7 +110,7 @@ impl ProcessTable {
             gates: (0..hosts).map(|_| PauseGate::default()).collect(),
             halted: (0..hosts).map(|_| AtomicBool::new(false)).collect(),
             runtimes: Mutex::default(),
-            election_timers: Mutex::default(),
+            election_faults: Mutex::default(),
             stop_requests: Mutex::default(),
             task_order_rngs: (0..hosts).map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}")))).collect(),
             panics: Mutex::default(),

@@ -283,7 +283,7 @@ impl ActiveFaults {
                     }
                 }
                 FaultEffect::Voters(set) => self.voters = Some(*set),
-                FaultEffect::ElectionTimeout(_) | FaultEffect::Reset(_) => {}
+                FaultEffect::Election(_) | FaultEffect::Reset(_) => {}
             }
         }
     }

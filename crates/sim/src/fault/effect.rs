@@ -44,8 +44,8 @@ pub enum FaultEffect {
     Clock(HostSet, ClockSkew),
     /// The set of voters changes to these nodes.
     Voters(HostSet),
-    /// Election timers expire when the fault starts.
-    ElectionTimeout(HostSet),
+    /// Nodes are made to start an election when the fault starts.
+    Election(HostSet),
     /// TCP connections are reset when the fault starts.
     Reset(HostSet),
 }
@@ -63,7 +63,7 @@ impl FaultEffect {
             | FaultEffect::DiskError(..)
             | FaultEffect::PowerLoss { .. }
             | FaultEffect::Clock(..)
-            | FaultEffect::ElectionTimeout(_)
+            | FaultEffect::Election(_)
             | FaultEffect::Reset(_)
             | FaultEffect::Voters(_) => Vec::new(),
         }
@@ -76,7 +76,7 @@ impl FaultEffect {
             | FaultEffect::Disk(set, _)
             | FaultEffect::DiskError(set, _)
             | FaultEffect::PowerLoss { set, .. }
-            | FaultEffect::ElectionTimeout(set)
+            | FaultEffect::Election(set)
             | FaultEffect::Reset(set)
             | FaultEffect::Clock(set, _) => *set,
             FaultEffect::Partition(_)
@@ -86,6 +86,15 @@ impl FaultEffect {
             | FaultEffect::Voters(_) => HostSet::EMPTY,
         }
     }
+}
+
+/// A fault that a node must carry out itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ElectionFault {
+    /// The node acts as if its election timer had expired.
+    Timeout,
+    /// The node, which is the leader, transfers its leadership to the given node.
+    Transfer(HostId),
 }
 
 /// A set of directed links. For each sender, it stores the set of receivers.

@@ -13,12 +13,14 @@
 //! * [`format`](mod@format): human-readable descriptions of faults.
 //! * [`nemesis`]: generates schedules, using [`sampler`] and the limits in [`nemesis_ranges`].
 //! * [`pattern`]: sequences of faults that follow the cluster's reactions.
+//! * [`enumeration`]: every schedule within a bound.
 //! * [`target_remapping`]: rewrites targets after shrinking removes hosts.
 
 pub mod active_faults;
 pub mod combined_effects;
 pub mod definition;
 pub mod effect;
+pub mod enumeration;
 pub mod executed_schedule;
 pub mod field_descriptor;
 pub mod field_validation;

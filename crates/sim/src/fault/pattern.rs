@@ -5,11 +5,12 @@
 //! timeouts. A run records the faults of its patterns as timed faults, so replay and shrinking do not depend on
 //! patterns.
 
+use super::enumeration::Phase;
 use super::nemesis_ranges::NemesisRanges;
 use serde::{Deserialize, Serialize};
 
 /// A fault pattern.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultPattern {
     /// The leader is paused and isolated, and resumes once its successor has acknowledged a write.
@@ -86,6 +87,8 @@ impl FaultPattern {
 pub struct PatternSchedule {
     /// The patterns. The cluster must have their [`FaultPattern::min_nodes`].
     pub patterns: Vec<FaultPattern>,
+    /// The phases of an enumerated schedule, which run once, in place of patterns. They divide the time equally.
+    pub phases: Vec<Phase>,
     /// The kinds of fault from which a random sequence chooses.
     pub kinds: Vec<&'static str>,
     /// The ranges of their parameters.
@@ -109,4 +112,11 @@ pub struct PatternSchedule {
     pub max_failures: u64,
     /// Whether this run replays one that had patterns. Their faults are then part of the fault schedule.
     pub is_replay: bool,
+}
+
+impl PatternSchedule {
+    /// Returns `true` if there are neither patterns nor phases.
+    pub fn is_empty(&self) -> bool {
+        self.patterns.is_empty() && self.phases.is_empty()
+    }
 }

@@ -85,6 +85,11 @@ impl TriggerEvent {
         candidates[sampler.uniform_between(0, candidates.len() as u64 - 1) as usize]
     }
 
+    /// Returns whether [`TriggerEvent::firing_host`] alone detects this event.
+    pub(super) fn is_in_trace(self) -> bool {
+        !matches!(self, TriggerEvent::WriteUnsynced | TriggerEvent::LeaderSilence | TriggerEvent::RequestArriving)
+    }
+
     /// Returns the host on which this trigger fires for `event`, or `None` if `event` does not match.
     ///
     /// [`TriggerEvent::WriteUnsynced`] and [`TriggerEvent::LeaderSilence`] never match a trace event. The simulator polls disks

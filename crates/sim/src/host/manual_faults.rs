@@ -57,6 +57,7 @@ impl SimState {
     fn apply_once(&self, kind: &FaultKind, node: HostId) {
         match kind {
             FaultKind::ElectionTimeout(_) => self.expire_election_timer(node),
+            FaultKind::LeadershipTransfer(_) => self.transfer_leadership(node),
             FaultKind::Reset(_) if self.network().reset_connections(node) == 0 => {
                 let reason = format!("reset has no effect: {} has no TCP connections", self.host_name(node));
                 self.report_ineffective_fault(IneffectiveFault::new::<Reset>(reason));

@@ -3,7 +3,7 @@
 //! A system under test accesses all of these through a [`Host`], and uses neither turmoil nor `tokio::net` directly.
 //!
 //! * `network`, `disk`, `data_dir` and `clock`: the methods of `Host` for each of these components.
-//! * [`process_signals`] and `election_timers`: what a process learns of the faults that affect it.
+//! * [`process_signals`] and `election_faults`: what a process learns of the faults that affect it.
 //! * [`sim_state`]: the state shared by all hosts of a run.
 //! * [`event_recorder`]: the shared event log.
 //! * `run_local`: state that outlives a host's processes, such as the sandbox of its programs.
@@ -15,7 +15,7 @@ mod clock;
 #[cfg(all(feature = "files", target_os = "linux"))]
 mod data_dir;
 mod disk;
-mod election_timers;
+mod election_faults;
 pub mod fault_points;
 pub mod inspection;
 pub mod instrumentation;

@@ -9,7 +9,7 @@
 //! * `owned_runtime`: the tokio runtime of that executor and of `fast_simulator`.
 //! * `process_control` and `simulation_error`: the interface and the errors that the three executors share.
 //! * `trigger_watcher`: fires event-triggered faults.
-//! * `pattern_runner`, `pattern_steps` and `pattern_context`: run fault patterns.
+//! * `pattern_runner`, `pattern_steps`, `phase_steps` and `pattern_context`: run fault patterns and enumerated schedules.
 //! * `fault_injector`: applies each transition of the fault schedule.
 //! * `hang_detection`: a step counter for detecting hangs from another thread.
 
@@ -21,6 +21,7 @@ mod pattern_context;
 mod pattern_runner;
 mod pattern_steps;
 mod per_host_runtime;
+mod phase_steps;
 mod process_control;
 mod run_controller;
 mod simulation_error;

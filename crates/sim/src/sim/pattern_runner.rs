@@ -1,8 +1,8 @@
 //! The executor of fault patterns. The patterns of a run are one future, which is polled between steps.
 
 use super::pattern_context::PatternContext;
-use super::pattern_steps;
 use super::simulation_spec::SimulationSpec;
+use super::{pattern_steps, phase_steps};
 use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::timeline::FaultTransition;
 use crate::host::sim_state::SimState;
@@ -27,7 +27,7 @@ pub(super) struct PatternRunner {
 impl PatternRunner {
     pub(super) fn new(spec: &SimulationSpec, sim_state: Arc<SimState>) -> PatternRunner {
         let context = Rc::new(PatternContext::new(spec.patterns.clone(), spec.topology.clone(), sim_state));
-        let has_patterns = !spec.patterns.patterns.is_empty();
+        let has_patterns = !spec.patterns.is_empty();
         PatternRunner { future: has_patterns.then(|| Box::pin(run_patterns(context.clone())) as _), context }
     }
 
@@ -48,12 +48,15 @@ impl PatternRunner {
     }
 }
 
-/// Runs the patterns in repeated shuffles, so that all occur about equally often.
+/// Runs the patterns in repeated shuffles, so that all occur about equally often, or else the phases.
 async fn run_patterns(context: Rc<PatternContext>) {
     let (ranges, seed) = (&context.schedule.ranges, context.sim_state.seed());
     let mut sampler = FaultParameterSampler::with_stream_name("patterns", &context.topology, ranges, seed);
     let mut patterns = context.schedule.patterns.clone();
     context.sleep(context.schedule.start_ms).await;
+    if patterns.is_empty() {
+        return phase_steps::run(&context).await;
+    }
     loop {
         sampler.shuffle(&mut patterns);
         for pattern in &patterns {

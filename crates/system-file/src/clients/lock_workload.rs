@@ -55,8 +55,8 @@ type QueuedRequest = (LockRequest, oneshot::Sender<bool>);
 pub(crate) struct LockChecker;
 
 impl ModelChecker for LockChecker {
-    fn check(&self, _: &History, _: SearchBudget) -> ModelCheckResult {
-        ModelCheckResult { linearizable: Some(true), violations: Vec::new() }
+    fn check(&self, _: &History, _: SearchBudget) -> Result<ModelCheckResult, String> {
+        Ok(ModelCheckResult { linearizable: Some(true), violations: Vec::new() })
     }
 
     fn property(&self) -> CheckName {

@@ -38,6 +38,15 @@ impl Model for Bag {
 }
 
 #[test]
+fn verifier_confirms_only_real_violations() {
+    let verify = |removal_ns| {
+        let history = [Invocation::unknown(0, 5, Some(7)), Invocation::ok(1, 0..removal_ns, None, Some(7))];
+        crate::linearizability::verify::verify_model_violation(&Bag, &history, &ViolationEvidence::new("".into(), &[1]))
+    };
+    assert_eq!([4, 5].map(|removal_ns| verify(removal_ns).is_ok()), [true, false]);
+}
+
+#[test]
 fn machine_reflects_model_properties() {
     let call = |op| Invocation { client: 0, op, ret: None, start_ns: 0, end_ns: 0 };
     let history = [call(true), call(false)];

@@ -4,12 +4,16 @@
 //! * `verify_linearization` replays a linearization, one operation at a time.
 //! * [`verify_witness`] confirms a witness in one of three ways: by deriving precedence constraints from unique values
 //!   until it finds a cycle, by counting deletes, or by repeating the exhaustive search on the witness's operations.
+//! * [`verify_model_violation`] repeats the search for any other model.
 //!
 //! The verifier deliberately favours simplicity over speed.
 
 pub(super) mod brute_force_search;
+mod model_search;
 mod precedence_cycle;
 mod too_few_deletes;
+
+pub use model_search::verify_model_violation;
 
 use super::{KeyVerdict, LinearizabilityReport, Witness, WitnessReason};
 use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};

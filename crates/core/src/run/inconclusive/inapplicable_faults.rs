@@ -116,15 +116,16 @@ pub(super) fn is_excused(
 ) -> bool {
     let is_same_kind = |name: &str| reason.fault_kind.as_deref() == Some(name);
     let family = FaultKind::DESCRIPTORS.iter().find(|kind| is_same_kind(kind.name)).map(|kind| kind.family);
-    // Whether the fault affects only links that carry no messages, or connections of which there are none.
-    let is_idle_link = reason.requirement == UnmetRequirement::FaultEffective
-        && (family.is_some_and(FaultFamily::affects_links) || is_same_kind("reset"));
+    // Whether the fault found no traffic, no connection or no leader to act on.
+    let is_idle = reason.requirement == UnmetRequirement::FaultEffective
+        && (family.is_some_and(FaultFamily::affects_links)
+            || ["reset", "leadership_transfer"].into_iter().any(is_same_kind));
     let is_unsupported = match reason.requirement {
         UnmetRequirement::RoleReported => !capabilities.leader,
-        _ => is_idle_link || family.is_some_and(|family| !supports_family(capabilities, family)),
+        _ => is_idle || family.is_some_and(|family| !supports_family(capabilities, family)),
     };
     let can_act =
-        |fault: &Fault| can_affect(capabilities, &fault.kind) && !(is_idle_link && is_same_kind(fault.kind.name()));
+        |fault: &Fault| can_affect(capabilities, &fault.kind) && !(is_idle && is_same_kind(fault.kind.name()));
     let is_named = scenario.faults.iter().any(|fault| is_same_kind(fault.kind.name()) && !can_act(fault));
     is_unsupported && scenario.nemesis.is_some() && !is_named && faults.iter().any(can_act)
 }

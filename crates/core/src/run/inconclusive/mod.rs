@@ -22,7 +22,7 @@ use super::target_and_checker::RunTarget;
 use crate::check::CheckName;
 use crate::clients::ClientReport;
 use crate::history::{History, Operation};
-use crate::scenario::{CoveragePoint, Scenario};
+use crate::scenario::{CoveragePoint, Scenario, ScriptedOp};
 use crate::sim::SimOutput;
 use crate::systems::{Observability, PromisedConsistency, SystemProperties};
 use crate::trace::EventKind;
@@ -48,6 +48,14 @@ impl CheckInput<'_> {
         self.target.checker.as_ref().map_or(CheckName::Linearizability, |checker| checker.property())
     }
 
+    /// Returns the operations of which enough must be acknowledged. Many enumerated schedules leave no quorum at all, so
+    /// only the operations before their first fault count.
+    fn required_operations(&self) -> &[ScriptedOp] {
+        let (script, first) =
+            (&self.plan.load.script, self.scenario.enumerate.as_ref().and(self.plan.faults().first()));
+        &script[..script.partition_point(|op| first.is_none_or(|fault| op.at_us < fault.at_ms * 1000))]
+    }
+
     /// Returns `true` if the nodes are external programs that use the node protocol.
     pub(super) fn uses_node_protocol(&self) -> bool {
         self.properties.observability == Observability::NodeProtocol
@@ -68,7 +76,7 @@ pub(super) fn find_reasons(
     // A recorded violation is replayed only to see whether it recurs. A minimized recording may contain just one or two
     // operations.
     let is_replay = scenario.explicit.as_ref().is_some_and(|explicit| explicit.verdict.verdict == "violation");
-    let script = if is_replay { &[][..] } else { &plan.load.script };
+    let script = if is_replay { &[][..] } else { input.required_operations() };
     let params = too_few_acks::AckRequirements {
         planned: script.len(),
         last_planned: script.last().map_or(u32::MAX, |op| op.id),

@@ -73,7 +73,7 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool)
 /// Returns the faults that add nothing to the effects of faults that started earlier.
 fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>) -> BTreeSet<usize> {
     let Ok(mut active) = spec.initial_fault_state() else { return BTreeSet::new() };
-    // An election timeout and a reset change no state. The simulator reports if they have no effect on their node.
+    // A fault that acts once changes no state. The simulator reports if it has no effect on its node.
     let has_acted_once = |fault: usize| {
         let kind = &spec.schedule.faults[fault].kind;
         kind.default_duration_ms().is_some()

@@ -2,6 +2,7 @@
 
 use super::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use super::pending_requests::{PendingRequest, ResponseSender};
+use schism_core::fault::effect::ElectionFault;
 use schism_core::host::Host;
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::systems::ReconfigureResult;
@@ -17,11 +18,11 @@ use tokio::sync::{Notify, oneshot};
 
 /// A consensus engine driven by a node's event loop.
 pub(crate) trait EngineDriver: 'static {
-    /// Whether the engine implements [`EngineDriver::expire_election_timer`].
-    const HAS_ELECTION_TIMER: bool = false;
+    /// Whether the engine implements [`EngineDriver::apply_election_fault`].
+    const HAS_ELECTION_FAULTS: bool = false;
 
-    /// Acts as if the engine's election timer had expired.
-    fn expire_election_timer(&mut self) {}
+    /// Starts an election or a leadership transfer.
+    fn apply_election_fault(&mut self, _fault: ElectionFault) {}
 
     /// Handles a message from a peer or the completion of a call.
     fn handle_input(&mut self, input: NetworkInput);
@@ -55,7 +56,7 @@ pub(crate) trait EngineDriver: 'static {
 enum EngineRequest {
     Command(PendingRequest),
     Members(HostSet, ResponseSender),
-    ElectionTimeout,
+    Election(ElectionFault),
 }
 
 /// One process of a node. It queues input for the engine and drives the engine from a single task.
@@ -118,7 +119,7 @@ impl<E: EngineDriver> EngineNode<E> {
             match queued {
                 EngineRequest::Command(request) => engine.handle_request(request),
                 EngineRequest::Members(voters, reply_to) => engine.change_members(voters, reply_to),
-                EngineRequest::ElectionTimeout => engine.expire_election_timer(),
+                EngineRequest::Election(fault) => engine.apply_election_fault(fault),
             }
         }
         engine.process_ready(&self.mailbox, &mut batch).await?;
@@ -129,10 +130,10 @@ impl<E: EngineDriver> EngineNode<E> {
 }
 
 impl<E: EngineDriver> node_supervisor::SupervisedNode for EngineNode<E> {
-    const HAS_ELECTION_TIMER: bool = E::HAS_ELECTION_TIMER;
+    const HAS_ELECTION_FAULTS: bool = E::HAS_ELECTION_FAULTS;
 
-    async fn expire_election_timer(&self) {
-        self.requests.borrow_mut().push(EngineRequest::ElectionTimeout);
+    async fn apply_election_fault(&self, fault: ElectionFault) {
+        self.requests.borrow_mut().push(EngineRequest::Election(fault));
         self.mailbox.wake();
     }
 

@@ -474,6 +474,11 @@ fn store_with_leases_passes_default_scenario() -> ReplicatedStore {
     ReplicatedStore::new(Variant::Leasing)
 }
 
+#[schism::test(scenario = "tests/library/harness/enumerated.toml", isolation = "thread", seeds = 5)]
+fn correct_store_passes_every_partition() -> ReplicatedStore {
+    ReplicatedStore::new(Variant::Correct)
+}
+
 #[schism::test(scenario = "chaos", isolation = "thread", seeds = 2)]
 fn correct_store_passes_chaos() -> ReplicatedStore {
     ReplicatedStore::new(Variant::Correct)

@@ -15,6 +15,7 @@ mod full_disk;
 mod hold;
 mod isolate;
 mod latency;
+mod leadership_transfer;
 mod lost_sync;
 mod majorities_ring;
 mod membership;
@@ -206,7 +207,8 @@ impl FaultKind {
     /// Returns the duration in milliseconds of a fault that has no `for_ms`, or `None` if it then lasts until the end
     /// of the run. A fault that acts only when it starts has the shortest possible duration.
     pub fn default_duration_ms(&self) -> Option<u64> {
-        matches!(self, FaultKind::ElectionTimeout(_) | FaultKind::Reset(_)).then_some(1)
+        matches!(self, FaultKind::ElectionTimeout(_) | FaultKind::LeadershipTransfer(_) | FaultKind::Reset(_))
+            .then_some(1)
     }
 
     /// Returns whether the fault affects disks.
@@ -250,6 +252,7 @@ kinds! {
     stop::Stop,
     reset::Reset,
     corrupt_file::CorruptFile,
+    leadership_transfer::LeadershipTransfer,
 }
 
 #[cfg(test)]

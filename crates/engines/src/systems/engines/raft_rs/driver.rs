@@ -10,6 +10,7 @@ use crate::systems::engines::datagram_link::DatagramLink;
 use crate::systems::engines::node_event_loop::EngineDriver;
 use crate::systems::engines::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use crate::systems::engines::pending_requests::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
+use schism_core::fault::effect::ElectionFault;
 use schism_core::host::Host;
 use schism_core::kv::{Op, Response};
 use schism_core::systems::wire_codec::encode;
@@ -121,11 +122,14 @@ impl RaftRsDriver {
 }
 
 impl EngineDriver for RaftRsDriver {
-    const HAS_ELECTION_TIMER: bool = true;
+    const HAS_ELECTION_FAULTS: bool = true;
 
-    fn expire_election_timer(&mut self) {
-        // raft-rs ignores the request if the node is leader or cannot campaign.
-        let _ = self.replica.raw.campaign();
+    fn apply_election_fault(&mut self, fault: ElectionFault) {
+        match fault {
+            // raft-rs ignores the request if the node is leader or cannot campaign.
+            ElectionFault::Timeout => drop(self.replica.raw.campaign()),
+            ElectionFault::Transfer(successor) => self.replica.raw.transfer_leader(successor.0.into()),
+        }
         self.replica.after_step();
     }
 

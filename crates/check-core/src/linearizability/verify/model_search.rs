@@ -1,0 +1,36 @@
+//! Brute-force search that confirms a violation of any [`Model`].
+
+use crate::linearizability::sequential_model::{Invocation, Model, OperationTimes, ViolationEvidence};
+
+/// The work limit, in search states examined times operations.
+const MAX_WORK: usize = 2_000_000;
+
+/// Confirms that the operations on the key of `evidence` have no linearization, by trying every order that respects real
+/// time. A violation that exceeds the verifier's budget is accepted.
+///
+/// # Errors
+/// Returns the message of the evidence if there is a linearization.
+pub fn verify_model_violation<M: Model>(
+    model: &M,
+    history: &[Invocation<M::Op, M::Ret>],
+    evidence: &ViolationEvidence,
+) -> Result<(), String> {
+    let key = evidence.operations.first().map(|at| model.key(&history[*at].op));
+    let calls = Vec::from_iter(history.iter().filter(|call| key.is_none_or(|key| model.key(&call.op) == key)));
+    let (mut stack, mut work) = (vec![(model.initial(), calls)], 0);
+    while let Some((state, remaining)) = stack.pop().filter(|_| work < MAX_WORK) {
+        let ends_ns = remaining.iter().filter(|call| call.ret.is_some()).map(|call| call.end_ns.max(call.start_ns));
+        let Some(first_end_ns) = ends_ns.min() else {
+            return Err(format!("an order exists, but {}", evidence.message));
+        };
+        for (at, call) in remaining.iter().enumerate().filter(|(_, call)| call.start_ns <= first_end_ns) {
+            let times =
+                OperationTimes { called_ns: call.start_ns, returned_ns: call.ret.as_ref().map(|_| call.end_ns) };
+            for next in model.steps(&state, &call.op, call.ret.as_ref(), times) {
+                work += remaining.len();
+                stack.push((next, [&remaining[..at], &remaining[at + 1..]].concat()));
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,49 @@
+//! The options that change the faults of a scenario.
+
+use super::exit_status::CliError;
+use clap::Args;
+use schism_core::fault::pattern::FaultPattern;
+use schism_core::scenario::{Nemesis, Scenario, ScheduleBound};
+
+/// The `--random-sequences` and `--enumerate` options.
+#[derive(Args, Clone)]
+pub(crate) struct FaultArgs {
+    /// Add random sequences of faults, of the kinds that the scenario's nemesis allows.
+    #[arg(long)]
+    pub random_sequences: bool,
+    /// Replace the scenario's sites and faults with every schedule within a bound, one for each seed. BOUND is a list
+    /// of nodes=N, phases=N, length=N, links=partitions|undirected|directed, restarts, until=EVENT and symmetric.
+    #[arg(long, value_name = "BOUND")]
+    pub enumerate: Option<ScheduleBound>,
+}
+
+impl FaultArgs {
+    /// Returns the options that are set, each with a leading space.
+    pub(crate) fn to_options(&self) -> String {
+        let bound = self.enumerate.as_ref().map_or(String::new(), |bound| format!(" --enumerate {bound}"));
+        bound + if self.random_sequences { " --random-sequences" } else { "" }
+    }
+
+    /// Applies the options. Sequences use the scenario's own kinds of fault and ranges, because a system may not
+    /// tolerate others.
+    pub(crate) fn apply(&self, mut scenario: Scenario) -> Result<Scenario, CliError> {
+        if scenario.explicit.is_some() && (self.random_sequences || self.enumerate.is_some()) {
+            let remedy = "use the scenario from which it was recorded";
+            return Err(CliError::Usage(format!(
+                "cannot add faults to {}: it is a recording; {remedy}",
+                scenario.name
+            )));
+        }
+        scenario.enumerate = self.enumerate.clone().or(scenario.enumerate);
+        if !self.random_sequences {
+            return Ok(scenario);
+        }
+        if scenario.enumerate.is_some() {
+            return Err(CliError::Usage("cannot add faults to an enumeration; omit --random-sequences".into()));
+        }
+        let (start_ms, until_ms) = (scenario.workload.start_ms, scenario.timing.duration_ms);
+        let without_faults = Nemesis { faults: 0, start_ms, until_ms, min_ms: 1, max_ms: 1, ..Nemesis::default() };
+        scenario.nemesis.get_or_insert(without_faults).patterns.push(FaultPattern::RandomSequence);
+        Ok(scenario)
+    }
+}

@@ -1,0 +1,73 @@
+//! `schism partitions`: runs several systems under every partition of a small cluster.
+
+use super::compare::{SystemsArg, comparison_status};
+use super::exit_status::{CliError, CommandStatus};
+use super::fault_args::FaultArgs;
+use super::output_file_errors::DeferredWriteErrors;
+use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
+use super::recording_files::{format_run_command, portable_scenario_arg};
+use super::terminal::Terminal;
+use super::{SimArg, load_scenario};
+use crate::report::partition_grid::{PartitionCell, PartitionGrid, PartitionRow};
+use clap::Args;
+use schism_core::run::{RunOptions, compare};
+use schism_core::scenario::ScheduleBound;
+use std::path::PathBuf;
+
+/// Arguments of `schism partitions`.
+#[derive(Args)]
+pub(crate) struct PartitionsArgs {
+    /// Scenario that provides the timeouts. `service` measures them, which suits a system file.
+    #[arg(default_value = "small-cluster")]
+    scenario: String,
+    /// Number of nodes.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(2..=5))]
+    nodes: u8,
+    #[command(flatten)]
+    systems: SystemsArg,
+    #[command(flatten)]
+    sim: SimArg,
+    /// Write the picture as a self-contained HTML page.
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+}
+
+impl PartitionsArgs {
+    /// Runs every partition on every system, and prints the picture.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        // The partition lasts long enough for each client to try every node after a failover.
+        let bound = format!("nodes={},phases=1,length=6,links=partitions", self.nodes);
+        let bound: ScheduleBound = bound.parse().map_err(CliError::Usage)?;
+        let faults = FaultArgs { random_sequences: false, enumerate: Some(bound.clone()) };
+        let scenario = faults.apply(load_scenario(&self.scenario)?)?;
+        let systems = self.systems.resolve(&scenario)?;
+        ensure_no_overwrite(scenario_inputs(&self.scenario, &scenario, &systems), &[("--html", &self.html)])?;
+        let scenario = self.sim.apply(scenario, &systems)?;
+        let arguments = portable_scenario_arg(&self.scenario) + &faults.to_options();
+        let command = |system: &str, seed| format_run_command(&arguments, system, seed, scenario.simulator());
+
+        let (mut rows, mut statuses) = (Vec::new(), Vec::new());
+        let bar = terminal.progress_bar(bound.count(), &scenario.name);
+        for seed in bar.wrap_iter(0..bound.count()) {
+            let groups = bound.schedule(seed)[0].connectivity.groups(bound.nodes).expect("the links are partitions");
+            let mut cells = Vec::new();
+            // Each system runs on its own, so that the times are scaled to it as in the command that replays a cell.
+            for system in &systems {
+                let comparison = compare(&scenario, &[*system], seed, &RunOptions::default())?;
+                statuses.push(comparison_status(&comparison));
+                cells.push(PartitionCell::new(&comparison.runs[0], command(system.name(), seed)));
+            }
+            rows.push(PartitionRow::new(seed, &groups, cells));
+        }
+        bar.finish_and_clear();
+
+        let (grid, mut write_errors) = (PartitionGrid { nodes: bound.nodes, rows }, DeferredWriteErrors::default());
+        terminal.print_report(&grid)?;
+        if let Some(path) = &self.html {
+            write_errors.write_html(&grid.to_html(), path, terminal)?;
+        }
+        let mut unexpected = [CommandStatus::Violation, CommandStatus::Inconclusive].into_iter();
+        let status = unexpected.find(|status| statuses.contains(status));
+        Ok(write_errors.final_status(status.unwrap_or(CommandStatus::Expected)))
+    }
+}

@@ -1,0 +1,138 @@
+//! The picture of `schism partitions`, with a row for each partition and a column for each system.
+
+use super::report_trait::{Report, TextBuilder};
+use schism_core::check::CheckName;
+use schism_core::fault::schedule::{FaultKind, Target};
+use schism_core::run::{CompletedRun, Verdict};
+use schism_viewer::html_page::{escape_html, render_partitions};
+use schism_viewer::terminal_style::Highlight;
+use schism_viewer::text_table::{Column, TextCell, format_rows};
+use serde::Serialize;
+
+const SPLIT_BRAIN: &str = "split-brain";
+
+/// The results of all partitions of a cluster.
+#[derive(Serialize)]
+pub(crate) struct PartitionGrid {
+    pub nodes: usize,
+    pub rows: Vec<PartitionRow>,
+}
+
+/// The results of one partition.
+#[derive(Serialize)]
+pub(crate) struct PartitionRow {
+    seed: u64,
+    /// The groups of nodes, in which `n1` stands for the leader.
+    groups: Vec<Vec<String>>,
+    cells: Vec<PartitionCell>,
+}
+
+/// The result of one system under one partition.
+#[derive(Serialize)]
+pub(crate) struct PartitionCell {
+    system: String,
+    /// For each node of each group, whether a write of its client began and was acknowledged during the partition.
+    serves: Vec<Vec<bool>>,
+    /// `split-brain`, the name of another failed check, `inconclusive`, or empty for a pass.
+    problem: &'static str,
+    replay: String,
+}
+
+impl PartitionRow {
+    /// Creates a row from the groups of positions.
+    pub(crate) fn new(seed: u64, groups: &[Vec<usize>], cells: Vec<PartitionCell>) -> PartitionRow {
+        let names = |group: &Vec<usize>| group.iter().map(|position| format!("n{}", position + 1)).collect();
+        PartitionRow { seed, groups: groups.iter().map(names).collect(), cells }
+    }
+}
+
+impl PartitionCell {
+    /// Summarizes a run that has at most one fault, a partition, and one client at each site.
+    pub(crate) fn new(run: &CompletedRun, replay: String) -> PartitionCell {
+        let (outcome, phase) = (&run.outcome, &run.plan.spec.patterns);
+        let sites = Vec::from_iter(run.scenario.sites.iter().map(|site| Target(site.name.clone())));
+        let mut writes =
+            Vec::from_iter(run.history.operations.iter().filter(|operation| operation.is_acknowledged_write()));
+        writes.retain(|write| write.start_ns > phase.start_ms * 1_000_000 && write.end_ns < phase.until_ms * 1_000_000);
+        let is_served = |site: &Target| writes.iter().any(|write| sites[write.client as usize] == *site);
+        let groups = match run.plan.faults().first().map(|fault| &fault.kind) {
+            Some(FaultKind::Partition(partition)) => &partition.groups[..],
+            _ => std::slice::from_ref(&sites),
+        };
+        let problem = match outcome.violations.first() {
+            _ if outcome.violates(CheckName::SplitBrain) => SPLIT_BRAIN,
+            Some(violation) => violation.check.name(),
+            None if outcome.verdict == Verdict::Pass => "",
+            None => outcome.verdict.name(),
+        };
+        let serves = groups.iter().map(|group| group.iter().map(is_served).collect()).collect();
+        PartitionCell { system: outcome.system.clone(), serves, problem, replay }
+    }
+
+    fn to_text(&self) -> TextCell {
+        let marks = |group: &Vec<bool>| String::from_iter(group.iter().map(|serves| if *serves { '#' } else { '.' }));
+        let (marks, nodes) = (Vec::from_iter(self.serves.iter().map(marks)).join("|"), self.serves.concat().len());
+        let line = format!("{marks:width$}{}", self.problem, width = 2 * nodes);
+        TextCell { lines: vec![line], highlight: (!self.problem.is_empty()).then_some(Highlight::Bad) }
+    }
+
+    fn to_html(&self, groups: &[Vec<String>]) -> String {
+        let node = |(name, serves): (&String, &bool)| match serves {
+            true => format!("<b title=\"{name} serves\">{name}</b>"),
+            false => format!("<s title=\"{name} waits\">{name}</s>"),
+        };
+        let group = |(names, serves): (&Vec<_>, _)| {
+            format!("<span>{}</span>", String::from_iter(names.iter().zip(serves).map(node)))
+        };
+        let (groups, replay) =
+            (String::from_iter(groups.iter().zip(&self.serves).map(group)), escape_html(&self.replay));
+        format!("<td><details><summary>{groups}<em>{}</em></summary><code>{replay}</code></details></td>", self.problem)
+    }
+}
+
+impl PartitionGrid {
+    fn title(&self) -> String {
+        format!("All {} partitions of {} nodes", self.rows.len(), self.nodes)
+    }
+
+    /// Returns the name of each system, and the number of partitions under which it has a split-brain.
+    fn totals(&self) -> impl Iterator<Item = (&str, usize)> {
+        let count = |column: usize| self.rows.iter().filter(|row| row.cells[column].problem == SPLIT_BRAIN).count();
+        self.rows[0].cells.iter().enumerate().map(move |(column, cell)| (cell.system.as_str(), count(column)))
+    }
+
+    /// Renders a page in which a click on a cell shows its command.
+    pub(crate) fn to_html(&self) -> String {
+        let heading =
+            |(system, count)| format!("<th>{} <small>split-brain in {count}</small></th>", escape_html(system));
+        let row = |row: &PartitionRow| {
+            format!("<tr>{}</tr>\n", String::from_iter(row.cells.iter().map(|cell| cell.to_html(&row.groups))))
+        };
+        let (headings, rows) =
+            (String::from_iter(self.totals().map(heading)), String::from_iter(self.rows.iter().map(row)));
+        render_partitions(&self.title(), &format!("<tr>{headings}</tr>\n{rows}"))
+    }
+}
+
+impl Report for PartitionGrid {
+    const KIND: &str = "partitions";
+
+    fn write_text(&self, text: &mut TextBuilder) {
+        text.paragraph(None, format!("{}. n1 is the leader, and each node has one client.", self.title()));
+        let headings = ["seed", "partition"].into_iter().chain(self.totals().map(|(system, _)| system));
+        let mut table = vec![Vec::from_iter(headings.map(|heading| TextCell::from(heading.to_owned())))];
+        for PartitionRow { seed, groups, cells } in &self.rows {
+            let labels = [seed.to_string(), Vec::from_iter(groups.iter().map(|group| group.join(" "))).join(" | ")];
+            table
+                .push(labels.map(TextCell::from).into_iter().chain(cells.iter().map(PartitionCell::to_text)).collect());
+        }
+        format_rows(&[Column::Right, Column::Left], table, text.style).into_iter().for_each(|line| text.line(line));
+        text.line("# the client's writes are acknowledged   . the client waits");
+        let totals = Vec::from_iter(self.totals().map(|(system, count)| format!("{count} under {system}")));
+        text.paragraph(None, format!("partitions with split-brain: {}", totals.join(", ")));
+        let cells = || self.rows.iter().flat_map(|row| &row.cells);
+        let example = cells().find(|cell| !cell.problem.is_empty()).unwrap_or(&self.rows[0].cells[0]);
+        text.line("replay any cell with its system and seed, as in:");
+        text.line(format!("  {}", example.replay));
+    }
+}
