@@ -108,7 +108,7 @@ impl SweepArgs {
     /// Runs every seed and prints the summary.
     pub(crate) fn run(mut self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (scenario, system) = self.prepare()?;
-        if let Some(bound) = scenario.enumerate.as_ref().filter(|_| scenario.explicit.is_none()) {
+        if let Some(bound) = scenario.schedule_bound() {
             self.limits.set_default_count(bound.count());
         }
         let seeds = self.limits.seeds()?;
@@ -211,7 +211,7 @@ impl SweepArgs {
             tolerate: find_tolerance(scenario, system).cloned(),
             is_generated: scenario.is_generated(),
             random_sequences: self.faults.random_sequences,
-            enumerate: scenario.enumerate.clone().filter(|_| scenario.explicit.is_none()),
+            enumerate: scenario.schedule_bound().cloned(),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
             check_steps: self.scenario_args.run_options().budget.steps,

@@ -476,6 +476,11 @@ impl Scenario {
         self.explicit.is_none() && self.enumerate.is_none() && (self.nemesis.is_some() || self.swarm.is_some())
     }
 
+    /// Returns the bound from which each seed selects a schedule. A recording has none, because it lists its faults.
+    pub fn schedule_bound(&self) -> Option<&ScheduleBound> {
+        self.enumerate.as_ref().filter(|_| self.explicit.is_none())
+    }
+
     /// Returns the hosts and sites of a run.
     ///
     /// # Panics

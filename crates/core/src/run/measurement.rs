@@ -41,16 +41,24 @@ pub struct Measurement {
 ///
 /// # Errors
 /// Returns the error of a run at the usual size of the cluster. An error at another size only excludes that size.
+/// Returns the error that `to_error` creates if the scenario enumerates a size that the system does not support.
 pub fn with_profile<E: ToString>(
     scenario: &Scenario,
     cluster: &dyn Cluster,
     only_seed: Option<u64>,
     run: &dyn Fn(&Scenario) -> Result<Measurement, E>,
+    to_error: fn(String) -> E,
 ) -> Result<Scenario, E> {
     let mut adapted = scenario.clone();
     let Some(swarm) = adapted.swarm.as_mut().filter(|_| needs_profile(scenario)) else { return Ok(adapted) };
     let mut assumptions = cluster.assumptions();
-    let [min, max] = swarm.nodes.map(|nodes| nodes.clamp(assumptions.nodes[0], assumptions.nodes[1]));
+    let [min, max] = assumptions.nodes;
+    if let Some(nodes) = scenario.schedule_bound().map(|bound| bound.nodes as u16).filter(|n| !(min..=max).contains(n))
+    {
+        let problem = format!("cannot enumerate {nodes} nodes: the system declares `nodes = [{min}, {max}]`");
+        return Err(to_error(problem + "; choose a size in that range, or omit the enumeration"));
+    }
+    let [min, max] = swarm.nodes.map(|nodes| nodes.clamp(min, max));
     let (usual, mut profile) = ((scenario.topology().node_count as u16).clamp(min, max), SystemProfile::default());
     assumptions.nodes = [min, max];
     if !only_seed.is_some_and(|seed| scenario.is_run_as_written(seed, [min, max])) {

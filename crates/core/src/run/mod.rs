@@ -199,8 +199,8 @@ pub fn adapt_scenario(scenario: &Scenario, system: System, only_seed: Option<u64
     let measure = |probe: &Scenario| {
         run(probe, system, measurement::SEED, &RunOptions::default()).map(|run| Measurement::from(&run))
     };
-    let adapted =
-        measurement::with_profile(scenario, &*create_target(scenario, system, 0).cluster, only_seed, &measure)?;
+    let cluster = create_target(scenario, system, 0).cluster;
+    let adapted = measurement::with_profile(scenario, &*cluster, only_seed, &measure, RunError::ExternalFailure)?;
     if only_seed != Some(0) {
         known.insert(key, adapted.clone());
     }

@@ -60,9 +60,8 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
     // An explicit run lists the faults that its patterns injected.
     let nemesis = scenario.nemesis.as_ref().filter(|_| scenario.explicit.is_none());
     let is_replay = nemesis.is_none() && scenario.nemesis.iter().any(|nemesis| !nemesis.patterns.is_empty());
-    let bound = scenario.enumerate.as_ref().filter(|_| scenario.explicit.is_none());
     let without_nemesis = PatternSchedule {
-        phases: bound.map_or(Vec::new(), |bound| bound.schedule(seed)),
+        phases: scenario.schedule_bound().map_or(Vec::new(), |bound| bound.schedule(seed)),
         start_ms: timing.failover_ms.unwrap_or(0),
         until_ms: timing.duration_ms,
         max_failures: u64::MAX,

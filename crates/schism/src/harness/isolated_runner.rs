@@ -199,7 +199,8 @@ impl IsolatedRunner {
             let problem = failed.into_iter().next().map(|failed| failed.explanation);
             Ok::<_, String>(measurement.unwrap_or(Measurement { problem, ..Measurement::default() }))
         };
-        let adapted = measurement::with_profile(&self.scenario, &*instance.target.cluster, only_seed, &run)?;
+        let adapted =
+            measurement::with_profile(&self.scenario, &*instance.target.cluster, only_seed, &run, String::from)?;
         *lock(&self.profile) = adapted.profile().cloned();
         Ok(())
     }

@@ -10,6 +10,7 @@
 use super::trigger::TriggerEvent;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::iter::once;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use strum::VariantNames;
@@ -118,35 +119,38 @@ impl ScheduleBound {
         all
     }
 
-    /// Returns the alternatives for the phase with this index.
-    fn alternatives(&self, index: usize) -> Vec<Phase> {
-        let mut phases = Vec::new();
-        for connectivity in self.connectivities() {
-            if self.symmetric && index == 0 && !connectivity.is_smallest_renaming(&[0], self.nodes) {
-                continue;
-            }
-            for restart in [None].into_iter().chain((0..self.nodes).filter(|_| self.restarts).map(Some)) {
-                let events = self.until.iter().filter(|_| index + 1 < self.phases).copied().map(Some);
-                phases.extend([None].into_iter().chain(events).map(|until| Phase { connectivity, restart, until }));
-            }
+    /// Returns the possible ends, restarts and connectivities of the phase with this index.
+    fn alternatives(&self, index: usize) -> (Vec<Option<TriggerEvent>>, Vec<Option<usize>>, Vec<Connectivity>) {
+        let events = self.until.iter().filter(|_| index + 1 < self.phases).copied().map(Some);
+        let restarts = (0..self.nodes).filter(|_| self.restarts).map(Some);
+        let mut connectivities = self.connectivities();
+        if self.symmetric && index == 0 {
+            connectivities.retain(|connectivity| connectivity.is_smallest_renaming(&[0], self.nodes));
         }
-        phases
+        (once(None).chain(events).collect(), once(None).chain(restarts).collect(), connectivities)
     }
 
     /// Returns the number of schedules.
     pub fn count(&self) -> u64 {
-        (0..self.phases).fold(1, |count, index| count.saturating_mul(self.alternatives(index).len() as u64))
+        (0..self.phases).map(|index| self.alternatives(index)).fold(1, |count, (ends, restarts, connectivities)| {
+            count.saturating_mul((ends.len() * restarts.len() * connectivities.len()) as u64)
+        })
     }
 
     /// Returns the schedule of `seed`. Any [`ScheduleBound::count`] consecutive seeds select every schedule once.
     pub fn schedule(&self, mut seed: u64) -> Vec<Phase> {
-        let choose = |index| {
-            let alternatives = self.alternatives(index);
-            let digit = seed % alternatives.len() as u64;
-            seed /= alternatives.len() as u64;
-            alternatives[digit as usize]
+        // The seed is a mixed-radix number with one digit for each choice.
+        let mut digit = |radix: usize| {
+            let digit = seed % radix as u64;
+            seed /= radix as u64;
+            digit as usize
         };
-        (0..self.phases).map(choose).collect()
+        let phase = |index| {
+            let (ends, restarts, connectivities) = self.alternatives(index);
+            let (until, restart) = (ends[digit(ends.len())], restarts[digit(restarts.len())]);
+            Phase { connectivity: connectivities[digit(connectivities.len())], restart, until }
+        };
+        (0..self.phases).map(phase).collect()
     }
 
     /// Describes the alternatives for each phase, and any assumption that reduces them.

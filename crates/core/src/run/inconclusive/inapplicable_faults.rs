@@ -7,8 +7,8 @@
 
 use super::reason::{InconclusiveReason, UnmetRequirement};
 use crate::fault::active_faults::affected_links;
-use crate::fault::definition::FaultFamily;
-use crate::fault::kinds::{FaultKind, Messages};
+use crate::fault::definition::{FaultDefinition, FaultFamily};
+use crate::fault::kinds::{FaultKind, LeadershipTransfer, Messages, Reset};
 use crate::fault::schedule::{Fault, IneffectiveFault};
 use crate::fault::topology::TargetRole;
 use crate::scenario::Scenario;
@@ -119,7 +119,7 @@ pub(super) fn is_excused(
     // Whether the fault found no traffic, no connection or no leader to act on.
     let is_idle = reason.requirement == UnmetRequirement::FaultEffective
         && (family.is_some_and(FaultFamily::affects_links)
-            || ["reset", "leadership_transfer"].into_iter().any(is_same_kind));
+            || [Reset::DESCRIPTOR.name, LeadershipTransfer::DESCRIPTOR.name].into_iter().any(is_same_kind));
     let is_unsupported = match reason.requirement {
         UnmetRequirement::RoleReported => !capabilities.leader,
         _ => is_idle || family.is_some_and(|family| !supports_family(capabilities, family)),
