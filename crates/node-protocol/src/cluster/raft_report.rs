@@ -285,7 +285,8 @@ fn update_log(
     if is_first {
         events.push(EventKind::FoundLog { last: log.position(unchanged, context) });
     } else if unchanged < old_last {
-        events.push(EventKind::Truncate { from: unchanged + 1 });
+        // Entries that conflict with a snapshot must be gone when it is installed, and one report shows both at once.
+        events.insert(0, EventKind::Truncate { from: unchanged + 1 });
     }
     let appended = (unchanged + 1..).zip(&log.entries[(unchanged - index) as usize..]);
     events.extend(appended.map(|(index, &Entry { term, hash: payload })| EventKind::Append {
@@ -345,7 +346,7 @@ mod tests {
             (r#"{"term":3,"voted_for":"n2"}"#, "vote 3/2, Follower"),
             (r#"{"log_from":2,"log":[[1,"b"],{"term":3}],"commit_index":2}"#, "truncate 3, append 3, commit 2"),
             (r#"{"snapshot_index":2,"snapshot_term":1}"#, "commit 2, purge 2"),
-            (r#"{"snapshot_index":2,"snapshot_term":2,"log":[]}"#, "install 2, truncate 3, commit 2"),
+            (r#"{"snapshot_index":2,"snapshot_term":2,"log":[]}"#, "truncate 3, install 2, commit 2"),
             (r#"{"next_index":{"n2":4},"match_index":{"n2":1}}"#, ""),
             (r#"{"role":"Leader","next_index":{"n1":4,"n2":4},"match_index":{"n1":3,"n2":1}}"#, "Leader, match n2 1"),
         ] {
