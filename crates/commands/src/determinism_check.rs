@@ -130,7 +130,7 @@ impl DeterminismCheck<'_> {
             culprits.extend((digest != first.outcome.digest).then_some(varied.1));
         }
         if let Some(conclusion) = diagnose(same_process, fresh, changed_env, &culprits) {
-            let conclusion = if first.programs.is_empty() { conclusion } else { PROGRAM_NONDETERMINISM.to_owned() };
+            let conclusion = if first.inputs.has_processes() { PROGRAM_NONDETERMINISM.to_owned() } else { conclusion };
             if terminal.json {
                 terminal.line(&json_lines::to_json_line("nondeterminism", Diagnosis { conclusion }))?;
             } else {
@@ -147,7 +147,7 @@ impl DeterminismCheck<'_> {
         let setup = WorkerSetup::new(self.scenario, self.system, self.options, None);
         let reply = with_changed_env(varied, worker_process::command(), dir.path(), |command| {
             let mut worker = setup.spawn(command, |_| ())?;
-            worker.send(&SeedRequest { seed: self.seed, record: false, trace: true });
+            worker.send(&SeedRequest { seed: self.seed, trace: true, ..SeedRequest::default() });
             worker.receive::<Result<SeedResponse, SeedError>>(Duration::MAX)
         });
         let reply = reply.map_err(|error| failed(&error))?.map_err(|cause| failed(&cause))?;

@@ -26,6 +26,7 @@ mod partitions;
 pub mod recording_files;
 mod replay;
 mod replay_batch;
+mod replay_comparison;
 pub mod report;
 mod run;
 mod run_output;

@@ -6,10 +6,11 @@ use super::exit_status::{CliError, CommandStatus};
 use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{format_replay_command, load_trace_for, recorded_run, reject_in_ci};
 use super::replay_batch;
+use super::replay_comparison::{Replay, is_recorded_system};
 use super::run_output::RunOutputArgs;
 use super::terminal::Terminal;
 use super::{SimArg, SystemArg, load_scenario, recorded_system, run_options};
-use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayVerdict, summarize_verdict};
+use crate::report::replay_result::{ReplayEntry, ReplayVerdict, summarize_verdict};
 use clap::Args;
 use schism_core::rng::seed_range::parse_seed;
 use schism_core::run::{RunOptions, Verdict, run};
@@ -99,65 +100,35 @@ pub(crate) fn replay(
     let (original_system, seed) = (explicit.system.as_str(), overrides.seed.unwrap_or(explicit.seed));
     output.ensure_no_overwrite(scenario_inputs(file, &recording, &[system]))?;
     let scenario = overrides.sim.apply(recording.clone(), &[system])?;
-    let is_overridden =
-        (system.name(), seed, scenario.simulator()) != (original_system, explicit.seed, recording.simulator());
+    let is_same_schedule = (seed, scenario.simulator()) == (explicit.seed, recording.simulator());
+    let is_overridden = !is_same_schedule || !is_recorded_system(system, explicit);
     // With overrides, the recorded trace is not comparable.
     let trace = if is_overridden { None } else { load_trace_for(Path::new(file))? };
-    let replayed = run(&scenario, system, seed, &options.with_message_descriptions(output.writes_html()))?;
-    let determinism = DeterminismCheck { scenario: &scenario, system, seed, options };
+    let described = &options.with_message_descriptions(output.writes_html());
+    let (entry, replayed) = if is_same_schedule {
+        Replay { file, scenario: &scenario, recorded: explicit, trace, system, options: described }.run()?
+    } else {
+        let replayed = run(&scenario, system, seed, described)?;
+        (ReplayEntry::new(file, explicit, &replayed.outcome), replayed)
+    };
     let mut command = format_replay_command(Path::new(file), system.name());
-    if is_overridden {
-        let system = if is_system_file(system.name()) { String::new() } else { format!(" --system {system}") };
-        command += &format!("{system} --seed {seed} --sim {}", scenario.simulator());
-    }
-    let output_status = output.write_output(&replayed, &determinism, (&command, !is_overridden), terminal)?;
-    let mut entry = ReplayEntry::new(file, explicit, &replayed, trace);
-    // The hashes cover only executables and scripts, so a second replay must show which kind of difference this is.
-    let is_suspect = entry.result != ReplayStatus::Identical && entry.same_build == Some(true);
-    if is_suspect
-        && system.program().is_some()
-        && run(&scenario, system, seed, options)?.outcome.digest == replayed.outcome.digest
-    {
-        entry.same_build = Some(false);
-        entry
-            .changed_programs
-            .push("two replays agree: a module, library or variable that the programs use has changed".into());
-    }
-    let status = replay_status(entry.result, entry.same_build, replayed.outcome.verdict);
     let mut recorded = summarize_verdict(&explicit.verdict);
     if is_overridden {
         recorded += &format!(" with {original_system}, seed {}, on {}", explicit.seed, recording.simulator());
     }
+    // The run may be one of another schedule.
+    let seed = replayed.outcome.seed;
+    let is_recorded = !is_overridden && seed == explicit.seed;
+    if !is_recorded {
+        let system = if is_system_file(system.name()) { String::new() } else { format!(" --system {system}") };
+        command += &format!("{system} --seed {seed} --sim {}", scenario.simulator());
+    }
+    let determinism = DeterminismCheck { scenario: &scenario, system, seed, options };
+    let output_status = output.write_output(&replayed, &determinism, (&command, is_recorded), terminal)?;
+    let status = match replayed.outcome.verdict {
+        Verdict::Pass | Verdict::Inconclusive if entry.is_deterministic == Some(false) => CommandStatus::Harness,
+        verdict => verdict.into(),
+    };
     terminal.print_report(&ReplayVerdict { entry, recorded, is_overridden })?;
     Ok(output_status.status(status))
-}
-
-/// Returns the exit status of a replay, which normally follows from the new verdict. If the recording was made by this
-/// same build and the verdict has changed, the run is nondeterministic, and the exit code is 70.
-fn replay_status(result: ReplayStatus, same_build: Option<bool>, new_verdict: Verdict) -> CommandStatus {
-    if !result.is_as_recorded() && same_build == Some(true) { CommandStatus::Harness } else { new_verdict.into() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn exit_code_reports_whether_violation_is_reproduced() {
-        assert_eq!(replay_status(ReplayStatus::Identical, Some(true), Verdict::Violation), CommandStatus::Violation);
-        assert_eq!(replay_status(ReplayStatus::Diverged, None, Verdict::Violation), CommandStatus::Violation);
-        assert_eq!(replay_status(ReplayStatus::Passes, None, Verdict::Pass), CommandStatus::Expected);
-        assert_eq!(replay_status(ReplayStatus::Passes, Some(false), Verdict::Pass), CommandStatus::Expected);
-        assert_eq!(
-            replay_status(ReplayStatus::Inconclusive, Some(false), Verdict::Inconclusive),
-            CommandStatus::Inconclusive
-        );
-        assert_eq!(replay_status(ReplayStatus::Passes, Some(true), Verdict::Pass), CommandStatus::Harness);
-        assert_eq!(
-            replay_status(ReplayStatus::DifferentViolation, Some(true), Verdict::Violation),
-            CommandStatus::Harness
-        );
-        assert_eq!(replay_status(ReplayStatus::DifferentViolation, None, Verdict::Violation), CommandStatus::Violation);
-        assert_eq!(replay_status(ReplayStatus::Identical, None, Verdict::Pass), CommandStatus::Expected);
-    }
 }

@@ -3,11 +3,12 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files::{self, load_trace_for, recorded_run};
+use super::replay_comparison::Replay;
 use super::terminal::Terminal;
 use super::{hand_over, load_scenario, recorded_system};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
 use schism_core::report::recording_file::trace_path;
-use schism_core::run::{CompletedRun, RunOptions, System, run};
+use schism_core::run::{CompletedRun, RunOptions, System};
 use schism_core::scenario::is_system_file;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -90,14 +91,14 @@ fn replay_file(
     if system.name() != explicit.system && !(is_system_file(&explicit.system) && is_system_file(system.name())) {
         return Err(CliError::input(format!("the recording is of {}, not of {system}", explicit.system)));
     }
-    let replayed = run(&scenario, system, explicit.seed, options)?;
     // The trace only helps to explain a divergence, so an invalid trace must not prevent the verdict from being
     // reported.
     let (trace, error) = match load_trace_for(file) {
         Ok(trace) => (trace, None),
         Err(failure) => (None, Some(failure.into_message())),
     };
-    let mut entry = ReplayEntry::new(&name, explicit, &replayed, trace);
+    let replay = Replay { file: &name, scenario: &scenario, recorded: explicit, trace, system, options };
+    let (mut entry, replayed) = replay.run()?;
     let (expected, actual) = (
         summarize_verdict(&explicit.verdict),
         summarize_verdict(&replayed.to_recording().explicit.expect("a recording should have an explicit run").verdict),

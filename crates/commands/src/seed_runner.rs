@@ -1,15 +1,16 @@
 //! Runs the seeds of a sweep in worker processes and checks that sharing a process does not affect their results.
 //!
 //! Several seeds share a worker. If a worker crashes, the crash is reported and only the current seed is lost. Leaked
-//! memory is freed when a worker exits. A sample of the seeds is also run alone in a fresh process. If any state
-//! persists between runs, the two runs of a sampled seed produce different digests.
+//! memory is freed when a worker exits. A sample of the seeds is also replayed from its recording in a fresh process.
+//! If any state persists between runs, the two runs of a sampled seed produce different digests.
 
 use super::determinism_check::PROGRAM_NONDETERMINISM;
 use super::warn::warn;
 use super::worker_process::{self, SeedError, SeedRequest, SeedResponse, WorkerSetup};
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{RunOptions, RunOutcome, System};
+use schism_core::run::{RunOptions, RunOutcome, System, Verdict};
 use schism_core::scenario::Scenario;
+use schism_core::scenario::recorded_inputs::RecordedInputs;
 use schism_core::sweep::worker_pool::WorkerPool;
 use schism_core::sweep::worker_process::WorkerError;
 use std::time::Duration;
@@ -31,6 +32,8 @@ pub(crate) struct CompletedSeed {
     pub line: String,
     /// The recording of the run, if it may be needed.
     pub recording: Option<String>,
+    /// The files that its programs read, if the sweep has a log.
+    pub inputs: RecordedInputs,
     /// Whether any program ran as a simulated process.
     has_programs: bool,
     /// The result of the determinism check, or `None` if the seed was not sampled. An error describes how the two runs
@@ -43,8 +46,8 @@ pub(crate) struct SeedRunner {
     scenario: Scenario,
     system: System,
     options: RunOptions,
-    /// Whether violations are recorded.
-    record_violations: bool,
+    /// The request for every seed.
+    request: SeedRequest,
     mode: IsolationMode,
     /// The seeds that are run twice.
     sample: DeterminismSample,
@@ -89,30 +92,37 @@ impl SeedRunner {
         scenario: &Scenario,
         (system, options): (System, RunOptions),
         (mode, sample): (IsolationMode, DeterminismSample),
-        record_violations: bool,
+        request: SeedRequest,
         (seed_timeout, memory_mb): (Duration, u64),
     ) -> SeedRunner {
         let setup = WorkerSetup::new(scenario, system, &options, Some(memory_mb));
         let spawn = move || setup.spawn(worker_process::command(), |line| warn(line.trim_end()));
         let workers =
             WorkerPool::new(spawn, if let IsolationMode::Workers(seeds) = mode { seeds } else { 1 }, seed_timeout);
-        SeedRunner { scenario: scenario.clone(), system, options, record_violations, mode, sample, workers }
+        SeedRunner { scenario: scenario.clone(), system, options, request, mode, sample, workers }
     }
 
-    /// Runs a seed, and repeats it if it is in the determinism sample.
+    /// Runs a seed, and replays its recording if it is in the determinism sample.
     pub(crate) fn run(&self, seed: u64) -> Result<CompletedSeed, SeedError> {
         let request = |seed| SeedRequest { seed, ..SeedRequest::default() };
-        let first = SeedRequest { record: self.record_violations, ..request(seed) };
+        let is_sampled = self.sample.contains(seed);
+        let first = SeedRequest { seed, record: is_sampled, ..self.request.clone() };
         let mut completed = parse_reply(match self.mode {
             IsolationMode::InProcess => Ok(first.run(&self.scenario, self.system, &self.options)),
             IsolationMode::Workers(_) => self.workers.call(&first),
         })?;
-        if self.sample.contains(seed) {
+        if is_sampled {
             // One of the two runs must have a process to itself, and the other must follow another seed in the same
             // process.
             let warm_up = (self.mode == IsolationMode::Workers(1)).then(|| request(seed.wrapping_add(1)));
-            let rerun = parse_reply(self.workers.call_in_new_worker(warm_up.as_ref(), &request(seed)));
-            completed.determinism = Some(self.compare_digests(&completed, rerun));
+            let rerun = |request| parse_reply(self.workers.call_in_new_worker(warm_up.as_ref(), &request));
+            let replayed = rerun(SeedRequest { replay: completed.recording.clone(), ..request(seed) });
+            completed.determinism = Some(self.compare_digests(&completed, replayed).or_else(|_| {
+                self.compare_digests(&completed, rerun(request(seed)))?;
+                Err("the seed gives the same run again, but its recording does not; please report this as a bug".into())
+            }));
+            let is_wanted = self.request.record_violation && completed.outcome.verdict == Verdict::Violation;
+            completed.recording.take_if(|_| !is_wanted);
         }
         Ok(completed)
     }
@@ -144,9 +154,9 @@ fn parse_reply(reply: Result<Result<SeedResponse, SeedError>, WorkerError>) -> R
         WorkerError::Exited { .. } => SeedError::Crashed(error.to_string()),
         _ => SeedError::Harness(error.to_string()),
     };
-    let SeedResponse { outcome: line, recording, has_programs, .. } = reply.map_err(seed_error)??;
+    let SeedResponse { outcome: line, recording, inputs, has_programs, .. } = reply.map_err(seed_error)??;
     let outcome = serde_json::from_str(&line).map_err(|error| seed_error(error.into()))?;
-    Ok(CompletedSeed { outcome, line, recording, has_programs, determinism: None })
+    Ok(CompletedSeed { outcome, line, recording, inputs, has_programs, determinism: None })
 }
 
 #[cfg(test)]

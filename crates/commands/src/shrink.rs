@@ -13,8 +13,7 @@ use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg, reco
 use crate::report::shrink_result::{ShrinkReport, explicit_run};
 use clap::Args;
 use schism_core::report::recording_file;
-use schism_core::run::{RunError, System, run};
-use schism_core::scenario::program_hashes::describe_changed_programs;
+use schism_core::run::{RunError, System, Verdict, run};
 use schism_core::scenario::{Scenario, is_system_file};
 use schism_core::shrink::{
     FailedCheck, InProcessOracle, PANIC_CHECK, SLOW_BUDGET_RUNS, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult,
@@ -90,7 +89,11 @@ impl ShrinkArgs {
             result => result.unwrap_or_else(TrialResult::from),
         };
         let Some(check) = self.check_to_preserve(&first)? else {
-            return self.report_no_failure(&recorded, &first, terminal);
+            let was_violation = explicit_run(&recorded).verdict.verdict == Verdict::Violation.name();
+            let help = if was_violation { "; `replay` names what has changed, and tries other schedules" } else { "" };
+            let note = format!("nothing to shrink: the run {}{help}", first.verdict);
+            terminal.print_note(&wrap_text(&note, LINE_WIDTH, 2))?;
+            return Ok(CommandStatus::Inconclusive);
         };
         let first =
             CachedOracle { oracle, recorded: &recorded, trial: first, interrupt: &interrupt, limit: OnceLock::new() };
@@ -198,37 +201,6 @@ impl ShrinkArgs {
             _ => Ok(selected),
         }
     }
-
-    /// Reports that there is nothing to shrink because the run does not fail. Returns an error if this build previously
-    /// recorded a violation for the same run, because the run is then nondeterministic.
-    fn report_no_failure(
-        &self,
-        recorded: &Scenario,
-        first: &TrialResult,
-        terminal: &mut Terminal,
-    ) -> Result<CommandStatus, CliError> {
-        let file = Path::new(&self.scenario_args.scenario);
-        let explicit = explicit_run(recorded);
-        // Programs can change independently of this build.
-        let paths = explicit.programs.keys().map(PathBuf::from).collect();
-        let changes = describe_changed_programs(&explicit.programs, &paths);
-        changes.iter().try_for_each(|change| terminal.print_note(change))?;
-        let must_recur = explicit.verdict.verdict == "violation" && changes.is_empty();
-        let same_build = || {
-            Ok::<_, CliError>(
-                recording_files::load_trace_for(file)?.is_some_and(|trace| trace.build == recording_files::build_id()),
-            )
-        };
-        if must_recur && file.exists() && same_build()? {
-            return Err(CliError::Harness(format!(
-                "{}: the run is not deterministic: the same build recorded a violation, but now the run {}",
-                file.display(),
-                first.verdict
-            )));
-        }
-        terminal.print_note(&wrap_text(&format!("nothing to shrink: the run {}", first.verdict), LINE_WIDTH, 2))?;
-        Ok(CommandStatus::Inconclusive)
-    }
 }
 
 /// An oracle that caches the result of the recorded run, and cancels the search on a stop signal or at a limit of
@@ -260,7 +232,7 @@ impl ShrinkOracle for CachedOracle<'_> {
     }
 
     fn is_slow(&self) -> bool {
-        self.trial.explicit.as_ref().is_some_and(|recording| !explicit_run(recording).programs.is_empty())
+        self.trial.explicit.as_ref().is_some_and(|recording| explicit_run(recording).inputs.has_processes())
     }
 }
 

@@ -14,7 +14,7 @@ use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;
 use super::sweep_log_writer::LogWriter;
 use super::terminal::Terminal;
-use super::worker_process::SeedError;
+use super::worker_process::{SeedError, SeedRequest};
 use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SimArg, SystemArg};
 use crate::sweep_results::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog, SeedEntry};
 use clap::Args;
@@ -23,8 +23,9 @@ use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file;
 use schism_core::rng::seed_range::SeedRange;
 use schism_core::run::compare::find_tolerance;
-use schism_core::run::{System, adapt_scenario};
+use schism_core::run::{RunOptions, System, adapt_scenario, run};
 use schism_core::scenario::Scenario;
+use schism_core::scenario::recorded_inputs::hash_file;
 use schism_core::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
 use schism_core::trace::digest;
 use schism_viewer::terminal_style::pluralize;
@@ -69,7 +70,7 @@ pub(crate) struct SweepArgs {
     /// Run all seeds in this process; a crash or running out of memory ends the sweep.
     #[arg(long)]
     in_process: bool,
-    /// Number of seeds to check for determinism. Each is run twice: once alone and once after other seeds [default: 1,
+    /// Number of seeds to check for determinism. The recording of each is replayed in another process [default: 1,
     /// plus 1 for every 50 seeds, up to 5].
     #[arg(long, value_name = "COUNT")]
     determinism_samples: Option<u64>,
@@ -115,7 +116,7 @@ impl SweepArgs {
         let runner = self.seed_runner(&scenario, system, seeds)?;
         let interrupt = InterruptFlag::install()?;
         let header = self.header(&scenario, system, seeds);
-        let (log, previous) = self.open_log(&header)?.unzip();
+        let (log, previous) = self.open_log(&header, (&scenario, system))?.unzip();
         let previous = previous.unwrap_or_default();
         if let Some(profile) = scenario.profile() {
             terminal.print_report(profile)?;
@@ -172,10 +173,15 @@ impl SweepArgs {
     }
 
     /// Opens the log, if one was requested, and returns it with the entries of an earlier sweep.
-    fn open_log(&self, header: &LogHeader) -> Result<Option<(LogWriter, ParsedLog)>, CliError> {
+    fn open_log(
+        &self,
+        header: &LogHeader,
+        (scenario, system): (&Scenario, System),
+    ) -> Result<Option<(LogWriter, ParsedLog)>, CliError> {
         let Some(path) = &self.out else { return Ok(None) };
         if self.resume {
-            return LogWriter::resume(path, header).map(Some);
+            let options = self.scenario_args.run_options();
+            return LogWriter::resume(path, header, |log| find_change(log, scenario, system, &options)).map(Some);
         }
         Ok(Some((LogWriter::create(path, header)?, ParsedLog::default())))
     }
@@ -196,7 +202,11 @@ impl SweepArgs {
             (system, self.scenario_args.run_options()),
             (mode, sample),
             // Expected violations are not recorded.
-            self.expect == ExpectedVerdict::Pass,
+            SeedRequest {
+                record_violation: self.expect == ExpectedVerdict::Pass,
+                inputs: self.out.is_some(),
+                ..SeedRequest::default()
+            },
             (Duration::from_secs(self.seed_timeout), self.memory),
         ))
     }
@@ -268,6 +278,7 @@ impl SweepState<'_> {
     ) -> Result<SweepControl, CliError> {
         let result = self.explain_abort(seed, result)?;
         if let Some(log) = &mut self.log {
+            result.iter().for_each(|completed| log.append_inputs(completed.inputs.clone()));
             log.append(seed, result.as_ref().map(|completed| completed.line.as_str()));
         }
         let (entry, recording, determinism) = match result {
@@ -324,6 +335,23 @@ impl SweepState<'_> {
         };
         Ok(Err(AbortedSeed { seed, cause, reason }))
     }
+}
+
+/// Describes a change of the system's programs since `log` was written, if there is one.
+fn find_change(log: &ParsedLog, scenario: &Scenario, system: System, options: &RunOptions) -> Option<String> {
+    system.program()?;
+    if let Some((path, _)) = log.inputs.all_files().find(|(path, hash)| hash_file(Path::new(path)) != Some(**hash)) {
+        return Some(format!("{path} has changed"));
+    }
+    // The command may now start another file, or the program may have read files that are not known.
+    let logged = log.entries.values().find_map(|entry| match entry {
+        SeedEntry::Outcome(outcome) => Some(outcome),
+        SeedEntry::NoOutcome(_) => None,
+    })?;
+    let rerun = run(scenario, system, logged.seed, options).ok().filter(|run| run.outcome.digest == logged.digest);
+    let Some(rerun) = rerun else { return Some(format!("seed {} no longer gives the same run", logged.seed)) };
+    let changes = log.inputs.compare(&(&rerun.inputs).into());
+    changes.descriptions.into_iter().next().filter(|_| changes.has_system_changed)
 }
 
 /// Returns this process's command line with `--resume` added.

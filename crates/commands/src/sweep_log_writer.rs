@@ -5,9 +5,11 @@ use super::warn::warn;
 use crate::sweep_results::log::{AbortedSeed, LogHeader, MAX_LINE_BYTES, ParsedLog};
 use schism_core::report::atomic_file::{add_path_to_error, write_atomic};
 use schism_core::report::json_lines;
+use schism_core::scenario::recorded_inputs::RecordedInputs;
 use serde::Deserialize;
+use std::fmt::Display;
 use std::fs::{File, Metadata, OpenOptions, TryLockError};
-use std::io::{self, BufRead, BufReader, Read, Seek, Write};
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 /// The size above which a log is left unsorted. Readers sort the entries themselves.
@@ -23,6 +25,8 @@ pub(crate) struct LogWriter {
     last_seed: Option<u64>,
     is_in_order: bool,
     has_failed: bool,
+    /// The files that the log lists.
+    inputs: RecordedInputs,
 }
 
 impl LogWriter {
@@ -50,8 +54,13 @@ impl LogWriter {
     }
 
     /// Reopens the log of an interrupted sweep and returns its contents, or creates the log if it does not exist. A
-    /// truncated last line is removed.
-    pub(crate) fn resume(path: &Path, header: &LogHeader) -> Result<(LogWriter, ParsedLog), CliError> {
+    /// truncated last line is removed. The file is left unchanged if it is not a log of this sweep, or if `find_change`
+    /// returns a change of the system.
+    pub(crate) fn resume(
+        path: &Path,
+        header: &LogHeader,
+        find_change: impl FnOnce(&ParsedLog) -> Option<String>,
+    ) -> Result<(LogWriter, ParsedLog), CliError> {
         if !path.exists() {
             return Ok((LogWriter::create(path, header)?, ParsedLog::default()));
         }
@@ -62,22 +71,24 @@ impl LogWriter {
         if !metadata.is_file() {
             return Err(CliError::Usage(format!("{}: --resume requires a regular file", path.display())));
         }
-        drop_torn_line(&file, metadata.len()).map_err(to_write_error)?;
+        let invalid = |problem: &dyn Display| {
+            let help = "omit --resume to keep this file as a backup and start again";
+            CliError::input(format!("{}: {problem}; {help}", path.display()))
+        };
         let mut parsed_log = ParsedLog::default();
-        if file.metadata().map_err(to_write_error)?.len() > 0 {
-            let invalid = |error| {
-                CliError::input(format!(
-                    "{}: {error}; omit --resume to keep this file as a backup and start again",
-                    path.display()
-                ))
-            };
-            parsed_log.read(BufReader::new(&file)).map_err(invalid)?;
+        if metadata.len() > 0 {
+            parsed_log.read(BufReader::new(&file)).map_err(|error| invalid(&error))?;
         }
-        let mut log = LogWriter::from_file(path, file, parsed_log.entries.keys().next_back().copied());
+        if let Some(first) = parsed_log.headers.first().filter(|first| !first.is_same_sweep(header)) {
+            return Err(mismatch_error(path, first, header));
+        }
+        if let Some(change) = find_change(&parsed_log) {
+            return Err(invalid(&format!("the logged results are of another version of the system: {change}")));
+        }
+        end_last_line(&file, parsed_log.is_truncated).map_err(to_write_error)?;
+        let last_seed = parsed_log.entries.keys().next_back().copied();
+        let mut log = LogWriter { inputs: parsed_log.inputs.clone(), ..LogWriter::from_file(path, file, last_seed) };
         if !parsed_log.headers.contains(header) {
-            if parsed_log.headers.first().is_some_and(|first| !first.is_same_sweep(header)) {
-                return Err(mismatch_error(path, &parsed_log.headers[0], header));
-            }
             log.write(&json_lines::to_json_line("log", header)).map_err(to_write_error)?;
         }
         Ok((log, parsed_log))
@@ -86,7 +97,24 @@ impl LogWriter {
     fn from_file(path: &Path, file: File, last_seed: Option<u64>) -> LogWriter {
         let path = path.to_path_buf();
         // Existing entries may be out of order.
-        LogWriter { path, file, is_torn: false, last_seed, is_in_order: last_seed.is_none(), has_failed: false }
+        LogWriter {
+            path,
+            file,
+            is_torn: false,
+            last_seed,
+            is_in_order: last_seed.is_none(),
+            has_failed: false,
+            inputs: RecordedInputs::default(),
+        }
+    }
+
+    /// Appends the files that a seed has read, unless the log lists them already.
+    pub(crate) fn append_inputs(&mut self, inputs: RecordedInputs) {
+        let new = self.inputs.merge(inputs);
+        if new != RecordedInputs::default() {
+            self.is_in_order &= self.last_seed.is_none();
+            self.has_failed |= self.write(&json_lines::to_json_line("inputs", new)).is_err();
+        }
     }
 
     /// Appends a seed's outcome line, or the reason why it has no outcome.
@@ -127,21 +155,16 @@ impl LogWriter {
     }
 }
 
-/// Truncates the file after its last line break.
-fn drop_torn_line(file: &File, length: u64) -> io::Result<()> {
-    let (mut reader, mut complete_length, mut line) = (BufReader::new(file), 0, Vec::new());
-    loop {
-        line.clear();
-        let read = reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? as u64;
-        if !line.ends_with(b"\n") {
-            break;
-        }
-        complete_length += read;
+/// Makes the file end with a line break. A last line without one is removed if it `is_truncated`.
+fn end_last_line(mut file: &File, is_truncated: bool) -> io::Result<()> {
+    let (length, mut tail) = (file.metadata()?.len(), Vec::new());
+    file.seek(SeekFrom::Start(length.saturating_sub(MAX_LINE_BYTES)))?;
+    file.read_to_end(&mut tail)?;
+    match tail.iter().rev().take_while(|byte| **byte != b'\n').count() as u64 {
+        0 => Ok(()),
+        last_line if is_truncated => file.set_len(length - last_line),
+        _ => file.write_all(b"\n"),
     }
-    if complete_length < length {
-        file.set_len(complete_length)?;
-    }
-    (&*file).rewind()
 }
 
 /// Returns an error that lists the differences between the logged sweep and the requested sweep.

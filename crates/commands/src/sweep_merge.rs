@@ -118,7 +118,10 @@ impl MergeArgs {
         }
         if let Some(path) = &self.out {
             let headers = merge.log.headers.iter().map(|header| json_lines::to_json_line("log", header) + "\n");
-            write_atomic(path, headers.chain(merge.lines().map(|line| line.to_string() + "\n")).collect::<String>())?;
+            let inputs =
+                merge.log.inputs.all_files().next().map(|_| json_lines::to_json_line("inputs", &merge.log.inputs));
+            let lines = inputs.into_iter().chain(merge.lines().map(|line| line.to_string())).map(|line| line + "\n");
+            write_atomic(path, headers.chain(lines).collect::<String>())?;
         }
         Ok(status)
     }

@@ -8,6 +8,7 @@ use super::run_options;
 use super::stop_signals::InterruptFlag;
 use schism_core::report::{json_lines, recording_file};
 use schism_core::run::{RunOptions, System, Verdict, run};
+use schism_core::scenario::recorded_inputs::RecordedInputs;
 use schism_core::scenario::{Scenario, SystemProfile};
 use schism_core::sweep::panic_message;
 use schism_core::sweep::worker_process::{self, WorkerError, WorkerProcess};
@@ -29,11 +30,17 @@ pub(crate) struct WorkerSetup {
 }
 
 /// A request to run one seed.
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct SeedRequest {
     pub seed: u64,
+    /// A recording to replay instead of the sweep's scenario, as TOML.
+    pub replay: Option<String>,
     /// Whether to return the recording of a violation.
+    pub record_violation: bool,
+    /// Whether to return the recording of any run.
     pub record: bool,
+    /// Whether to return the hashes of the files that programs read.
+    pub inputs: bool,
     /// Whether to return the trace.
     pub trace: bool,
 }
@@ -47,6 +54,7 @@ pub(crate) struct SeedResponse {
     pub recording: Option<String>,
     /// The contents of a trace file.
     pub trace: Option<Vec<u8>>,
+    pub inputs: RecordedInputs,
     /// Whether any program ran as a simulated process.
     pub has_programs: bool,
 }
@@ -103,22 +111,27 @@ impl WorkerSetup {
 impl SeedRequest {
     /// Runs the seed in this process. A panic is returned as an error.
     pub(crate) fn run(
-        self,
+        &self,
         scenario: &Scenario,
         system: System,
         options: &RunOptions,
     ) -> Result<SeedResponse, SeedError> {
+        let recording = self.replay.as_ref().map(|text| Scenario::parse("the recording", text)).transpose();
+        let recording = recording.map_err(|error| SeedError::Harness(error.to_plain_text()))?;
+        let scenario = recording.as_ref().unwrap_or(scenario);
         let run = catch_unwind(AssertUnwindSafe(|| run(scenario, system, self.seed, options)));
         let run = run.map_err(|payload| SeedError::Harness(panic_message(payload.as_ref())))?;
         let run = run.map_err(|error| match error.is_external() {
             true => SeedError::External(error.to_string()),
             false => SeedError::Harness(error.to_string()),
         })?;
+        let is_recorded = self.record || self.record_violation && run.outcome.verdict == Verdict::Violation;
         Ok(SeedResponse {
             outcome: json_lines::outcome_to_json_line(&run.outcome),
-            recording: (self.record && run.outcome.verdict == Verdict::Violation).then(|| run.to_recording().to_toml()),
+            recording: is_recorded.then(|| run.to_recording().to_toml()),
             trace: self.trace.then(|| recording_file::encode_trace(&run.trace, "")),
-            has_programs: !run.programs.is_empty(),
+            inputs: if self.inputs { (&run.inputs).into() } else { RecordedInputs::default() },
+            has_programs: run.inputs.has_processes(),
         })
     }
 }

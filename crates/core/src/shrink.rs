@@ -71,7 +71,7 @@ impl From<CompletedRun> for TrialResult {
             verdict,
             at_ns: certificates().filter_map(|certificate| certificate.at_ns).min(),
             simulated_ms: (outcome.simulated_s * 1000.0) as u64
-                + if run.programs.is_empty() { 0 } else { START_COST_MS },
+                + if run.inputs.has_processes() { START_COST_MS } else { 0 },
             // A recording hashes the programs of the run, and only that of a failure is used.
             explicit: (!failed.is_empty()).then(|| run.to_recording()),
             failed,

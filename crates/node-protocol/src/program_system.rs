@@ -10,7 +10,8 @@ use schism::run::System;
 use schism::run::system_registry::{self, SystemDescriptor, SystemInstance};
 use schism::scenario::Scenario;
 use schism::systems::Deployment;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 /// The name prefix of systems that run in lockstep.
@@ -109,13 +110,26 @@ fn intern(program: NodeProgram) -> System {
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
         program: Some(system_registry::ExternalProgram {
-            inputs: Vec::new(),
+            inputs: source_files(&program.argv),
             check_starts: Box::leak(Box::new(check_startup)),
             expectations: BTreeMap::new(),
         }),
     })));
     known.insert(&program.name, system);
     system
+}
+
+/// Returns the files that a command names, and those next to them with the same extension, which are probably its
+/// modules. The simulator does not see which files a lockstep program reads.
+fn source_files(argv: &[String]) -> Vec<PathBuf> {
+    let mut files = BTreeSet::new();
+    for named in argv.iter().map(Path::new).filter(|path| path.is_file()) {
+        files.insert(named.to_owned());
+        let entries = Path::new(".").join(named).with_file_name("").read_dir().into_iter().flatten().flatten();
+        let siblings = entries.map(|entry| named.with_file_name(entry.file_name()));
+        files.extend(siblings.filter(|path| named.extension().is_some() && path.extension() == named.extension()));
+    }
+    files.into_iter().collect()
 }
 
 /// Creates a cluster and, for services other than the key-value store, its checker.

@@ -1,5 +1,6 @@
 //! The description of a program to run.
 
+use crate::fixed_paths::{FixedPaths, is_script, real_path};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -14,9 +15,6 @@ pub const TEMP_DIR: &str = "/dev/shm/tmp";
 /// The file to which the Antithesis SDKs write their assertions.
 pub(crate) const ASSERTIONS_FILE: &str = "/dev/shm/.assertions";
 
-/// The directories that follow the program's own in `$PATH`.
-const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-
 /// A program to run on a simulated host, with its arguments and environment.
 ///
 /// The program does not inherit the environment, because a run must depend only on its seed. It gets `HOME`, `TMPDIR`,
@@ -29,6 +27,8 @@ pub struct Command {
     args: Vec<String>,
     env: BTreeMap<String, String>,
     current_dir: PathBuf,
+    pub(crate) project_dir: Option<PathBuf>,
+    home_dir: Option<PathBuf>,
     files: BTreeMap<String, String>,
     pub(crate) is_piped: bool,
 }
@@ -39,7 +39,10 @@ pub(crate) struct ResolvedCommand<'a> {
     pub args: Vec<String>,
     /// The environment, as `NAME=value`.
     pub env: Vec<String>,
-    pub current_dir: &'a Path,
+    pub current_dir: PathBuf,
+    pub paths: FixedPaths,
+    /// The real paths of the scripts and other files that the command line names.
+    pub named_files: Vec<PathBuf>,
     pub files: &'a BTreeMap<String, String>,
 }
 
@@ -53,6 +56,8 @@ impl Command {
             args: Vec::new(),
             env: BTreeMap::new(),
             current_dir: DATA_DIR.into(),
+            project_dir: None,
+            home_dir: None,
             files: BTreeMap::new(),
             is_piped: false,
         }
@@ -76,6 +81,19 @@ impl Command {
         self
     }
 
+    /// Makes the program see `dir` as [`PROJECT_DIR`](crate::PROJECT_DIR), and counts the files in it as the system under
+    /// test. The program, the working directory and arguments that name such a file are translated. All programs of a
+    /// host must have the same project directory, which must be an absolute path.
+    pub fn project_dir(mut self, dir: impl Into<PathBuf>) -> Command {
+        self.project_dir = Some(dir.into());
+        self
+    }
+
+    /// Makes `HOME` a fixed path that leads to the user's home directory, in which packages may be installed.
+    pub fn with_user_home(self) -> Command {
+        Command { home_dir: std::env::var_os("HOME").map(PathBuf::from), ..self }
+    }
+
     /// Creates a durable file before the program starts, unless it exists. `name` is relative to [`DATA_DIR`], or a path
     /// in [`TEMP_DIR`]. A file in the data directory is created only once for each disk, so a program may delete it.
     pub fn file(mut self, name: impl Into<String>, contents: impl Into<String>) -> Command {
@@ -91,22 +109,34 @@ impl Command {
         self
     }
 
-    /// Completes the command, given the absolute path of its program.
-    pub(crate) fn resolve(&self, program: &Path) -> ResolvedCommand<'_> {
-        let path = format!("{}:{SYSTEM_PATH}", program.parent().unwrap_or(program).display());
+    /// Completes the command, given the absolute path of its program and its number among the host's programs.
+    pub(crate) fn resolve(&self, program: &Path, index: usize) -> ResolvedCommand<'_> {
+        let mut paths = FixedPaths { project_dir: self.project_dir.clone(), links: Vec::new() };
+        let args = self.args.iter().map(|arg| real_path(&self.current_dir.join(arg), self.project_dir.as_deref()));
+        let named = args.chain(is_script(program).then(|| program.to_owned())).filter(|path| path.is_file());
+        let named_files = named.filter_map(|path| path.canonicalize().ok()).collect();
+        let (program, path) = paths.locate(program, index);
+        let home = self.home_dir.as_ref().map_or(DATA_DIR.into(), |dir| paths.link("home", dir)).display().to_string();
+        let translate = |arg: &String| match paths.in_project(Path::new(arg)).filter(|_| Path::new(arg).is_file()) {
+            Some(fixed) => fixed.display().to_string(),
+            None => arg.clone(),
+        };
         let mut env = BTreeMap::from([
             ("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS_FILE),
             ("GOMAXPROCS", "1"),
-            ("HOME", DATA_DIR),
+            ("HOME", &home),
             ("PATH", &path),
             ("TMPDIR", TEMP_DIR),
             ("TZ", "UTC"),
         ]);
         env.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         ResolvedCommand {
-            args: [program.display().to_string()].into_iter().chain(self.args.clone()).collect(),
+            args: [program.display().to_string()].into_iter().chain(self.args.iter().map(translate)).collect(),
             env: env.iter().map(|(name, value)| format!("{name}={value}")).collect(),
-            current_dir: &self.current_dir,
+            current_dir: (paths.in_project(&self.current_dir).filter(|_| self.current_dir != Path::new(DATA_DIR)))
+                .unwrap_or_else(|| self.current_dir.clone()),
+            paths,
+            named_files,
             files: &self.files,
         }
     }

@@ -25,6 +25,7 @@ mod child;
 mod command;
 mod error;
 mod exit_description;
+mod fixed_paths;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod linux;
 mod output;
@@ -38,6 +39,7 @@ pub use child::Child;
 pub use command::{Command, DATA_DIR, TEMP_DIR};
 pub use error::ProcessError;
 pub use exit_description::{describe_exit, error_line, is_orderly_exit, last_lines};
+pub use fixed_paths::PROJECT_DIR;
 pub use linux::CpuPin;
 pub use output::OutputTail;
 pub use pipe::{PipeReader, PipeWriter};

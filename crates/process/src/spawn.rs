@@ -2,10 +2,26 @@
 
 use crate::error::abort_run;
 use crate::exit_description::file_name;
+use crate::fixed_paths::real_path;
 use crate::python::resolve_interpreter;
 use crate::{Child, Command, ProcessError, linux};
 use schism_sim::host::Host;
+use std::cell::RefCell;
 use std::path::PathBuf;
+
+/// The programs that a host has started, in order.
+#[derive(Default)]
+struct StartedPrograms(RefCell<Vec<PathBuf>>);
+
+impl StartedPrograms {
+    fn index_of(&self, program: &PathBuf) -> usize {
+        let mut programs = self.0.borrow_mut();
+        programs.iter().position(|known| known == program).unwrap_or_else(|| {
+            programs.push(program.clone());
+            programs.len() - 1
+        })
+    }
+}
 
 impl Command {
     /// Checks that the program exists and that this machine can simulate it.
@@ -32,7 +48,8 @@ impl Command {
     /// Panics if called outside a task of `host`.
     pub fn spawn(&self, host: &Host) -> Child {
         let (mut child, ends) = Child::new(host, file_name(&self.program), self.is_piped);
-        match self.find_program().and_then(|path| linux::spawn(host, &self.resolve(&path), ends)) {
+        let resolve = |path: PathBuf| self.resolve(&path, host.run_local::<StartedPrograms>().index_of(&path));
+        match self.find_program().and_then(|path| linux::spawn(host, &resolve(path), ends)) {
             Ok(sender) => child.send_signal = sender,
             Err(error) => abort_run(host, &self.program.to_string_lossy(), &error),
         }
@@ -40,7 +57,9 @@ impl Command {
     }
 
     fn find_program(&self) -> Result<PathBuf, ProcessError> {
-        let path = which::which(&self.program).ok().and_then(|path| std::path::absolute(path).ok());
+        let path = which::which(real_path(&self.program, self.project_dir.as_deref()))
+            .ok()
+            .and_then(|path| std::path::absolute(path).ok());
         path.map(resolve_interpreter).ok_or(ProcessError::NotFound)
     }
 }

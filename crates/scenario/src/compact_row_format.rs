@@ -16,7 +16,7 @@ use schism_trace::kv::{Key, Op};
 use schism_trace::{AttemptId, HostId, MessageKind};
 use std::fmt::Write;
 use strum::VariantArray;
-use toml::de::{DeInteger, DeValue};
+use toml::de::DeValue;
 
 /// The error message and help text for an invalid row.
 pub(super) type RowError = (String, String);
@@ -168,8 +168,12 @@ pub(super) fn read_message_fault(row: &DeValue, topology: &Topology) -> Result<M
     Ok(MessageFault { key: MessageKey { from, to, kind, n }, action: fault_kind, us })
 }
 
+/// Returns the value of a TOML integer in any radix, unless it is negative or too large.
+pub(crate) fn to_unsigned(value: &DeValue) -> Option<u64> {
+    value.as_integer().and_then(|number| u64::from_str_radix(number.as_str(), number.radix()).ok())
+}
+
 fn parse_integer<T: TryFrom<u64>>(value: &DeValue, field: &str) -> Result<T, RowError> {
-    let digits = value.as_integer().map_or("", DeInteger::as_str);
-    let number = digits.parse::<u64>().ok().and_then(|number| T::try_from(number).ok());
+    let number = to_unsigned(value).and_then(|number| T::try_from(number).ok());
     number.ok_or_else(|| row_error(format!("the {field} is not an integer in the valid range")))
 }

@@ -19,7 +19,7 @@ mod materialize;
 pub mod name_suggestions;
 mod nemesis_overrides;
 mod parse;
-pub mod program_hashes;
+pub mod recorded_inputs;
 mod serialize;
 pub mod shrink;
 pub mod size_limits;
@@ -435,9 +435,9 @@ pub struct ExplicitRun {
     /// other leaders cannot show that the violation is fixed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<String>,
-    /// The programs that ran as simulated processes.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub programs: program_hashes::ProgramHashes,
+    /// The files that external programs read, and the machine on which they ran.
+    #[serde(default)]
+    pub inputs: recorded_inputs::RecordedInputs,
 }
 
 /// The result of a recorded run.

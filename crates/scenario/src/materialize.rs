@@ -70,8 +70,8 @@ impl Scenario {
         let verdict =
             RecordedVerdict { verdict: "inconclusive".into(), checks: Vec::new(), digest: digest::compute("") };
         let (system, schedule) = (system.to_owned(), schedule.faults);
-        let (leaders, programs) = Default::default();
-        let explicit = Some(ExplicitRun { seed, system, schedule, script, message_faults, verdict, leaders, programs });
+        let (leaders, inputs) = Default::default();
+        let explicit = Some(ExplicitRun { seed, system, schedule, script, message_faults, verdict, leaders, inputs });
         Scenario { explicit, sim: Some(self.simulator()), ..sampled }
     }
 }

@@ -13,7 +13,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use toml::Spanned;
-use toml::de::{DeInteger, DeTable, DeValue};
+use toml::de::{DeTable, DeValue};
 
 /// Formats `file:line:column`, or only the file name if `line` is 0.
 fn format_location(file: &str, line: usize, column: usize) -> String {
@@ -139,7 +139,7 @@ struct ExplicitHead {
     #[serde(default)]
     leaders: Vec<String>,
     #[serde(default)]
-    programs: crate::program_hashes::ProgramHashes,
+    inputs: crate::recorded_inputs::RecordedInputs,
     // Parsed separately. Listed here so that "unknown field" errors suggest them.
     #[serde(default, rename = "seed")]
     _seed: (),
@@ -221,7 +221,7 @@ impl<'a> TomlDocument<'a> {
         let Some(version) = root.get("version") else {
             return Err(self.error(0..0, "missing field `version`", help));
         };
-        let number = version.get_ref().as_integer().and_then(|number| number.as_str().parse::<u64>().ok());
+        let number = compact_row_format::to_unsigned(version.get_ref());
         match number {
             Some(number) if number == u64::from(FORMAT_VERSION) => Ok(()),
             Some(number) => Err(self.error(version.span(), format!("unsupported format version {number}"), help)),
@@ -325,14 +325,14 @@ impl<'a> TomlDocument<'a> {
             message_faults: message_faults.transpose()?,
             verdict: head.verdict,
             leaders: head.leaders,
-            programs: head.programs,
+            inputs: head.inputs,
         })
     }
 
     /// Parses a seed. Seeds above 2^63 - 1, the largest TOML integer, are written as strings.
     fn parse_seed(&self, value: &Spanned<DeValue>) -> Result<u64, ScenarioError> {
-        let digits = value.get_ref().as_integer().map(DeInteger::as_str).or(value.get_ref().as_str());
-        digits.and_then(|digits| digits.parse().ok()).ok_or_else(|| {
+        let quoted = value.get_ref().as_str().and_then(|digits| digits.parse().ok());
+        quoted.or(compact_row_format::to_unsigned(value.get_ref())).ok_or_else(|| {
             self.error(value.span(), "invalid seed", "allowed: 0 to 18446744073709551615, quoted or unquoted")
         })
     }

@@ -51,9 +51,12 @@ impl Scenario {
                 .for_each(|message_fault| compact_row_format::write_message_fault(message_fault, &topology, out));
             out.push_str("]\n");
         }
-        if !explicit.programs.is_empty() {
-            out.push_str("\n# The XXH128 hashes of the programs that ran.\n[explicit.programs]\n");
-            out.push_str(&toml::to_string(&explicit.programs).expect("a map of strings should serialize to TOML"));
+        let inputs = toml::to_string(&explicit.inputs).expect("maps of strings should serialize to TOML");
+        if !inputs.is_empty() {
+            out.push_str(
+                "\n# The XXH128 hashes of the system's files and of the others that it read, and the machine.\n",
+            );
+            write!(out, "[explicit.inputs]{}", format!("\n{inputs}").replace("\n[", "\n[explicit.inputs."))?;
         }
         Ok(())
     }

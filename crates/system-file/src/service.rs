@@ -14,6 +14,7 @@ use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::{Scenario, is_system_file};
 use schism::systems::{Deployment, FaultAssumptions, SystemProperties};
 use std::cell::OnceCell;
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,7 +95,8 @@ impl SystemFile {
         self.run.get_or_init(|| {
             let layout = ClusterLayout::from_host(host);
             self.spec.check_node_count(&layout).unwrap_or_else(|reason| host.sim_state().abort(reason));
-            let clients = StoreClients::new(&self.spec, &layout, Rc::new(SimulatedHosts));
+            let project_dir = self.spec.path.as_deref().and_then(Path::parent).map(Path::to_owned);
+            let clients = StoreClients::new(&self.spec, &layout, Rc::new(SimulatedHosts { project_dir }));
             let monitor = RoleMonitor::new(clients.store.clone(), layout.nodes().into_iter());
             RunState { clients, monitor }
         })
@@ -123,7 +125,7 @@ impl Service for SystemFile {
     /// Starts the programs of a node, and then monitors it.
     async fn run_node(self: Arc<Self>, host: Host) {
         let (RunState { monitor, .. }, sim_state) = (self.run_state(&host), host.sim_state());
-        self.spec.path.iter().for_each(|path| sim_state.record_program(path));
+        sim_state.with_inputs(|inputs| inputs.programs.extend(self.spec.path.clone()));
         monitor.forget(host.id());
         host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS))).await;
         for program in self.spec.programs() {

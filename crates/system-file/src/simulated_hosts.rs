@@ -11,10 +11,13 @@ use schism_core::network::ip_address::host_address;
 use schism_process::{Command, TEMP_DIR};
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The simulated hosts. Each method acts on the host of the calling task.
-pub(crate) struct SimulatedHosts;
+pub(crate) struct SimulatedHosts {
+    /// The directory of the system file, unless that is embedded.
+    pub project_dir: Option<PathBuf>,
+}
 
 impl ClientHosts for SimulatedHosts {
     fn connect(&self, _from: HostId, to: HostId, port: u16) -> LocalBoxFuture<'_, io::Result<Box<dyn ByteStream>>> {
@@ -32,13 +35,12 @@ impl ClientHosts for SimulatedHosts {
     /// The adapter does not use the data directory, so disk faults do not affect it.
     fn start_adapter(&self, _host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes> {
         let dir = config.directory.as_deref().unwrap_or(Path::new(TEMP_DIR));
-        let mut command = build_command(&config.command, dir)?.current_dir(dir).piped();
+        let command = build_command(&config.command, dir)?.current_dir(dir).piped();
+        let mut command = self.project_dir.iter().fold(command, Command::project_dir);
         for (name, source) in PYTHON_MODULES {
             command = command.file(format!("{TEMP_DIR}/{name}.py"), *source);
         }
-        // Python looks for the user's packages in the home directory.
-        let home = std::env::var("HOME").unwrap_or_else(|_| TEMP_DIR.to_owned());
-        let command = command.env("HOME", home).env("PYTHONPATH", python_path(Path::new(TEMP_DIR)));
+        let command = command.with_user_home().env("PYTHONPATH", python_path(Path::new(TEMP_DIR)));
         let mut child = command.spawn(&current_host());
         Ok(AdapterPipes {
             input: Box::new(child.stdin.take().expect("stdin is piped")),

@@ -62,7 +62,7 @@ pub(crate) fn run_on_real_processes(
     let message_faults: Vec<MessageFault> =
         serde_json::from_str(&output.message_faults).map_err(|error| RealRunError::Harness(error.to_string()))?;
     let sim_output = SimOutput {
-        programs: Default::default(),
+        inputs: Default::default(),
         program_output: Default::default(),
         assertions: Default::default(),
         simulator: None,

@@ -1,14 +1,13 @@
 //! The reports of a replay, which compare a recording with a new run.
 
 use super::report_trait::{Report, TextBuilder};
-use crate::recording_files::build_id;
-use schism_core::report::recording_file::RecordedTrace;
-use schism_core::run::{CompletedRun, RunOutcome, Verdict};
-use schism_core::scenario::program_hashes::describe_changed_programs;
+use schism_core::run::{OtherSchedules, RunOutcome, Verdict};
 use schism_core::scenario::{ExplicitRun, RecordedVerdict};
-use schism_viewer::event_format;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::Serialize;
+
+/// The number of changed inputs that the text lists. Another release of Python changes hundreds.
+const MAX_SHOWN_INPUTS: usize = 10;
 
 /// The result of comparing a replay with its recording.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -44,11 +43,6 @@ impl ReplayStatus {
             Verdict::Inconclusive => ReplayStatus::Inconclusive,
         }
     }
-
-    /// Returns `true` if the run still has its recorded verdict.
-    pub(crate) fn is_as_recorded(self) -> bool {
-        matches!(self, ReplayStatus::Identical | ReplayStatus::Diverged)
-    }
 }
 
 /// Returns the names of a recording's failed checks or, if there are none, its verdict.
@@ -63,37 +57,38 @@ pub(crate) struct ReplayEntry {
     pub result: ReplayStatus,
     pub reason: Option<String>,
     pub first_diverging_event: Option<String>,
-    pub changed_programs: Vec<String>,
-    /// Whether the recording was made by this executable, and with the same programs.
+    pub changed_inputs: Vec<String>,
+    /// Whether the recording was made by this executable. Only its trace says so.
     pub same_build: Option<bool>,
+    /// Whether a second replay is the same as the first, if that differs from the recording.
+    pub is_deterministic: Option<bool>,
+    /// The results of other schedules, if the recorded violation did not recur.
+    pub other_schedules: Option<OtherSchedules>,
     pub updated: bool,
 }
 
 impl ReplayEntry {
-    /// Compares a run with its recording. `trace` is the recorded trace, if available.
-    pub(crate) fn new(
-        file: &str,
-        recorded: &ExplicitRun,
-        replayed: &CompletedRun,
-        trace: Option<RecordedTrace>,
-    ) -> ReplayEntry {
-        let result = ReplayStatus::new(&recorded.verdict, &replayed.outcome);
-        let changed_programs = match result {
-            ReplayStatus::Identical => Vec::new(),
-            _ => describe_changed_programs(&recorded.programs, &replayed.programs),
-        };
-        let same_build = trace.as_ref().map(|recorded| recorded.build == build_id() && changed_programs.is_empty());
-        let differs =
-            |recorded: RecordedTrace| event_format::describe_digest_mismatch(&recorded.trace, &replayed.trace);
-        let first_diverging_event = trace.filter(|_| result != ReplayStatus::Identical).map(differs);
-        ReplayEntry {
-            file: file.into(),
-            result,
-            first_diverging_event,
-            changed_programs,
-            same_build,
-            ..ReplayEntry::default()
+    /// Compares the outcome of a run with its recording.
+    pub(crate) fn new(file: &str, recorded: &ExplicitRun, replayed: &RunOutcome) -> ReplayEntry {
+        let result = ReplayStatus::new(&recorded.verdict, replayed);
+        ReplayEntry { file: file.into(), result, ..ReplayEntry::default() }
+    }
+
+    /// Returns what is known about the cause of a divergence, and the results of other schedules.
+    fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::from_iter(self.changed_inputs.iter().take(MAX_SHOWN_INPUTS).cloned());
+        if let Some(hidden @ 1..) = self.changed_inputs.len().checked_sub(MAX_SHOWN_INPUTS) {
+            notes.push(format!("{hidden} more inputs differ; `--format json` lists all"));
         }
+        let conclusion = match (self.is_deterministic, self.same_build) {
+            (Some(false), _) => Some("the run is not deterministic: two replays differ"),
+            (Some(true), Some(false)) if notes.is_empty() => Some("another build of schism made the recording"),
+            (Some(true), _) if notes.is_empty() => Some("no recorded input differs, and two replays agree"),
+            _ => None,
+        };
+        notes.extend(conclusion.map(str::to_owned).into_iter().chain(self.first_diverging_event.clone()));
+        notes.extend(self.other_schedules.map(|schedules| schedules.to_string()));
+        notes
     }
 }
 
@@ -109,7 +104,7 @@ impl Report for ReplayEntry {
         };
         let updated = if self.updated { " (updated)" } else { "" };
         text.line(format!("{} {}{updated}", text.style.paint(highlight, &format!("{label:<10}")), self.file));
-        for note in self.reason.iter().chain(&self.changed_programs).chain(&self.first_diverging_event) {
+        for note in self.reason.iter().chain(&self.notes()) {
             text.row(11, "", note);
         }
     }
@@ -143,14 +138,9 @@ impl Report for ReplayVerdict {
             ReplayStatus::Inconclusive => format!("now inconclusive (recorded: {recorded})"),
             ReplayStatus::Unreadable => format!("cannot be run (recorded: {recorded})"),
         });
-        if entry.result == ReplayStatus::Identical || self.is_overridden {
-            return;
-        }
-        entry.changed_programs.iter().for_each(|change| text.line(change));
-        let unknown = "the first differing event is unknown because the recording has no trace file";
-        text.line(entry.first_diverging_event.as_deref().unwrap_or(unknown));
-        if entry.same_build == Some(true) {
-            text.line("the run is not deterministic: the replay differs from a recording made by the same build");
+        entry.notes().iter().for_each(|note| text.line(note));
+        if entry.result != ReplayStatus::Identical && !self.is_overridden && entry.first_diverging_event.is_none() {
+            text.line("the first differing event is unknown because the recording has no trace file");
         }
     }
 }

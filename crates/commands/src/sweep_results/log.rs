@@ -1,12 +1,14 @@
 //! The log of a sweep: a JSON lines file to which each seed is written as soon as it finishes.
 //!
 //! The first line has the kind `log` and identifies the sweep and the build. One line per seed follows, in any order.
-//! Its kind is `outcome`, or `no_outcome` with a reason. Each line is written with a single call, so killing a sweep
+//! Its kind is `outcome`, or `no_outcome` with a reason. Lines of the kind `inputs` hold the hashes of the files that
+//! programs have read. Each line is written with a single call, so killing a sweep
 //! can only truncate the last line. [`ParsedLog::read`] reports the truncation and uses the other lines. Several logs
 //! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
 use schism_core::rng::seed_range::{SeedRange, SeedShard};
 use schism_core::run::{RunOutcome, SimulatorKind};
+use schism_core::scenario::recorded_inputs::RecordedInputs;
 use schism_core::scenario::{ScheduleBound, SweepTolerance};
 use schism_core::sweep::REPLACEMENT_OFFSET;
 use schism_core::trace::digest::Digest;
@@ -143,6 +145,7 @@ enum LogLine {
     Log(Box<LogHeader>),
     Outcome(Box<RunOutcome>),
     NoOutcome(AbortedSeed),
+    Inputs(RecordedInputs),
 }
 
 /// The logged result of one seed.
@@ -161,6 +164,8 @@ pub(crate) struct ParsedLog {
     pub headers: Vec<LogHeader>,
     /// The entries, by seed.
     pub entries: BTreeMap<u64, SeedEntry>,
+    /// The files that the programs have read.
+    pub inputs: RecordedInputs,
     /// The seeds that were logged with two different digests, which indicates nondeterminism.
     pub nondeterministic_seeds: Vec<u64>,
     /// The number of unparsable lines, not counting a truncated last line. A full disk or a second writer can produce
@@ -220,7 +225,7 @@ impl LogLine {
                 let counters = counters.as_object().into_iter().flatten().filter_map(|(_, count)| count.as_u64());
                 counters.chain(counts).chain([outcome.simulated_s as u64]).all(|count| count <= MAX_COUNT)
             }
-            LogLine::NoOutcome(_) => true,
+            LogLine::NoOutcome(_) | LogLine::Inputs(_) => true,
         }
     }
 }
@@ -279,6 +284,13 @@ impl ParsedLog {
                     self.ensure_covered(first_header, aborted.seed, line_number)?;
                     on_entry(aborted.seed, false, line_as_str(&bytes));
                     self.add(aborted.seed, SeedEntry::NoOutcome(aborted));
+                }
+                Ok(LogLine::Inputs(inputs)) => {
+                    let differs = |(path, hash)| self.inputs.programs.get(path).is_some_and(|known| known != hash);
+                    if inputs.programs.iter().any(differs) {
+                        return Err(LogError::DifferentSweep { line: line_number });
+                    }
+                    self.inputs.merge(inputs);
                 }
                 Err(_) if bytes.ends_with(b"\n") => self.unparsable_lines += u64::from(bytes != b"\n"),
                 Err(_) => self.is_truncated = true,

@@ -15,6 +15,7 @@
 // * `compare`: runs several systems with the same schedule and script.
 // * `system_registry`: the registry of systems.
 // * `request_spans`, `operation_spans`: the phases of each request.
+// * `other_schedules`: runs the faults of a recording under other seeds.
 // * `determinism_check`: repeats a run under different conditions.
 
 pub mod compare;
@@ -27,6 +28,7 @@ pub mod inconclusive;
 pub mod measurement;
 mod metrics;
 pub mod operation_spans;
+mod other_schedules;
 mod outcome;
 mod plan;
 mod process_failures;
@@ -40,6 +42,7 @@ mod write_outages;
 
 pub use compare::{OperationDifference, SystemComparison, compare, compare_while};
 pub use inconclusive::{InconclusiveReason, UnmetRequirement};
+pub use other_schedules::OtherSchedules;
 pub use outcome::{
     CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, WriteOutage,
 };
@@ -218,7 +221,12 @@ fn run_system(
     let scenario = &adapt_scenario(scenario, system, Some(seed))?.sample_for_seed(seed);
     let plan = build_plan(scenario, seed);
     let target = system.instantiate(scenario, &build_deployment(scenario, &plan));
-    run_plan(scenario, plan, &target, options, should_continue, interaction)
+    let mut run = run_plan(scenario, plan, &target, options, should_continue, interaction)?;
+    // The files of a simulated process are known exactly.
+    if !run.inputs.has_processes() {
+        run.inputs.programs.extend(system.program().iter().flat_map(|program| program.inputs.clone()));
+    }
+    Ok(run)
 }
 
 /// Instantiates `system` as [`run`] would for `scenario` and `seed`. Use the result for one call to [`run_target`].

@@ -8,15 +8,14 @@ use crate::check::{CheckName, Violation};
 use crate::clients::attempt_log::AttemptRecord;
 use crate::fault::message_chaos::MessageFault;
 use crate::history::History;
+use crate::host::program_inputs::ProgramInputs;
 use crate::host::program_output::ProgramOutput;
-use crate::scenario::program_hashes::hash_programs;
 use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario, ScriptedOp};
 use crate::sim::SimulatorKind;
 use crate::trace::Trace;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 /// A completed run, with its trace, history and outcome.
 #[derive(Debug, Clone)]
@@ -42,8 +41,8 @@ pub struct CompletedRun {
     pub reasons: Vec<InconclusiveReason>,
     /// The number of bytes sent between nodes, excluding headers.
     pub bytes_between_nodes: u64,
-    /// The executables and scripts that ran as simulated processes.
-    pub programs: BTreeSet<PathBuf>,
+    /// The inputs of external programs.
+    pub inputs: ProgramInputs,
     /// The lines that those programs printed, and the errors of their clients.
     pub program_output: ProgramOutput,
 }
@@ -58,13 +57,13 @@ impl CompletedRun {
     /// Returns the script. For unmodified programs, each operation names the node that it first went to, which then
     /// does not change if the shrinker removes earlier ones.
     fn recorded_script(&self) -> Vec<ScriptedOp> {
-        let attempts = self.attempts.iter().rev().filter(|_| !self.programs.is_empty());
+        let attempts = self.attempts.iter().rev().filter(|_| self.inputs.has_processes());
         let first_nodes: BTreeMap<_, _> = attempts.map(|attempt| (attempt.operation, attempt.node)).collect();
         let pin = |op: &ScriptedOp| ScriptedOp { node: first_nodes.get(&op.id).copied().or(op.node), ..*op };
         self.plan.load.script.iter().map(pin).collect()
     }
 
-    /// Returns a scenario in explicit form that replays this run. This reads the run's programs to hash them.
+    /// Returns a scenario in explicit form that replays this run. This reads the run's input files to hash them.
     pub fn to_recording(&self) -> Scenario {
         let outcome = &self.outcome;
         let violated_ns =
@@ -82,7 +81,7 @@ impl CompletedRun {
                 digest: outcome.digest,
             },
             leaders: leaders.filter(|leaders| leaders.iter().any(|leader| !leader.is_empty())).unwrap_or_default(),
-            programs: hash_programs(&self.programs),
+            inputs: (&self.inputs).into(),
         };
         Scenario { explicit: Some(explicit), ..self.scenario.clone() }
     }

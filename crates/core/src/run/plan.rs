@@ -59,13 +59,14 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
     };
     // An explicit run lists the faults that its patterns injected.
     let nemesis = scenario.nemesis.as_ref().filter(|_| scenario.explicit.is_none());
-    let is_replay = nemesis.is_none() && scenario.nemesis.iter().any(|nemesis| !nemesis.patterns.is_empty());
+    let may_affect_disks = scenario.nemesis.iter().any(|nemesis| nemesis.may_react_with_disk_faults(&topology))
+        || scenario.faults.iter().any(|fault| fault.when.is_some() && fault.kind.is_disk_fault());
     let without_nemesis = PatternSchedule {
         phases: scenario.schedule_bound().map_or(Vec::new(), |bound| bound.schedule(seed)),
         start_ms: timing.failover_ms.unwrap_or(0),
         until_ms: timing.duration_ms,
         max_failures: u64::MAX,
-        is_replay,
+        may_affect_disks,
         ..PatternSchedule::default()
     };
     let patterns = nemesis.map_or(without_nemesis, |nemesis| PatternSchedule {
@@ -82,7 +83,7 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         attempt_timeout_ms: timing.attempt_timeout_ms,
         // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
         max_failures: load.script.len() as u64 / 4,
-        is_replay,
+        may_affect_disks,
     });
     let spec = SimulationSpec {
         seed,

@@ -49,7 +49,7 @@ pub struct ExternalProgram {
     pub check_starts: &'static (dyn Fn() -> Result<(), SystemError> + Sync),
     /// The results that the system expects of itself, by scenario name.
     pub expectations: BTreeMap<String, SystemExpectation>,
-    /// The files that a system file's commands name, which no output may overwrite.
+    /// The files that the program is known to consist of, which no output may overwrite.
     pub inputs: Vec<std::path::PathBuf>,
 }
 

@@ -61,7 +61,7 @@ pub fn check_run(
     table.apply(&unsupported, input.model_property(), &[]);
     reasons.extend(unsupported.into_iter().filter(|_| !is_explained));
     let outcome = input.build_outcome(results, table, &reasons, coverage);
-    let SimOutput { simulator, trace, message_faults, bytes_between_nodes, programs, program_output, .. } = output;
+    let SimOutput { simulator, trace, message_faults, bytes_between_nodes, inputs, program_output, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
     let placeholders = history.operations.iter().filter(|_| target.checker.is_some());
     let requests = placeholders
@@ -80,7 +80,7 @@ pub fn check_run(
         requests,
         reasons,
         bytes_between_nodes,
-        programs,
+        inputs,
         program_output,
     })
 }

@@ -65,7 +65,7 @@ fn is_chance(requirement: UnmetRequirement) -> bool {
     match requirement {
         // Replacing the runs that exceed a budget would discard the most complex ones, which are likeliest to fail.
         CheckerBudget | Evidence(CheckName::ConnectedMajority) => false,
-        Determinism | RoleReported => false,
+        Determinism | Reproduction | RoleReported => false,
         SecondLeader | RequiredLeader | Coverage(_) | FaultExercised | FaultEffective => true,
         Acknowledgements | Evidence(_) => true,
     }

@@ -11,6 +11,7 @@ use schism_core::fault::sampler::FaultParameterSampler;
 use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism_core::fault::trigger::TriggerEvent;
 use schism_core::kv::{Key, Op};
+use schism_core::scenario::recorded_inputs::RecordedInputs;
 use schism_core::scenario::{
     AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, ExplicitRun, LatencyConfig, Nemesis, NodeProgram,
     RecordedVerdict, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SwarmConfig, SweepTolerance, SystemExpectation,
@@ -159,7 +160,7 @@ fn large_recording_is_readable_and_round_trips() {
         message_faults: None,
         verdict: RecordedVerdict { verdict: "pass".into(), checks: Vec::new(), digest: Digest(1) },
         leaders: Vec::new(),
-        programs: Default::default(),
+        inputs: Default::default(),
     });
     let text = chaos.to_toml();
     assert!(text.lines().all(|line| line.len() <= 400), "no line should exceed 400 bytes");
@@ -293,8 +294,10 @@ prop_compose! {
     ) -> ExplicitRun {
         let verdict = RecordedVerdict { verdict: "violation".into(), checks, digest: Digest(digest) };
         let programs = (0..seed % 3).map(|index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest))).collect();
+        let test_executable = (seed % 2 == 0).then_some(Digest(digest));
+        let inputs = RecordedInputs { test_executable, programs, ..RecordedInputs::default() };
         let leaders = (0..seed % 40).map(|index| ["", "n2"][index as usize % 2].to_owned()).collect();
-        ExplicitRun { seed, system: "dual-primary".into(), schedule, script, message_faults, verdict, leaders, programs }
+        ExplicitRun { seed, system: "dual-primary".into(), schedule, script, message_faults, verdict, leaders, inputs }
     }
 }
 

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The environment variables that a program inherits. They select the interpreter of a script, and its packages.
-const INHERITED_VARS: [&str; 3] = ["HOME", "PATH", "PYENV_VERSION"];
+const INHERITED_VARS: [&str; 2] = ["PATH", "PYENV_VERSION"];
 /// The simulated time that the startup check waits for output, in seconds. Maelstrom waits as long for `init_ok`.
 const STARTUP_TIMEOUT_S: u64 = 10;
 /// The `init` message of a single-node cluster.
@@ -23,9 +23,9 @@ const INIT_LINE: &str = concat!(
 
 /// Returns the command for a command line. It runs in the current directory, so that relative paths work.
 fn build_command(argv: &[String]) -> Command {
-    let mut command = Command::new(&argv[0]).args(&argv[1..]).piped();
+    let mut command = Command::new(&argv[0]).args(&argv[1..]).with_user_home().piped();
     if let Ok(dir) = std::env::current_dir() {
-        command = command.current_dir(dir);
+        command = command.project_dir(&dir).current_dir(dir);
     }
     let inherited = INHERITED_VARS.into_iter().filter_map(|name| Some((name, std::env::var(name).ok()?)));
     inherited.fold(command, |command, (name, value)| command.env(name, value))

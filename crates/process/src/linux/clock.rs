@@ -25,6 +25,8 @@ const FIRST_UPTIME_MS: Range<u64> = 1_000_000..1_000_000_000;
 const REBOOT_UPTIME_MS: Range<u64> = 5000..15_000;
 /// The resolution of the simulator's timers.
 const TICK_NS: u64 = 1_000_000;
+/// The number of readings after which a frozen clock advances again, because a thread is waiting for it in a loop.
+const MAX_FROZEN_READINGS: u64 = 10_000;
 
 /// Returns whether the clock with this ID follows the wall clock.
 pub(super) fn is_wall_clock(clock_id: i32) -> bool {
@@ -86,16 +88,23 @@ impl Clock {
 
     /// Updates the shared memory before a thread runs.
     pub(super) fn publish(&self) {
-        let [now, yield_at, wall_offset] = self.page.words();
+        let [now, yield_at, wall_offset, _] = self.page.words();
         now.store(self.now(), Relaxed);
         yield_at.store(self.now() + TICK_NS, Relaxed);
         wall_offset.store(self.offset(nix::libc::CLOCK_REALTIME), Relaxed);
+    }
+
+    /// Stops the clock until time is next spent. Python reads it in each import, and their number depends on the
+    /// machine.
+    pub(super) fn freeze(&self) {
+        self.page.words()[3].store(MAX_FROZEN_READINGS, Relaxed);
     }
 
     /// Accounts for time that a thread has spent running.
     pub(super) async fn spend(&self, duration_ns: u64) {
         let now = self.now() + duration_ns;
         self.page.words()[0].store(now, Relaxed);
+        self.page.words()[3].store(0, Relaxed);
         while self.now() >= self.tick_start() + TICK_NS {
             self.host.sleep(Duration::from_nanos(TICK_NS)).await;
         }

@@ -35,6 +35,8 @@ pub(super) enum Descriptor {
         /// The flags of open(2).
         flags: i32,
     },
+    /// One of the machine's read-only files or directories.
+    MachineFile,
     /// `/dev/urandom` or `/dev/random`.
     Random,
 }

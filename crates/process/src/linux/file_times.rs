@@ -37,8 +37,8 @@ pub(super) struct FileTimes {
     initial_ns: u64,
     /// The times of the other files, by inode number.
     modified_ns: RefCell<BTreeMap<u64, u64>>,
-    /// The device numbers that programs have seen, in order. The kernel assigns new ones to each sandbox.
-    devices: RefCell<Vec<u64>>,
+    /// The numbers under which programs have seen other devices, by real number.
+    devices: RefCell<BTreeMap<u64, u64>>,
 }
 
 impl FileTimes {
@@ -60,8 +60,6 @@ impl FileTimes {
     /// Records a new mount of the simulated disk.
     pub(super) fn set_disk_device(&self, device: u64) {
         self.disk_device.set(Some(device));
-        // It may or may not reuse the number of the mount that it replaces.
-        self.devices.take();
     }
 
     /// Makes a status the same in every run. The times of access and of the last change become that of modification.
@@ -77,10 +75,15 @@ impl FileTimes {
             modified = [wall_ns / NANOS_PER_SECOND, wall_ns % NANOS_PER_SECOND];
         }
         stat[ACCESSED..][..6].copy_from_slice([modified; 3].as_flattened());
-        let mut devices = self.devices.borrow_mut();
-        if !devices.contains(&stat[DEVICE]) {
-            devices.push(stat[DEVICE]);
-        }
-        stat[DEVICE] = 1 + devices.iter().take_while(|device| **device != stat[DEVICE]).count() as u64;
+        // The kernel assigns new numbers to each sandbox, and the number of the machine's file systems varies.
+        stat[DEVICE] = match stat[DEVICE] {
+            device if device == self.device => 1,
+            device if Some(device) == self.disk_device.get() => 2,
+            device => {
+                let mut devices = self.devices.borrow_mut();
+                let next = 3 + devices.len() as u64;
+                *devices.entry(device).or_insert(next)
+            }
+        };
     }
 }

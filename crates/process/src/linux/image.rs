@@ -3,16 +3,16 @@
 
 use super::clock::CLOCK_FILE;
 use super::cpuid_patch::{self, CPUID, PATCHED_CPUID};
+use super::hardware;
 use super::injector::Arg::{Int, Str};
 use super::injector::{Arg, Injector};
-use super::raw::{self, ARCH_SET_CPUID, PAGE_BYTES, VDSO_FUNCTIONS};
+use super::raw::{ARCH_SET_CPUID, PAGE_BYTES, VDSO_FUNCTIONS};
 use super::tracee::Tracee;
 use crate::ProcessError;
 use crate::error::cannot;
 use elf::ElfBytes;
 use elf::endian::LittleEndian;
 use nix::libc::{self, user_regs_struct};
-use std::arch::x86_64::CpuidResult;
 use std::io;
 use syscalls::Sysno;
 
@@ -67,45 +67,32 @@ fn find_vdso_functions(tracee: Tracee, base: u64) -> io::Result<Vec<(u64, u64)>>
     Ok(functions.collect())
 }
 
+/// An instruction that the simulator emulates.
+#[derive(PartialEq)]
+pub(super) enum Instruction {
+    Rdtsc,
+    Cpuid,
+}
+
 /// Emulates the instruction that caused a `SIGSEGV`, if it is one that the simulator has disabled. The time stamp
-/// counter runs at 1 GHz, and is at `now_ns`. Returns `false` if the signal has another cause.
-pub(super) fn emulate_instruction(tracee: Tracee, now_ns: u64) -> Result<bool, ProcessError> {
+/// counter runs at 1 GHz, and is at `now_ns`. Returns `None` if the signal has another cause.
+pub(super) fn emulate_instruction(tracee: Tracee, now_ns: u64) -> Result<Option<Instruction>, ProcessError> {
     if tracee.signal_code()? != libc::SI_KERNEL {
-        return Ok(false);
+        return Ok(None);
     }
     let registers = tracee.registers()?;
     let with_time = user_regs_struct { rax: now_ns & 0xffff_ffff, rdx: now_ns >> 32, ..registers };
-    let emulated = match tracee.read::<[u8; 3]>(registers.rip) {
-        // rdtsc
-        Ok([0x0f, 0x31, _]) => user_regs_struct { rip: registers.rip + 2, ..with_time },
+    let (instruction, emulated) = match tracee.read::<[u8; 3]>(registers.rip) {
+        Ok([0x0f, 0x31, _]) => (Instruction::Rdtsc, user_regs_struct { rip: registers.rip + 2, ..with_time }),
         // rdtscp
-        Ok([0x0f, 0x01, 0xf9]) => user_regs_struct { rip: registers.rip + 3, rcx: 0, ..with_time },
-        Ok([first, second, _]) if [CPUID, PATCHED_CPUID].contains(&[first, second]) => {
-            let CpuidResult { eax, ebx, ecx, edx } = cpuid(registers.rax as u32, registers.rcx as u32);
-            let [rax, rbx, rcx, rdx] = [eax, ebx, ecx, edx].map(u64::from);
-            user_regs_struct { rip: registers.rip + 2, rax, rbx, rcx, rdx, ..registers }
+        Ok([0x0f, 0x01, 0xf9]) => {
+            (Instruction::Rdtsc, user_regs_struct { rip: registers.rip + 3, rcx: 0, ..with_time })
         }
-        _ => return Ok(false),
+        Ok([first, second, _]) if [CPUID, PATCHED_CPUID].contains(&[first, second]) => {
+            let [rax, rbx, rcx, rdx] = hardware::cpuid(registers.rax as u32, registers.rcx as u32).map(u64::from);
+            (Instruction::Cpuid, user_regs_struct { rip: registers.rip + 2, rax, rbx, rcx, rdx, ..registers })
+        }
+        _ => return Ok(None),
     };
-    tracee.set_registers(emulated).map(|()| true)
-}
-
-/// Executes `cpuid`, but hides the identity of the core and the instructions whose results vary. Those cannot be
-/// trapped, but programs check for them first.
-fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {
-    const RDRAND: u32 = 1 << 30;
-    const RDSEED: u32 = 1 << 18;
-    const TRANSACTIONAL_MEMORY: u32 = 1 << 4 | 1 << 11;
-    const RDPID: u32 = 1 << 22;
-    const INVARIANT_TSC: u32 = 1 << 8;
-    let result @ CpuidResult { ebx, ecx, edx, .. } = raw::cpuid(leaf, subleaf);
-    match (leaf, subleaf) {
-        (1, _) => CpuidResult { ebx: ebx & 0x00ff_ffff, ecx: ecx & !RDRAND, ..result },
-        (7, 0) => CpuidResult { ebx: ebx & !(RDSEED | TRANSACTIONAL_MEMORY), ecx: ecx & !RDPID, ..result },
-        (0xb | 0x1f | 0x8000_0026, _) => CpuidResult { edx: 0, ..result },
-        (0x8000_001e, _) => CpuidResult { eax: 0, ebx: ebx & !0xff, ecx: ecx & !0xff, ..result },
-        // Libraries then prefer the clock, which is much faster than a trap.
-        (0x8000_0007, _) => CpuidResult { edx: edx & !INVARIANT_TSC, ..result },
-        _ => result,
-    }
+    tracee.set_registers(emulated).map(|()| Some(instruction))
 }

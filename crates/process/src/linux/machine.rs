@@ -6,6 +6,7 @@ use super::cpuid_patch;
 use super::descriptor::{Descriptor, Object, OpenFile};
 use super::file_times::FileTimes;
 use super::futex::Futexes;
+use super::hardware::REAL_MACHINE;
 use super::image;
 use super::process::Process;
 use super::sandbox::{Sandbox, WRITABLE_ROOT};
@@ -87,6 +88,7 @@ impl Machine {
             seed: rng::hash(sim_state.seed(), &[purpose, host.id().0.into(), host.reboot_count().into()]),
             position: Cell::default(),
         };
+        sim_state.with_inputs(|inputs| inputs.machine.clone_from(&REAL_MACHINE));
         Ok(Machine {
             host: host.clone(),
             clock: Rc::new(clock),
@@ -133,9 +135,8 @@ impl Machine {
                 self.host.install_in_data_dir(|| self.sandbox.create_file(&path, contents.as_bytes()))?;
             }
         }
-        // An argument that names a file is usually a script.
-        let scripts = command.args.iter().map(|arg| command.current_dir.join(arg));
-        scripts.filter(|path| path.is_file()).for_each(|path| self.record_program(&path));
+        self.sandbox.provide(&command.paths).map_err(cannot("create the fixed paths of a program"))?;
+        command.named_files.iter().for_each(|path| self.record_input(path, true));
         let ChildEnds { stdin, stdout, output, status } = ends;
         let stdout = stdout.map_or_else(|| Object::Output(output.clone()), Object::PipeWriter);
         let streams = [Object::PipeReader(stdin), stdout, Object::Output(output.clone())];
@@ -145,12 +146,6 @@ impl Machine {
         let process = self.add_process(process);
         self.on_exec(&process).inspect_err(|_| self.end_process(&process, None))?;
         Ok(process)
-    }
-
-    fn record_program(&self, path: &Path) {
-        if !path.starts_with(WRITABLE_ROOT) {
-            self.host.sim_state().record_program(path);
-        }
     }
 
     pub(super) fn add_process(&self, process: Process) -> Rc<Process> {
@@ -163,7 +158,7 @@ impl Machine {
     pub(super) fn on_exec(&self, process: &Process) -> Result<(), ProcessError> {
         let tracee = process.leader;
         let program = tracee.proc_path("exe").read_link().map_err(cannot("identify a program"))?;
-        self.record_program(&program);
+        self.record_executable(&program, process.status.is_some());
         let is_replacement = !process.program.replace(program.display().to_string()).is_empty();
         if is_replacement && process.status.is_some() {
             process.output.program.replace(file_name(&program));

@@ -10,7 +10,7 @@
 //! * `sandbox`: the namespaces and mounts of a host. `seccomp` selects the system calls that stop a thread.
 //! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces` and
 //!   `proc_files` describe the host and its processes.
-//! * `assertion_file`: the output of the Antithesis SDKs.
+//! * `assertion_file`: the output of the Antithesis SDKs. `input_files` records the files that programs read.
 //! * `injector`: makes a stopped process perform system calls.
 //! * `tracee`: a safe interface to `ptrace`. `watchdog` detects threads that do not stop.
 //! * `raw`: all unsafe code.
@@ -27,6 +27,7 @@ mod hardware;
 mod image;
 mod incoming;
 mod injector;
+mod input_files;
 mod interfaces;
 mod machine;
 mod proc_files;

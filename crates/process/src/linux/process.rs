@@ -2,6 +2,7 @@
 
 use super::clock::Timer;
 use super::descriptor::{Descriptor, OpenFile};
+use super::hardware::{RESOURCE_LIMITS, ResourceLimits};
 use super::signals::SignalTimer;
 use super::tracee::Tracee;
 use crate::output::Output;
@@ -29,6 +30,7 @@ pub(super) struct Process {
     pub timers: RefCell<BTreeMap<i32, Rc<SignalTimer>>>,
     /// The `struct sigaction` that the program has set for `SIGSEGV`.
     pub fault_action: Cell<Option<[u64; 4]>>,
+    pub limits: Cell<ResourceLimits>,
     /// Whether the process has loaded a program or has ended. After `vfork`, its parent waits for this.
     pub is_independent: Cell<bool>,
     /// The sender of the exit status, if a [`Command`](crate::Command) started the process.
@@ -50,6 +52,7 @@ impl Process {
             alarm: RefCell::default(),
             timers: RefCell::default(),
             fault_action: Cell::default(),
+            limits: Cell::new(RESOURCE_LIMITS),
             is_independent: Cell::new(false),
             status: None,
             output,
@@ -59,8 +62,13 @@ impl Process {
 
     /// Returns the state of a new child process.
     pub(super) fn fork(&self, child: Tracee) -> Process {
-        let (program, fault_action) = (self.program.clone(), self.fault_action.clone());
-        Process { program, fault_action, ..Process::new(child, self.descriptors.borrow().clone(), self.output.clone()) }
+        let new = Process::new(child, self.descriptors.borrow().clone(), self.output.clone());
+        Process {
+            program: self.program.clone(),
+            fault_action: self.fault_action.clone(),
+            limits: self.limits.clone(),
+            ..new
+        }
     }
 
     /// Returns the ID that the process has in the sandbox.

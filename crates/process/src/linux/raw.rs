@@ -29,8 +29,9 @@ pub(super) const VDSO_FUNCTIONS: [(&str, u64); 5] = [
     ("__vdso_getrandom", 208),
 ];
 
-// This code is only data here. Each traced process maps a copy, followed by a page with three 64-bit words: the
-// monotonic time in nanoseconds, the time at which a thread must yield, and the offset of the wall clock.
+// This code is only data here. Each traced process maps a copy, followed by a page with four 64-bit words: the
+// monotonic time in nanoseconds, the time at which a thread must yield, the offset of the wall clock, and the number of
+// readings that take no time.
 std::arch::global_asm!(
     ".pushsection .rodata.schism_clock_code, \"a\"",
     ".globl schism_clock_code",
@@ -57,11 +58,13 @@ std::arch::global_asm!(
     "mov rax, -{enosys}; ret",
     // Returns the wall-clock time, with the seconds in rax and the nanoseconds in rdx.
     "5: call 6f; add rax, [rip + 2b + {page} + 16]; xor edx, edx; mov ecx, 1000000000; div rcx; ret",
-    // Returns the monotonic time in rax. Each reading takes time, so that a loop which waits for the clock ends.
-    "6: mov rax, [rip + 2b + {page}]; add rax, 50; cmp rax, [rip + 2b + {page} + 8]; jbe 3f",
+    // Returns the monotonic time in rax. A reading usually takes time, so that a loop which waits for the clock ends.
+    "6: mov rax, [rip + 2b + {page}]; cmp qword ptr [rip + 2b + {page} + 24], 0; je 4f",
+    "dec qword ptr [rip + 2b + {page} + 24]; ret",
+    "4: add rax, 50; cmp rax, [rip + 2b + {page} + 8]; jbe 3f",
     "mov eax, {sched_yield}; syscall; jmp 6b",
     "3: mov [rip + 2b + {page}], rax; ret",
-    ".org 2b + 320",
+    ".org 2b + 352",
     ".popsection",
     page = const PAGE_BYTES,
     wall_clocks = const WALL_CLOCKS,
@@ -76,11 +79,11 @@ pub(super) const WALL_CLOCKS: u32 = 1 << libc::CLOCK_REALTIME
     | 1 << libc::CLOCK_REALTIME_ALARM
     | 1 << libc::CLOCK_TAI;
 
-// SAFETY: The assembly above defines this symbol as 320 read-only bytes.
+// SAFETY: The assembly above defines this symbol as 352 read-only bytes.
 unsafe extern "C" {
     /// Position-independent replacements for [`VDSO_FUNCTIONS`].
     #[link_name = "schism_clock_code"]
-    pub(super) safe static CLOCK_CODE: [u8; 320];
+    pub(super) safe static CLOCK_CODE: [u8; 352];
 }
 
 /// A page of a file, mapped so that it is shared with other processes.
@@ -96,7 +99,7 @@ impl SharedPage {
     }
 
     /// Returns the first words of the page.
-    pub(super) fn words(&self) -> &[AtomicU64; 3] {
+    pub(super) fn words(&self) -> &[AtomicU64; 4] {
         // SAFETY: The page is aligned and stays mapped while `self` is borrowed. Atomics are valid for any bytes, and
         // may be changed by other processes.
         unsafe { self.0.cast().as_ref() }

@@ -5,23 +5,26 @@
 //! mount file systems and to start programs. When that process dies, the kernel kills the others and removes the
 //! mounts. It dies with the simulator's thread (`PTRACE_O_EXITKILL`).
 
-use super::hardware::CPU_COUNT;
+use super::hardware::{CPU_COUNT, enforced_limit};
 use super::injector::Arg::{Bytes, Int, Str, Strings};
 use super::injector::{Arg, Injector};
 use super::tracee::{Tracee, signal_bit};
 use super::{raw, seccomp};
 use crate::command::{ResolvedCommand, TEMP_DIR};
 use crate::error::cannot;
-use crate::{DATA_DIR, ProcessError};
+use crate::fixed_paths::{FIXED_ROOT, FixedPaths};
+use crate::{DATA_DIR, PROJECT_DIR, ProcessError};
 use nix::libc::{self, c_ulong};
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use rustix::process::{getegid, geteuid};
+use rustix::process::{Resource, getegid, geteuid};
 use schism_sim::disk::linux_namespaces::format_namespace_error;
+use std::cell::OnceCell;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -31,13 +34,6 @@ use syscalls::Sysno;
 pub(super) const WRITABLE_ROOT: &str = "/dev/shm";
 /// The memory for the arguments of injected calls, in bytes. It exceeds the kernel's limit on a command line.
 const SCRATCH_BYTES: i64 = 64 << 20;
-/// The resource limits of all programs, as (resource, soft limit, hard limit).
-const RESOURCE_LIMITS: [(i64, u64, u64); 3] = [
-    (libc::RLIMIT_NOFILE as i64, 4096, 4096),
-    (libc::RLIMIT_STACK as i64, 8 << 20, 8 << 20),
-    // Unlike 0, a limit of 1 also disables core dumps to a handler such as systemd-coredump.
-    (libc::RLIMIT_CORE as i64, 1, 1),
-];
 
 /// The devices of the machine that programs may open. None of them holds data or reaches outside the sandbox.
 const DEVICES: [&str; 6] = ["full", "fuse", "null", "random", "urandom", "zero"];
@@ -48,12 +44,14 @@ const DEVICE_LINKS: [(&str, &str); 4] =
 /// The namespaces of a host. All other processes in them must have been reaped before this is dropped.
 pub(super) struct Sandbox {
     init: Injector,
+    /// The real path of [`PROJECT_DIR`], once that is mounted.
+    project_dir: OnceCell<PathBuf>,
 }
 
 impl Sandbox {
     /// Creates a sandbox with this host name and these contents of `/etc/hosts`.
     pub(super) fn new(host_name: &str, hosts: &str) -> Result<Sandbox, ProcessError> {
-        let mut sandbox = Sandbox { init: start_init()? };
+        let mut sandbox = Sandbox { init: start_init()?, project_dir: OnceCell::new() };
         let (protection, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
         let args = [0, SCRATCH_BYTES, protection.into(), flags.into(), -1].map(Int);
         sandbox.init.scratch_end = (sandbox.init.call("allocate memory", Sysno::mmap, &args)? + SCRATCH_BYTES) as u64;
@@ -91,6 +89,7 @@ impl Sandbox {
         let mount_all = || {
             self.mount_dev()?;
             self.mount("tmpfs", WRITABLE_ROOT, 0, "size=4g,nr_inodes=1m")?;
+            self.mount("tmpfs", FIXED_ROOT, 0, "size=64m")?;
             self.mount_sys()?;
             self.mount("proc", "/proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC, "subset=pid")?;
             [DATA_DIR, TEMP_DIR].into_iter().try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
@@ -126,9 +125,9 @@ impl Sandbox {
             self.change_mounts(&path, 0, libc::MOUNT_ATTR_NODEV)?;
         }
         for (name, target) in DEVICE_LINKS {
-            std::os::unix::fs::symlink(target, self.outside_path("/dev").join(name))?;
+            symlink(target, self.outside_path("/dev").join(name))?;
         }
-        fs::create_dir(self.outside_path(WRITABLE_ROOT))?;
+        [WRITABLE_ROOT, FIXED_ROOT].into_iter().try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
         self.change_mounts("/dev", libc::MOUNT_ATTR_RDONLY, 0)
     }
 
@@ -164,9 +163,11 @@ impl Sandbox {
         for _placeholder_of_standard_stream in 0..3 {
             call(Sysno::socket, &[Int(libc::AF_UNIX.into()), Int(libc::SOCK_STREAM.into())])?;
         }
-        for (resource, soft, hard) in RESOURCE_LIMITS {
-            // This fails if the user's hard limit is lower, which then applies.
-            let _ = call(Sysno::setrlimit, &[Int(resource), Bytes(bytemuck::cast_slice(&[soft, hard]))]);
+        for resource in [Resource::Nofile, Resource::Stack, Resource::Core] {
+            call(
+                Sysno::setrlimit,
+                &[Int(resource as i64), Bytes(bytemuck::cast_slice(&[enforced_limit(resource); 2]))],
+            )?;
         }
         Ok(())
     }
@@ -178,6 +179,37 @@ impl Sandbox {
         let (mode, flags) = (libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as i64);
         let args = [Int(mode), Int(flags), Bytes(bytemuck::cast_slice(&program))];
         self.init.call("install a seccomp filter", Sysno::seccomp, &args).map(drop)
+    }
+
+    pub(super) fn project_dir(&self) -> Option<&Path> {
+        self.project_dir.get().map(PathBuf::as_path)
+    }
+
+    /// Creates the links of `paths` and mounts its project directory, unless an earlier command has done so.
+    pub(super) fn provide(&self, paths: &FixedPaths) -> io::Result<()> {
+        let link = |path: &Path, target: &Path| {
+            let path = self.outside_path(&path.to_string_lossy());
+            path.parent().map_or(Ok(()), fs::create_dir_all)?;
+            if path.symlink_metadata().is_ok() { Ok(()) } else { symlink(target, path) }
+        };
+        paths.links.iter().try_for_each(|(path, target)| link(path, target))?;
+        let Some(dir) = paths.project_dir.as_ref().map(fs::canonicalize).transpose()? else { return Ok(()) };
+        if let Some(mounted) = self.project_dir() {
+            return (mounted == dir)
+                .then_some(())
+                .ok_or_else(|| io::Error::other("a host has two project directories"));
+        }
+        fs::create_dir_all(self.outside_path(PROJECT_DIR))?;
+        self.mount(&dir.to_string_lossy(), PROJECT_DIR, libc::MS_BIND | libc::MS_REC, "")?;
+        let ancestors = Path::new(PROJECT_DIR).ancestors().take_while(|fixed| *fixed != Path::new(FIXED_ROOT));
+        for (fixed, real) in ancestors.zip(dir.ancestors()).skip(1) {
+            // The user may not be allowed to list an ancestor.
+            for entry in fs::read_dir(real).into_iter().flatten().flatten() {
+                link(&fixed.join(entry.file_name()), &entry.path())?;
+            }
+        }
+        self.project_dir.get_or_init(|| dir);
+        Ok(())
     }
 
     /// Mounts a new FUSE file system on the data directory, and returns the device from which to read its requests.

@@ -26,6 +26,8 @@ const STOPS_PER_DELAY: u64 = 1024;
 /// The number of consecutive empty polls after which each stop delays the thread by a millisecond. Otherwise, a thread
 /// that polls in a loop would make 300,000 system calls per simulated second.
 const MAX_EMPTY_POLLS: u64 = 8;
+/// The number of consecutive lookups after which they take time, because the thread is waiting for a file in a loop.
+const MAX_LOOKUPS: u64 = 50_000;
 /// The signals that have no effect unless they have a handler.
 const IGNORED_BY_DEFAULT: u64 = signal_bit(SIGCHLD) | signal_bit(SIGCONT) | signal_bit(SIGURG) | signal_bit(SIGWINCH);
 
@@ -90,6 +92,8 @@ pub(super) struct Thread {
     pub registers: Option<user_regs_struct>,
     /// The number of consecutive system calls that have found no descriptor ready, and have not waited.
     pub empty_polls: u64,
+    /// The number of [lookups](Thread::is_lookup) since the last other system call.
+    lookups: u64,
     /// The number of processes that had ended when the thread last polled for a child.
     pub seen_exits: u64,
     /// The number of process events when the thread last had no signal to handle.
@@ -104,6 +108,7 @@ impl Thread {
             tracee,
             registers: None,
             empty_polls: 0,
+            lookups: 0,
             seen_exits: 0,
             seen_events: 0,
         }
@@ -132,6 +137,12 @@ impl Thread {
         let result = run();
         host.end_step();
         result
+    }
+
+    /// Calls [`Thread::schedule`] before a system call, unless that is a lookup.
+    pub(super) async fn schedule_call(&mut self, is_lookup: bool) {
+        self.lookups = if is_lookup { self.lookups + 1 } else { 0 };
+        if (1..MAX_LOOKUPS).contains(&self.lookups) { self.machine.clock.freeze() } else { self.schedule().await }
     }
 
     /// Accounts for the time of a stop, and sometimes lets other threads run.

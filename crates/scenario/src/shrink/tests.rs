@@ -51,7 +51,7 @@ fn recorded(seed: u64) -> Scenario {
         message_faults: Some((0..30).map(message_fault).collect()),
         verdict: RecordedVerdict { verdict: "violation".into(), checks: vec!["broken".into()], digest: Digest(0) },
         leaders: Vec::new(),
-        programs: Default::default(),
+        inputs: Default::default(),
     });
     scenario
 }

@@ -24,12 +24,13 @@ use schism_core::clock::interpose;
 use schism_core::disk::data_dir;
 use schism_core::disk::linux_namespaces::{NEEDS_PROCESS_ISOLATION, check_can_mount, mount_namespace_command};
 use schism_core::executor::{output_attribution, panic_capture};
+use schism_core::host::program_inputs::ProgramInputs;
 use schism_core::report::html::render_html_report;
 use schism_core::report::recording_file;
 use schism_core::sim::{SimulationError, StepCounter};
 use schism_core::sweep::worker_process::WorkerProcess;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -79,9 +80,9 @@ pub(super) struct RunResult {
     pub digest: Option<Digest>,
     /// The number of threads that the nodes are known to have started.
     pub threads: u32,
-    /// The executables and scripts that ran as nodes.
-    pub programs: BTreeSet<PathBuf>,
-    /// The run in explicit form as TOML, if it completed and failed.
+    /// The inputs of the programs that ran as nodes.
+    pub inputs: ProgramInputs,
+    /// The run in explicit form as TOML, if it completed, and failed or the trace was requested.
     pub explicit: Option<String>,
     /// The path of the HTML report, if requested.
     pub html_report: Option<PathBuf>,
@@ -110,13 +111,22 @@ impl RunResult {
             trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),
             digest: Some(run.outcome.digest),
             threads: interpose::spawned_thread_count(),
-            programs: run.programs.clone(),
+            inputs: run.inputs.clone(),
             measurement: capture.measures.then(|| Measurement::from(&run)),
             ..RunResult::default()
         };
+        let requested = capture.trace.then(|| run.to_recording());
         let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
-        let explicit = explicit.filter(|_| !failed.is_empty()).map(|explicit| explicit.to_toml());
+        let explicit = explicit.or(requested).map(|explicit| explicit.to_toml());
         RunResult { failed, at_ns, simulated_ms, explicit, ..partial }
+    }
+
+    pub(super) fn verdict(&self) -> Verdict {
+        match (self.failed.is_empty(), self.reasons.is_empty()) {
+            (false, _) => Verdict::Violation,
+            (true, true) => Verdict::Pass,
+            (true, false) => Verdict::Inconclusive,
+        }
     }
 
     /// Returns the result of a run that did not complete.
@@ -140,7 +150,7 @@ fn explain_by_duplicate(
 /// The artifacts to capture from a run.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct CaptureOptions {
-    /// Whether to return the trace.
+    /// Whether to return the trace and the recording.
     pub trace: bool,
     /// Whether to print the output of the nodes. Requires process isolation.
     pub echo: bool,
@@ -450,10 +460,10 @@ impl ShrinkOracle for HarnessOracle<'_> {
             .runner
             .run(RunInput::Explicit(candidate), CaptureOptions { skips_diagnosis: true, ..CaptureOptions::default() })
             .unwrap_or_else(|error| RunResult::aborted("error", error));
-        let verdict = match (result.failed.is_empty(), result.reasons.is_empty()) {
-            (false, _) => join_check_names(&result.failed),
-            (true, true) => "passes".into(),
-            (true, false) => "inconclusive".into(),
+        let verdict = match result.verdict() {
+            Verdict::Violation => join_check_names(&result.failed),
+            Verdict::Pass => "passes".into(),
+            Verdict::Inconclusive => "inconclusive".into(),
         };
         TrialResult {
             failed: result.failed,

@@ -4,7 +4,7 @@ use super::cluster_layout::{ClusterLayout, InitialLeader, ServiceContext};
 use crate::host::Host;
 use crate::trace::HostId;
 use schism_core::network::ip_address::host_address;
-use schism_process::{Command, DATA_DIR, Placeholders, UnknownPlaceholder, last_lines};
+use schism_process::{Command, DATA_DIR, PROJECT_DIR, Placeholders, TEMP_DIR, UnknownPlaceholder, last_lines};
 use serde::Deserialize;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -211,11 +211,16 @@ impl Program {
         super::isolated_runner::RUNS_PROGRAMS.store(true, Ordering::Relaxed);
         let (context, guard) = (ServiceContext::from_host(host), StopGuard(host.run_local()));
         let abort = |reason: String| host.sim_state().abort(format!("{} could not start: {reason}", host.name()));
-        let program = match self.expand(host.id(), &context.layout, |_| DATA_DIR.to_owned()) {
+        // The directory of an embedded system file is the same everywhere.
+        let project_dir = Some(self.definitions.directory()).filter(|dir| dir != Path::new(TEMP_DIR));
+        let mut relocated = self.clone();
+        relocated.definitions.parameters.extend(project_dir.as_ref().map(|_| ("dir".into(), PROJECT_DIR.into())));
+        let program = match relocated.expand(host.id(), &context.layout, |_| DATA_DIR.to_owned()) {
             Ok(program) => program,
             Err(error) => return abort(format!("{error}; write {{{{ for a literal brace")),
         };
         let command = Command::new(&program.command[0]).args(&program.command[1..]);
+        let command = project_dir.into_iter().fold(command, Command::project_dir);
         let command = program.env.iter().fold(command, |command, (name, value)| command.env(name, value));
         let command = program.files.iter().fold(command, |command, (name, contents)| command.file(name, contents));
         if !command.exists() {

@@ -7,10 +7,11 @@ use super::progress_line::ProgressLine;
 use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
-use crate::run::{UnmetRequirement, Verdict};
-use crate::scenario::program_hashes::describe_changed_programs;
-use crate::scenario::{self, Scenario, SweepTolerance};
+use crate::run::{OtherSchedules, UnmetRequirement, Verdict};
+use crate::scenario::recorded_inputs::hash_file;
+use crate::scenario::{self, ExplicitRun, Scenario, SweepTolerance};
 use crate::shrink::{SLOW_BUDGET_RUNS, ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
+use crate::trace::digest::Digest;
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file::{self, file_name_with_hash};
 use schism_core::sweep::{
@@ -137,7 +138,7 @@ impl TestDriver {
                 return Err(TestFailure::Harness(report.reason.clone()));
             }
             // A program may meet a source of nondeterminism only under some seeds.
-            if !result.programs.is_empty() && report.seed != seeds.iter().start {
+            if result.inputs.has_processes() && report.seed != seeds.iter().start {
                 self.check_determinism(report.seed)?;
             }
             let origin = RunOrigin::Seed { seed: report.seed, count: offset + 1, seeds: seeds.count() };
@@ -166,8 +167,8 @@ impl TestDriver {
         Ok(())
     }
 
-    /// Checks that two runs of `seed` are identical, and returns one. With thread isolation, another seed runs in
-    /// between.
+    /// Checks that a run of `seed` and the replay of its recording are identical, and returns the first. With thread
+    /// isolation, another seed runs in between.
     fn check_determinism(&self, seed: u64) -> Result<RunResult, TestFailure> {
         let capture = CaptureOptions { trace: true, ..CaptureOptions::default() };
         let run = |seed, capture| self.runner.run(RunInput::Seed(seed), capture).map_err(TestFailure::Harness);
@@ -175,12 +176,15 @@ impl TestDriver {
         if self.settings().isolation == Isolation::Thread {
             run(seed.wrapping_add(1), CaptureOptions::default())?;
         }
-        let second = run(seed, capture)?;
+        // A scripted test has no recording, and neither has a run that did not complete.
+        let recording = first.explicit.as_deref().filter(|_| !self.settings().is_scripted).map(parse_recording);
+        let input = recording.as_ref().map_or(RunInput::Seed(seed), RunInput::Explicit);
+        let second = self.runner.run(input, capture).map_err(TestFailure::Harness)?;
         if first.digest == second.digest {
             return Ok(first);
         }
         let remedy = match self.settings().isolation {
-            _ if !first.programs.is_empty() => {
+            _ if first.inputs.has_processes() => {
                 "this is a limit of the simulator, not a failure of the service; look for files outside the data \
                  directory that change between runs, and for the `rdrand` instruction"
             }
@@ -215,20 +219,53 @@ impl TestDriver {
             scenario::load(&file.display().to_string()).map_err(|error| TestFailure::Harness(error.to_plain_text()))?;
         let origin = origin(file.to_owned());
         let capture = CaptureOptions { echo: matches!(origin, RunOrigin::Replay(_)), ..CaptureOptions::default() };
-        let result = self.runner.run(RunInput::Explicit(&scenario), capture).map_err(TestFailure::Harness)?;
+        let run = |scenario: &Scenario, capture| {
+            self.runner.run(RunInput::Explicit(scenario), capture).map_err(TestFailure::Harness)
+        };
+        let mut result = run(&scenario, capture)?;
+        let failure =
+            scenario.explicit.as_ref().filter(|explicit| explicit.verdict.verdict == Verdict::Violation.name());
+        if let Some(recorded) = failure.filter(|_| result.failed.is_empty()) {
+            let schedules = OtherSchedules::search(&scenario, |candidate, _| {
+                let other = run(candidate, CaptureOptions::default())?;
+                let verdict = other.verdict();
+                if verdict == Verdict::Violation {
+                    result = other;
+                }
+                Ok(verdict)
+            })?;
+            failure_report::print_note(self.settings(), &format!("{} no longer fails; {schedules}", file.display()));
+            if result.failed.is_empty() {
+                self.check_fix(file, recorded, &result)?;
+            }
+        }
         if result.failed.is_empty() {
-            let other_leader =
-                result.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::RequiredLeader);
-            if let Some(reason) = other_leader.filter(|_| !self.settings().allows_inconclusive()) {
-                return Err(TestFailure::Harness(format!("{} is inconclusive: {}", file.display(), reason.message)));
-            }
-            let recorded = scenario.explicit.map(|explicit| explicit.programs).unwrap_or_default();
-            for change in describe_changed_programs(&recorded, &result.programs) {
-                failure_report::print_note(self.settings(), &format!("{change}, so this was a different run"));
-            }
             return Ok(());
         }
         Err(TestFailure::Violation(Box::new(FailingRun { origin, result, minimized: None, saved: None })))
+    }
+
+    /// Checks that a change of the system can explain why the replay of a recorded failure has none.
+    fn check_fix(&self, file: &Path, recorded: &ExplicitRun, replayed: &RunResult) -> Result<(), TestFailure> {
+        let inconclusive =
+            |reason: &str| Err(TestFailure::Harness(format!("{} is inconclusive: {reason}", file.display())));
+        let other_leader =
+            replayed.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::RequiredLeader);
+        if let Some(reason) = other_leader.filter(|_| !self.settings().allows_inconclusive()) {
+            return inconclusive(&reason.message);
+        }
+        let changes = recorded.inputs.compare(&(&replayed.inputs).into());
+        // The test's own code is part of the system. It is the only explanation if all other inputs are the same.
+        let is_rebuilt =
+            recorded.inputs.test_executable.is_none() || recorded.inputs.test_executable != hash_executable();
+        if changes.has_system_changed || is_rebuilt && changes.descriptions.is_empty() {
+            return Ok(());
+        }
+        let differences = String::from_iter(changes.descriptions.iter().take(3).map(|change| format!("; {change}")));
+        inconclusive(&format!(
+            "the failure did not recur, but no recorded file of the system has changed{differences}. If the fix is \
+             elsewhere, such as in a library, delete the recording"
+        ))
     }
 
     /// Returns the regression files for this test, sorted by name.
@@ -255,14 +292,14 @@ impl TestDriver {
             return FailingRun { origin, result, minimized: None, saved: None };
         }
         let recorded = match &result.explicit {
-            Some(text) => Scenario::parse("the recorded run", text).expect("a recorded run should be parseable"),
+            Some(text) => parse_recording(text),
             None => self.runner.adapted_scenario().to_explicit(&self.settings().qualified_name(), seed),
         };
         // Do not shrink a run that hangs. Detecting a hang takes a minute, and shrinking needs hundreds of runs.
         let budget = if result.failed[0].check == HANG_CHECK {
             0
         } else {
-            shrink_budget_ms(result.simulated_ms, !result.programs.is_empty())
+            shrink_budget_ms(result.simulated_ms, result.inputs.has_processes())
                 .expect("the shrink budget was validated before the first run")
         };
         let stem = format!("{}-{seed}", self.settings().location.function);
@@ -273,7 +310,7 @@ impl TestDriver {
         let shrunk = (budget > 0).then(|| self.minimize(&recorded, &result.failed[0].check, &file, &limits)).flatten();
         let (minimized, output) = match shrunk {
             Some((shrunk, is_cached)) => {
-                let text = shrunk.scenario.to_toml();
+                let text = format_recording(&shrunk.scenario);
                 // Rerun the minimized scenario to obtain its operations, which the shrinker does not keep.
                 if let Ok(rerun) = self.runner.run(RunInput::Explicit(&shrunk.scenario), CaptureOptions::default()) {
                     (result.table, result.attempts, result.sites) = (rerun.table, rerun.attempts, rerun.sites);
@@ -282,8 +319,8 @@ impl TestDriver {
             }
             // If the failure does not reproduce, it cannot be minimized. Save the full run.
             None => {
-                let text = recorded.to_toml();
-                (None, (self.runner.output_dir.join(file_name_with_hash(&stem, &text)), text))
+                let file = self.runner.output_dir.join(file_name_with_hash(&stem, &recorded.to_toml()));
+                (None, (file, format_recording(&recorded)))
             }
         };
         // If the file cannot be written, the run can still be reproduced from its seed.
@@ -304,7 +341,7 @@ impl TestDriver {
         file: &Path,
         limits: &ShrinkLimits,
     ) -> Option<(ShrinkResult, bool)> {
-        let is_slow = recorded.explicit.as_ref().is_some_and(|explicit| !explicit.programs.is_empty());
+        let is_slow = recorded.explicit.as_ref().is_some_and(|explicit| explicit.inputs.has_processes());
         let partial_file = &file.with_extension("partial");
         let oracle = HarnessOracle { runner: self.runner.clone(), progress: &self.progress, is_slow, partial_file };
         // With an explicit budget, the result must not depend on an earlier or a concurrent search.
@@ -337,6 +374,21 @@ impl TestDriver {
         let path = dir.join(written.file_name().expect("the path should have a file name"));
         Some(write_atomic(&path, text).map(|()| path).map_err(|error| error.to_string()))
     }
+}
+
+fn parse_recording(text: &str) -> Scenario {
+    Scenario::parse("the recorded run", text).expect("a recorded run should be parseable")
+}
+
+/// Returns the contents of the file for `recording`, which identifies this executable.
+fn format_recording(recording: &Scenario) -> String {
+    let mut recording = recording.clone();
+    recording.explicit.iter_mut().for_each(|explicit| explicit.inputs.test_executable = hash_executable());
+    recording.to_toml()
+}
+
+fn hash_executable() -> Option<Digest> {
+    hash_file(&std::env::current_exe().ok()?)
 }
 
 /// Returns the shrink budget, in simulated milliseconds, for a run that lasted `run_ms`. A budget of 0 disables

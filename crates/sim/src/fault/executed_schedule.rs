@@ -20,7 +20,9 @@ pub struct TriggerFiring {
 /// Converts a triggered fault into a timed fault that starts at the firing time. The target `@there` is replaced by the
 /// node on which the trigger fired. The fault ends no later than `duration_ms`, which is when the workload ends.
 pub fn to_timed_fault(fault: &Fault, firing: TriggerFiring, topology: &Topology, duration_ms: u64) -> Fault {
-    let for_ms = fault.for_ms.map(|length| length.min(duration_ms - firing.at_ms));
+    let remaining_ms = duration_ms - firing.at_ms;
+    let for_ms = fault.for_ms.or(fault.kind.default_duration_ms().filter(|length| *length > remaining_ms));
+    let for_ms = for_ms.map(|length| length.min(remaining_ms));
     let node_name = topology.host_name(firing.node);
     Fault { at_ms: firing.at_ms, for_ms, kind: fault.kind.with_role(TargetRole::There, node_name), when: None }
 }

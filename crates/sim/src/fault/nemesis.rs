@@ -134,6 +134,13 @@ impl Nemesis {
             .collect()
     }
 
+    /// Returns `true` if it depends on the course of a run whether a disk fault starts.
+    pub fn may_react_with_disk_faults(&self, topology: &Topology) -> bool {
+        let enabled = self.enabled_kinds(topology);
+        let is_disk_fault = |kind: &FaultDescriptor| kind.family == FaultFamily::Disk && enabled.contains(&kind.name);
+        !self.patterns.is_empty() || self.triggered_percent > 0 && FaultKind::DESCRIPTORS.iter().any(is_disk_fault)
+    }
+
     /// Makes some power losses tear the write at the next seek, using a separate random stream.
     fn tear_seeks(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
         let mut sampler = FaultParameterSampler::with_stream_name("tear", topology, &self.ranges, seed);

@@ -110,8 +110,9 @@ pub struct PatternSchedule {
     /// The number of unacknowledged operations beyond which the patterns stop, so that the run stays conclusive even if
     /// the service recovers slowly.
     pub max_failures: u64,
-    /// Whether this run replays one that had patterns. Their faults are then part of the fault schedule.
-    pub is_replay: bool,
+    /// Whether the scenario has patterns or triggers that may start a disk fault. This also holds in a replay, even if
+    /// they started none, so that it gets the same kind of data directory.
+    pub may_affect_disks: bool,
 }
 
 impl PatternSchedule {

@@ -9,7 +9,8 @@
 //! * `run_local`: state that outlives a host's processes, such as the sandbox of its programs.
 //! * [`manual_faults`]: faults injected by test code.
 //! * [`instrumentation`] and [`fault_points`]: `sometimes!` and `buggify!` in the code of a service.
-//! * [`program_output`], [`sdk_assertions`] and [`inspection`]: the output, assertions and processes of programs.
+//! * [`program_inputs`], [`program_output`], [`sdk_assertions`] and [`inspection`]: the inputs, output, assertions and
+//!   processes of programs.
 
 mod clock;
 #[cfg(all(feature = "files", target_os = "linux"))]
@@ -22,6 +23,7 @@ pub mod instrumentation;
 pub mod manual_faults;
 mod network;
 pub mod process_signals;
+pub mod program_inputs;
 pub mod program_output;
 pub(crate) mod run_local;
 pub mod sdk_assertions;

@@ -6,6 +6,7 @@
 pub use crate::network::sim_network::{ClientTraffic, OutgoingMessage};
 
 use super::fault_points::FaultPoints;
+use super::program_inputs::ProgramInputs;
 use super::program_output::{OutputLine, ProgramOutput};
 use super::sdk_assertions::SdkAssertions;
 use crate::clock::local_clock::Clocks;
@@ -23,8 +24,6 @@ use crate::network::protocol_message::ProtocolMessage;
 use crate::network::sim_network::{MessageBody, Network, SentMessage};
 use schism_disk::crash_model::CrashModel;
 use schism_trace::{AttemptId, EventKind, HostId};
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -61,8 +60,7 @@ pub struct SimState {
     describes_messages: bool,
     crash_model: CrashModel,
     expects_disk_faults: AtomicBool,
-    /// The files of the external programs that have run.
-    programs: Mutex<BTreeSet<PathBuf>>,
+    inputs: Mutex<ProgramInputs>,
 }
 
 impl SimState {
@@ -90,7 +88,7 @@ impl SimState {
             describes_messages: false,
             crash_model: CrashModel::default(),
             expects_disk_faults: AtomicBool::new(false),
-            programs: Mutex::default(),
+            inputs: Mutex::default(),
         }
     }
 
@@ -208,14 +206,9 @@ impl SimState {
         self.expects_disk_faults.load(Ordering::Relaxed)
     }
 
-    /// Records that the run depends on this executable or script.
-    pub fn record_program(&self, path: &Path) {
-        lock(&self.programs).insert(path.to_owned());
-    }
-
-    /// Takes the recorded executables and scripts.
-    pub(crate) fn take_programs(&self) -> BTreeSet<PathBuf> {
-        std::mem::take(&mut lock(&self.programs))
+    /// Calls `f` with the inputs that the run's programs have had so far.
+    pub fn with_inputs<T>(&self, f: impl FnOnce(&mut ProgramInputs) -> T) -> T {
+        f(&mut lock(&self.inputs))
     }
 
     /// Records that a fault could not take effect. The run then does not show whether the system tolerates that fault.

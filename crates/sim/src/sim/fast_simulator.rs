@@ -160,16 +160,17 @@ async fn event_loop<W: SimWorkload>(
     poll_fn(|context| {
         let now = start.elapsed();
         let mut controller = controller.borrow_mut();
-        let mut is_due = now >= next;
+        if now >= next && controller.begin_instant(&mut executor, now) {
+            return Poll::Ready(());
+        }
         loop {
-            if is_due && controller.begin_instant(&mut executor, now) {
-                return Poll::Ready(());
-            }
             while executor.poll_ready_hosts(&mut order) {}
             // A process that panicked or lost power crashes within the same instant.
-            is_due = controller.sim_state.processes().take_has_updates();
-            if !is_due {
+            if !controller.sim_state.processes().take_has_updates() {
                 break;
+            }
+            if controller.continue_instant(&mut executor, now) {
+                return Poll::Ready(());
             }
         }
         next = controller.next_wakeup(now);

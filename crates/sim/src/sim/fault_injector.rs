@@ -57,8 +57,11 @@ impl FaultInjector {
         }
     }
 
-    /// Applies every transition that is due at `now`.
-    pub(crate) fn apply_due(&mut self, processes: &mut impl ProcessControl, now: Duration) {
+    /// Applies the consequences of the last step, and every transition that is due at `now`.
+    ///
+    /// Triggers and patterns only add transitions to the queue that a replay fills from the recording. They may do so
+    /// only before any host has run at `now`, because that is when a replay applies them.
+    pub(crate) fn apply_due(&mut self, processes: &mut impl ProcessControl, now: Duration, have_hosts_run: bool) {
         for host in &self.hosts {
             let duration = host.end_step();
             if !duration.is_zero() {
@@ -75,7 +78,9 @@ impl FaultInjector {
             self.update_faults(processes, |active, _| active.apply_deferred_power_loss(fault));
         }
         if let Some(start) = self.sim_state.recorder().scenario_start() {
-            self.schedule_reactions(now - start);
+            if !have_hosts_run {
+                self.schedule_reactions(now - start);
+            }
             let elapsed_ns = (now - start).as_nanos() as u64;
             while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= elapsed_ns) {
                 self.apply(processes, &transition);

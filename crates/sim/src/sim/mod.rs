@@ -41,14 +41,13 @@ use crate::executor::process_table::{NodeExit, NodePanic, SimulatorLimits};
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
 use crate::host::Host;
+use crate::host::program_inputs::ProgramInputs;
 use crate::host::program_output::ProgramOutput;
 use crate::host::run_local::RunLocals;
 use crate::host::sdk_assertions::SdkAssertions;
 use crate::host::sim_state::{SimState, SimStateConfig};
 use run_controller::RunController;
 use schism_trace::{HostId, MAX_EVENTS, Trace};
-use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,8 +77,8 @@ pub struct SimOutput {
     pub ended_ns: u64,
     /// The number of bytes sent between nodes. The digest excludes this count, but includes the hash of each message.
     pub bytes_between_nodes: u64,
-    /// The executables and scripts that ran as simulated processes. A replay needs the same ones.
-    pub programs: BTreeSet<PathBuf>,
+    /// The inputs of external programs. A replay needs the same ones.
+    pub inputs: ProgramInputs,
     /// The lines that those programs printed.
     pub program_output: ProgramOutput,
     /// The assertions that they made.
@@ -195,7 +194,7 @@ fn finish<W: SimWorkload>(
         limits: sim_state.with_limits(std::mem::take),
         ended_ns: ended_at.as_nanos() as u64,
         bytes_between_nodes: sim_state.bytes_between_nodes(),
-        programs: sim_state.take_programs(),
+        inputs: sim_state.with_inputs(std::mem::take),
         program_output: sim_state.take_output(),
         assertions: sim_state.take_assertions(),
     };

@@ -50,6 +50,15 @@ impl<W: SimWorkload> RunController<W> {
 
     /// Applies everything that is due at `now`, before the hosts run. Returns `true` if the run has ended.
     pub(crate) fn begin_instant(&mut self, processes: &mut impl ProcessControl, now: Duration) -> bool {
+        self.update(processes, now, false)
+    }
+
+    /// Like [`Self::begin_instant`], but after hosts have run at `now`. No fault of the schedule starts or ends.
+    pub(crate) fn continue_instant(&mut self, processes: &mut impl ProcessControl, now: Duration) -> bool {
+        self.update(processes, now, true)
+    }
+
+    fn update(&mut self, processes: &mut impl ProcessControl, now: Duration, have_hosts_run: bool) -> bool {
         self.sim_state.advance_to(now.as_nanos() as u64);
         let recorder = self.sim_state.recorder();
         if recorder.scenario_start().is_none() && self.workload.is_warmed_up() {
@@ -61,7 +70,7 @@ impl<W: SimWorkload> RunController<W> {
             return true;
         }
         self.workload_deadline = elapsed.and_then(|elapsed| self.workload.begin_instant(elapsed, &self.sim_state));
-        self.injector.apply_due(processes, now);
+        self.injector.apply_due(processes, now, have_hosts_run);
         self.last_poll = now;
         if let Some(elapsed) = elapsed.filter(|elapsed| *elapsed >= self.quiet_from)
             && (elapsed >= self.quiet_from + self.workload.drain_timeout()

@@ -62,11 +62,9 @@ impl SimulationSpec {
         FaultTimeline::from_schedule(&self.schedule, self.duration_ms)
     }
 
-    /// Returns `true` if a fault of the schedule or of a pattern may affect a disk.
+    /// Returns `true` if a fault may affect a disk.
     pub fn may_have_disk_faults(&self) -> bool {
-        // A replay must get the same kind of data directory, even if its patterns injected no disk fault.
-        let has_patterns = !self.patterns.patterns.is_empty() || self.patterns.is_replay;
-        has_patterns || self.schedule.faults.iter().any(|fault| fault.kind.is_disk_fault())
+        self.patterns.may_affect_disks || self.schedule.faults.iter().any(|fault| fault.kind.is_disk_fault())
     }
 
     /// Returns the initial fault state, in which no fault is active.

@@ -62,10 +62,6 @@ impl TriggerWatcher {
     }
 
     /// Returns the next time at which to check for trigger events.
-    ///
-    /// A triggered fault starts one millisecond after the event that triggered it. Without this delay, a replay would
-    /// differ from the original run: within one instant, a triggered fault is applied after the hosts run, but a
-    /// replayed fault is applied before.
     pub(crate) fn next_check(&self, sim_state: &SimState, now: Duration) -> Option<Duration> {
         if !self.is_active(now) {
             return None;

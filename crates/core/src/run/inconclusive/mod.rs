@@ -110,7 +110,7 @@ pub(super) fn find_reasons(
     let is_power_loss = |reason: &InconclusiveReason| {
         reason.requirement == UnmetRequirement::FaultEffective && reason.fault_kind.as_deref() == Some("power_loss")
     };
-    inapplicable.retain(|reason| output.programs.is_empty() || !is_power_loss(reason));
+    inapplicable.retain(|reason| !output.inputs.has_processes() || !is_power_loss(reason));
     inapplicable.retain(|reason| !(infers_leader && reason.requirement == UnmetRequirement::RoleReported));
     let faults = reported.chain(inapplicable);
     let capabilities = properties.capabilities;

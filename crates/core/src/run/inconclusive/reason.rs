@@ -54,6 +54,8 @@ pub enum UnmetRequirement {
     Determinism,
     /// A fault started under another leader than the scenario requires, or than in the recording.
     RequiredLeader,
+    /// A recorded violation did not recur, although the system has not changed.
+    Reproduction,
     /// The run lacks the evidence for this property.
     Evidence(CheckName),
 }

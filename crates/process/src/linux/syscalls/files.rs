@@ -5,12 +5,15 @@ use crate::DATA_DIR;
 use crate::error::cannot;
 use crate::linux::descriptor::Descriptor;
 use crate::linux::file_times::special_file;
+use crate::linux::input_files::is_machine_path;
 use crate::linux::proc_files;
 use crate::linux::thread::{SyscallError, Thread, Wait};
 use nix::errno::Errno;
 use nix::libc;
 use schism_trace::EventKind;
+use std::fs::Metadata;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::path::Path;
 use syscalls::Sysno;
 
 /// The entries of a process's directory in `/proc` that do not depend on the load of the machine.
@@ -42,8 +45,9 @@ impl Thread {
             creat(path: Ptr) => (libc::AT_FDCWD, path, libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC),
         });
         let path = self.tracee.read_path(path)?;
-        if let Some(entry) = self.path_in_proc(dir_fd, &path) {
-            if let Some(contents) = proc_files::contents(&entry, &self.machine.clock, &self.process, self.tracee) {
+        let absolute = self.absolute_path(dir_fd, &path);
+        if let Some(entry) = absolute.as_ref().and_then(|path| path.strip_prefix("/proc").ok()?.to_str()) {
+            if let Some(contents) = proc_files::contents(entry, &self.machine.clock, &self.process, self.tracee) {
                 return self.open_copy(&contents, flags);
             }
             let is_directory =
@@ -68,10 +72,13 @@ impl Thread {
         if target.as_ref().is_some_and(|target| target.file_type().is_fifo()) {
             return Err(Errno::EACCES.into());
         }
-        let is_random =
-            target.is_some_and(|target| target.file_type().is_char_device() && RANDOM_DEVICES.contains(&target.rdev()));
+        let is_random = (target.as_ref())
+            .is_some_and(|target| target.file_type().is_char_device() && RANDOM_DEVICES.contains(&target.rdev()));
         if !is_random && flags & libc::O_ACCMODE == libc::O_RDONLY {
-            return Ok(Outcome::Passthrough);
+            return match absolute.filter(|path| is_machine_path(path)) {
+                Some(path) => self.open_machine_file(call, &path, target),
+                None => Ok(Outcome::Passthrough),
+            };
         }
         let fd = self.execute_call(call)? as Fd;
         let descriptor = if is_random { Descriptor::Random } else { self.describe_writable(fd, flags) };
@@ -82,13 +89,17 @@ impl Thread {
         Ok(Outcome::Return(fd as u64))
     }
 
-    /// Returns the part of a path after `/proc/`, if it leads there.
-    fn path_in_proc(&self, dir_fd: Fd, path: &str) -> Option<String> {
-        if path.starts_with('/') || dir_fd == libc::AT_FDCWD {
-            return path.strip_prefix("/proc/").map(str::to_owned);
+    /// Opens the machine's file at `path` for reading, and records it as an input of the run.
+    fn open_machine_file(&self, call: Call, path: &Path, metadata: Option<Metadata>) -> SyscallResult {
+        let fd = self.execute_call(call)? as Fd;
+        self.process.set_descriptor(fd, Some(Descriptor::MachineFile));
+        // The simulator provides some files, such as `/etc/hosts`.
+        if metadata.is_some_and(|file| file.is_file() && !self.machine.file_times.is_in_memory(&file))
+            && let Ok(resolved) = self.tracee.proc_path(&format!("fd/{fd}")).read_link()
+        {
+            self.machine.record_file(path, &resolved);
         }
-        let path = self.tracee.proc_path(&format!("fd/{dir_fd}")).read_link().ok()?.join(path);
-        Some(path.strip_prefix("/proc").ok()?.to_string_lossy().into_owned())
+        Ok(Outcome::Return(fd as u64))
     }
 
     /// Ends the current call by opening a file with these contents.
@@ -102,7 +113,7 @@ impl Thread {
     }
 
     /// Returns the metadata of the file at an entry of the thread in `/proc`, if it is in the sandbox's memory.
-    fn memory_file(&self, entry: &str) -> Option<std::fs::Metadata> {
+    fn memory_file(&self, entry: &str) -> Option<Metadata> {
         let metadata = self.tracee.proc_path(entry).metadata().ok()?;
         self.machine.file_times.is_in_memory(&metadata).then_some(metadata)
     }

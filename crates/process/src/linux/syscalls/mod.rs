@@ -6,6 +6,7 @@ mod arguments;
 mod descriptors;
 mod files;
 mod io;
+mod machine_independence;
 mod polling;
 mod processes;
 mod sockets;
@@ -13,7 +14,7 @@ mod splice;
 mod time;
 mod unix_sockets;
 
-use super::image;
+use super::image::{self, Instruction};
 use super::machine::Machine;
 use super::process::Process;
 use super::thread::{SyscallError, Thread, unsupported};
@@ -67,21 +68,12 @@ impl Thread {
         loop {
             match self.resume(std::mem::take(&mut pending_signal)).await? {
                 Stop::Syscall => {
-                    self.schedule().await;
                     if !self.handle_syscall().await? {
                         return Ok(());
                     }
                 }
-                Stop::Signal(libc::SIGSEGV) if image::emulate_instruction(self.tracee, self.machine.clock.now())? => {
-                    self.restore_fault_handler()?;
-                    self.schedule().await;
-                }
                 Stop::Signal(libc::SIGSTOP | libc::SIGTSTP) => return Err(unsupported("signals that stop a process")),
-                Stop::Signal(signal) => {
-                    pending_signal = signal;
-                    // Time must pass even if an instruction faults again after each call of the handler.
-                    self.schedule().await;
-                }
+                Stop::Signal(signal) => pending_signal = self.handle_signal(signal).await?,
                 Stop::Cloned(child) => self.on_clone(child).await?,
                 Stop::Exec => self.machine.on_exec(&self.process)?,
                 // A `SIGKILL` from a simulated process is handled when it is sent.
@@ -92,10 +84,31 @@ impl Thread {
         }
     }
 
+    /// Emulates the instruction that has caused `signal` and returns 0, or else returns the signal to deliver.
+    async fn handle_signal(&mut self, signal: i32) -> Result<i32, ProcessError> {
+        let emulated = match signal {
+            libc::SIGSEGV => image::emulate_instruction(self.tracee, self.machine.clock.now())?,
+            _ => None,
+        };
+        if emulated.is_some() {
+            self.restore_fault_handler()?;
+        }
+        // Time must pass even if an instruction faults again after each call of the handler. `cpuid` takes none, because
+        // some processors do not stop at each.
+        if emulated != Some(Instruction::Cpuid) {
+            self.schedule().await;
+        }
+        Ok(if emulated.is_some() { 0 } else { signal })
+    }
+
     /// Handles the system call at which the thread has stopped. Returns `false` if the thread has exited.
     async fn handle_syscall(&mut self) -> Result<bool, SyscallError> {
         let registers = *self.registers.insert(self.tracee.registers()?);
         let (syscall, args) = (Sysno::new(registers.orig_rax as usize), syscall_args(&registers));
+        // Whether `mmap` stops a thread depends on the processor.
+        if syscall != Some(Sysno::mmap) {
+            self.schedule_call(syscall.is_some_and(|number| self.is_lookup(Call { number, registers: args }))).await;
+        }
         let started_ns = self.machine.host.now_ns();
         let result = match syscall {
             Some(number) => self.dispatch(Call { number, registers: args }).await,
@@ -180,6 +193,7 @@ impl Thread {
 
             open() | creat() | openat() => self.open(call),
             stat() | lstat() | fstat() | newfstatat() => self.stat(call),
+            getdents64() => self.list_directory(call),
             fsync() | fdatasync() | msync() | sync() | syncfs() => self.sync(call).await,
             ftruncate() | fallocate() => self.resize(call),
             flock(_fd: Fd, operation: i32) => self.lock_file(call, operation | libc::LOCK_NB, 0).await,
@@ -243,6 +257,14 @@ impl Thread {
             getrandom(buffer: Ptr, length: usize) => self.read_random(&[io::buffer(buffer, length)]),
             sched_getaffinity() | getcpu() | getrusage() | sysinfo() | getpriority() | sched_getparam() =>
                 self.describe_machine(call),
+            uname(name: Ptr) => self.uname(name),
+            getrlimit(resource: u32, old: Ptr) => self.resource_limit(resource, 0, old),
+            setrlimit(resource: u32, new: Ptr) => self.resource_limit(resource, new, 0),
+            prlimit64(pid: u32, resource: u32, new: Ptr, old: Ptr) =>
+                match pid == 0 || Some(pid) == self.process.sandbox_id() {
+                    true => self.resource_limit(resource, new, old),
+                    false => Ok(Outcome::Passthrough),
+                },
             // The simulator schedules the threads.
             sched_setaffinity() | sched_setscheduler() | sched_getscheduler() | sched_setparam() | setpriority()
             | ioprio_set() => SUCCESS,

@@ -1,0 +1,48 @@
+//! Records the machine's files that programs read, and decides which of them are the system under test.
+//!
+//! If in doubt, a file is not part of the system, because only a change of the system can count as a fix.
+
+use super::machine::Machine;
+use crate::exit_description::file_name;
+use crate::fixed_paths::{FIXED_ROOT, PROJECT_TREE, real_path};
+use std::path::Path;
+
+/// The programs that only run others, without their version numbers.
+const INTERPRETERS: [&str; 11] =
+    ["bash", "dash", "env", "java", "node", "perl", "python", "ruby", "setpriv", "sh", "unshare"];
+/// The beginnings of the names under which a project keeps caches and installed packages.
+const GENERATED: [&str; 5] = ["__pycache__", "node_modules", "python3.", "pyvenv.cfg", "site-packages"];
+
+/// Returns `true` if `path` is one of the machine's read-only files, and not one that the simulator provides.
+pub(super) fn is_machine_path(path: &Path) -> bool {
+    path.starts_with(FIXED_ROOT) || !["/dev", "/proc", "/sys"].iter().any(|dir| path.starts_with(dir))
+}
+
+impl Machine {
+    /// Records a file that a program has opened as `path`. `resolved` is that path without symbolic links.
+    pub(super) fn record_file(&self, path: &Path, resolved: &Path) {
+        let project_dir = self.sandbox.project_dir().filter(|dir| dir.parent().is_some());
+        let is_in_project = project_dir.is_some_and(|dir| path.starts_with(PROJECT_TREE) || resolved.starts_with(dir));
+        let is_generated = resolved
+            .iter()
+            .any(|part| GENERATED.iter().any(|name| part.as_encoded_bytes().starts_with(name.as_bytes())));
+        self.record_input(resolved, is_in_project && !is_generated);
+    }
+
+    /// Records an executable. `is_main` is whether it runs in the process that a command has started.
+    pub(super) fn record_executable(&self, path: &Path, is_main: bool) {
+        match INTERPRETERS.contains(&file_name(path).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.')) {
+            false if !is_main => self.record_file(path, path),
+            is_interpreter => self.record_input(path, !is_interpreter),
+        }
+    }
+
+    pub(super) fn record_input(&self, path: &Path, is_system: bool) {
+        if is_machine_path(path) {
+            let path = real_path(path, self.sandbox.project_dir());
+            self.host.sim_state().with_inputs(|inputs| {
+                if is_system { &mut inputs.programs } else { &mut inputs.files }.insert(path);
+            });
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Keeps the real machine from affecting a run, through the number of system calls or through their results.
+
+use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
+use crate::DATA_DIR;
+use crate::linux::descriptor::Descriptor;
+use crate::linux::hardware::KERNEL_RELEASE;
+use crate::linux::input_files::is_machine_path;
+use crate::linux::thread::{SyscallError, Thread};
+use nix::errno::Errno;
+use nix::libc;
+use schism_trace::rng;
+use std::path::PathBuf;
+use syscalls::Sysno;
+
+impl Thread {
+    /// Returns `true` if the number of such calls depends on the machine, as when a loader searches for a library. They
+    /// must therefore take no time and no random number.
+    pub(super) fn is_lookup(&self, call: Call) -> bool {
+        let is_machine_file = |fd| matches!(self.process.descriptor(fd), Some(Descriptor::MachineFile));
+        let path = |dir_fd, path| self.absolute_path(dir_fd, &self.tracee.read_path(path).ok()?);
+        let opens = |dir_fd, name| path(dir_fd, name).is_some_and(|path| is_machine_path(&path));
+        // A search path may include `$TMPDIR`.
+        let examines = |dir_fd, name| path(dir_fd, name).is_some_and(|path| !path.starts_with(DATA_DIR));
+        match_call!(call, {
+            open(name: Ptr) | creat(name: Ptr) => opens(libc::AT_FDCWD, name),
+            openat(dir_fd: Fd, name: Ptr) => opens(dir_fd, name),
+            stat(name: Ptr) | lstat(name: Ptr) => examines(libc::AT_FDCWD, name),
+            newfstatat(dir_fd: Fd, name: Ptr) | statx(dir_fd: Fd, name: Ptr) => match self.tracee.read::<u8>(name) {
+                Ok(1..) => examines(dir_fd, name),
+                _ => is_machine_file(dir_fd),
+            },
+            read(fd: Fd) | readv(fd: Fd) | fstat(fd: Fd) | ioctl(fd: Fd) | fcntl(fd: Fd) | dup(fd: Fd)
+            | close(fd: Fd) => is_machine_file(fd),
+            // `execvp` tries each directory of `$PATH`, and `qsort` calls `sysinfo` for its first long list.
+            execve() | sysinfo() | getdents64() | uname() | getrlimit() | setrlimit() | prlimit64() => true,
+            _ => false,
+        })
+    }
+
+    /// Returns `path` relative to the directory `dir_fd`, without resolving its links.
+    pub(super) fn absolute_path(&self, dir_fd: Fd, path: &str) -> Option<PathBuf> {
+        let dir = match dir_fd {
+            _ if path.starts_with('/') => return Some(path.into()),
+            libc::AT_FDCWD => "cwd".to_owned(),
+            fd => format!("fd/{fd}"),
+        };
+        Some(self.tracee.proc_path(&dir).read_link().ok()?.join(path))
+    }
+
+    /// Handles `getdents64`. The order of a real file system depends on its type and history, so the entries of each
+    /// call are sorted by the hash of their names, as on ext4.
+    pub(super) fn list_directory(&self, call: Call) -> SyscallResult {
+        // The fields `d_off`, `d_reclen` and `d_name` of `struct linux_dirent64`.
+        const POSITION: std::ops::Range<usize> = 8..16;
+        const LENGTH: usize = 16;
+        const NAME: usize = 19;
+        decode!(call, _fd: Fd, buffer: Ptr);
+        let length = self.execute_call(call)?;
+        let bytes = self.tracee.read_slice::<u8>(buffer, length as usize)?;
+        let (mut entries, mut rest) = (Vec::new(), &bytes[..]);
+        while let Some(&[low, high]) = rest.get(LENGTH..LENGTH + 2) {
+            entries.extend(rest.split_off(..usize::from(u16::from_le_bytes([low, high]))));
+        }
+        let mut sorted = Vec::from_iter(entries.iter().map(|entry| entry.to_vec()));
+        sorted.sort_by_cached_key(|entry| match entry[NAME..].split(|byte| *byte == 0).next().unwrap_or_default() {
+            name @ (b"." | b"..") => name.len() as u64,
+            name => rng::hash_bytes(0, name),
+        });
+        // The position in the last entry must still be that of the next call.
+        sorted.iter_mut().zip(entries).for_each(|(entry, real)| entry[POSITION].copy_from_slice(&real[POSITION]));
+        self.tracee.write_slice(buffer, &sorted.concat())?;
+        Ok(Outcome::Return(length))
+    }
+
+    pub(super) fn uname(&self, address: Ptr) -> SyscallResult {
+        let fields = ["Linux", self.machine.host.name(), KERNEL_RELEASE, "#1 SMP", "x86_64", "(none)"];
+        self.tracee.write_slice(address, fields.map(|field| format!("{field:\0<65}")).concat().as_bytes())?;
+        SUCCESS
+    }
+
+    /// Gets and sets a resource limit of the calling process. Either address may be null.
+    pub(super) fn resource_limit(&self, resource: u32, new: Ptr, old: Ptr) -> SyscallResult {
+        let mut limits = self.process.limits.get();
+        let limit = limits.get_mut(resource as usize).ok_or(Errno::EINVAL)?;
+        let previous = *limit;
+        match self.tracee.read_optional::<[u64; 2]>(new)? {
+            Some([soft, hard]) if soft > hard => return Err(Errno::EINVAL.into()),
+            Some([_, hard]) if hard > previous[1] => return Err(Errno::EPERM.into()),
+            Some(requested) => match self.execute(Sysno::setrlimit, &[resource.into(), new]) {
+                // The kernel refuses if the user's hard limit is lower, which then stays in force.
+                Ok(_) | Err(SyscallError::Errno(_)) => *limit = requested,
+                Err(error) => return Err(error),
+            },
+            None => {}
+        }
+        self.process.limits.set(limits);
+        self.tracee.write_optional(old, previous)?;
+        SUCCESS
+    }
+}
