@@ -44,10 +44,15 @@ pub(crate) fn save_to_default_dir(run: &CompletedRun) -> Result<PathBuf, CliErro
     Ok(path)
 }
 
-/// Writes a recording to `path`, and its trace next to it.
+/// Writes a recording to `path`, and its trace next to it. The user has not named the second file, so it is replaced
+/// only if it is a trace.
 pub(crate) fn save_with_trace(run: &CompletedRun, path: &Path) -> Result<(), CliError> {
+    let trace_path = recording_file::trace_path(path);
+    if recording_file::holds_other_data(&trace_path) {
+        return Err(CliError::input(format!("{} is not a trace of schism; move or remove it", trace_path.display())));
+    }
     recording_file::save_run(run, path)?;
-    Ok(recording_file::save_trace(&run.trace, build_id(), &recording_file::trace_path(path))?)
+    Ok(recording_file::save_trace(&run.trace, build_id(), &trace_path)?)
 }
 
 /// Writes a recording and its trace to the regressions directory, which the tests replay.

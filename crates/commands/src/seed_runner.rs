@@ -187,6 +187,7 @@ mod tests {
         let mut outcome = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap().outcome;
         outcome.digest = Digest(0);
         let reply = SeedResponse {
+            inputs: RecordedInputs::default(),
             outcome: schism_core::report::json_lines::outcome_to_json_line(&outcome),
             recording: None,
             trace: None,
@@ -206,7 +207,8 @@ mod tests {
         };
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);
         let limits = (Duration::from_secs(60), 4096);
-        let runner = SeedRunner::new(&scenario, (RAFT, RunOptions::default()), (mode, sample), false, limits);
+        let runner =
+            SeedRunner::new(&scenario, (RAFT, RunOptions::default()), (mode, sample), SeedRequest::default(), limits);
         let IsolationMode::Workers(seeds) = mode else { panic!("only workers can be replaced by a script") };
         SeedRunner { workers: WorkerPool::new(spawn, seeds, limits.0), ..runner }
     }

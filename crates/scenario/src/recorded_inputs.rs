@@ -84,7 +84,7 @@ impl RecordedInputs {
                 Some(position) => added.remove(position).0,
                 None if hash_file(Path::new(path)).is_some_and(|current| current != *hash) => path,
                 None => {
-                    unread.push(format!("{path} was read only in the recording"));
+                    unread.push(format!("the replay did not read {path}"));
                     continue;
                 }
             };
@@ -96,7 +96,7 @@ impl RecordedInputs {
             Some(format!("{name} is {current}, but was {recorded}"))
         }));
         changes.descriptions.extend(unread);
-        changes.descriptions.extend(added.iter().map(|(path, _)| format!("{path} was read only in the replay")));
+        changes.descriptions.extend(added.iter().map(|(path, _)| format!("the recorded run did not read {path}")));
         if changes.descriptions.is_empty() {
             let moved = replayed.programs.keys().filter(|path| !self.programs.contains_key(*path));
             changes.descriptions.extend(moved.map(|path| format!("{path} was in another directory")));
@@ -125,4 +125,32 @@ pub fn hash_file(path: &Path) -> Option<Digest> {
         cache.insert(key.clone(), digest::compute_bytes(&std::fs::read(path).ok()?));
     }
     Some(cache[&key])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn inputs(programs: &[(&str, u128)], files: &[(&str, u128)], kernel: &str) -> RecordedInputs {
+        let hashes =
+            |files: &[(&str, u128)]| files.iter().map(|(path, hash)| (path.to_string(), Digest(*hash))).collect();
+        let machine = BTreeMap::from([("kernel".to_owned(), kernel.to_owned())]);
+        RecordedInputs { test_executable: None, programs: hashes(programs), files: hashes(files), machine }
+    }
+
+    #[test]
+    fn only_other_contents_of_a_program_are_a_change_of_the_system() {
+        let recorded = inputs(&[("/alice/server", 1), ("/alice/recovery", 2)], &[("/old/libc.so", 3)], "6.1");
+        let compare = |replayed| {
+            let InputChanges { descriptions, has_system_changed } = recorded.compare(&replayed);
+            (descriptions.join("; "), has_system_changed)
+        };
+        assert_eq!(compare(recorded.clone()), (String::new(), false));
+        let elsewhere = inputs(&[("/bob/server", 1)], &[("/new/libc.so", 4), ("/new/extra.pth", 5)], "6.8");
+        let expected = "/new/libc.so differs from the recorded file; kernel is 6.8, but was 6.1; the replay did not read \
+            /alice/recovery; the recorded run did not read /new/extra.pth";
+        assert_eq!(compare(elsewhere), (expected.to_owned(), false));
+        let fixed = inputs(&[("/bob/server", 1), ("/bob/recovery", 6)], &[("/old/libc.so", 3)], "6.1");
+        assert_eq!(compare(fixed), ("/bob/recovery differs from the recorded file".to_owned(), true));
+    }
 }

@@ -5,6 +5,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 mod raft;
+mod recordings;
 mod service;
 
 use schism::check::CheckName::{self, *};

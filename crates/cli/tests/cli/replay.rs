@@ -133,11 +133,11 @@ fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
 }
 
 #[test]
-fn vanished_violation_passes_unless_same_build_recorded_it() {
+fn vanished_violation_is_inconclusive_if_same_build_recorded_it() {
     let dir = dir_with_recording();
     set_partition_duration(&dir, 100);
     let (output, result) = replay(&dir);
-    assert_eq!((output.code, result.as_str()), (70, "passes"), "the same build gives another verdict: {}", output.out);
+    assert_eq!((output.code, result.as_str()), (2, "inconclusive"), "the system has not changed: {}", output.out);
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
     let (output, result) = replay(&dir);
     assert_eq!((output.code, result.as_str()), (0, "passes"), "{}", output.out);
@@ -156,6 +156,18 @@ fn different_failed_checks_are_a_different_violation() {
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
     let (output, result) = replay(&dir);
     assert_eq!((output.code, result.as_str()), (1, "different_violation"), "{}", output.out);
+}
+
+#[test]
+fn integers_may_have_any_radix() {
+    let dir = dir_with_recording();
+    let text = dir.read(RECORDED);
+    let (before, after) = text.split_once("\nseed = ").unwrap();
+    let (seed, after) = after.split_once('\n').unwrap();
+    let (schedule, script) = after.split_once("\n  [10, ").unwrap();
+    let seed: u64 = seed.parse().unwrap();
+    dir.write(RECORDED, &format!("{before}\nseed = {seed:#b}\n{schedule}\n  [0xa, {script}"));
+    assert_eq!(replay(&dir).1, "identical");
 }
 
 #[test]
@@ -203,4 +215,13 @@ fn git_bisect_works_with_replay_exit_codes() {
         "{bisect_output}"
     );
     assert!(!bisect_output.contains("commit 1 is the first bad"), "{bisect_output}");
+}
+
+#[test]
+fn trace_does_not_replace_another_kind_of_file() {
+    let dir = dir_with_recording();
+    dir.write("notes.trace", "the output of strace");
+    let output = dir.run(&format!("replay {RECORDED} --out notes.toml"));
+    assert!(output.err.contains("notes.trace is not a trace"), "{}", output.err);
+    assert_eq!(dir.read("notes.trace"), "the output of strace");
 }

@@ -58,9 +58,7 @@ fn exit_code_reports_whether_there_was_a_failure_to_shrink() {
     let healed = dir.read(&recorded).replace("for_ms = 2000", "for_ms = 20");
     dir.write(&recorded, &healed);
     let output = dir.run(&format!("shrink {recorded}"));
-    assert_eq!(output.code, 70, "the same build recorded a violation: {}{}", output.out, output.err);
-    std::fs::remove_file(dir.path(&recorded.replace(".toml", ".trace"))).unwrap();
-    assert_eq!(dir.run(&format!("shrink {recorded}")).code, 2);
+    assert!(output.code == 2 && output.out.contains("`replay` names"), "{}{}", output.out, output.err);
 }
 
 #[test]

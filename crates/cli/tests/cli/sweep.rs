@@ -421,3 +421,15 @@ fn complete_sweep_is_not_reported_as_stopped() {
         assert_ne!(output.out.contains("resume: "), is_complete, "{limit}: {}", output.out);
     }
 }
+
+#[test]
+fn resume_leaves_a_file_unchanged_unless_it_is_a_log_of_the_same_sweep() {
+    let dir = TestDir::new();
+    assert_eq!(dir.run("sweep small.toml --system dual-primary --seeds 1 --out other.jsonl").code, 1);
+    let other = dir.read("other.jsonl");
+    for text in [r#"{"mine": 1}"#, "one\ntwo", &other[..other.len() - 9]] {
+        dir.write("log.jsonl", text);
+        let output = dir.run("sweep small.toml --system raft --seeds 1 --out log.jsonl --resume");
+        assert_eq!((output.code, dir.read("log.jsonl").as_str()), (65, text), "{}", output.err);
+    }
+}

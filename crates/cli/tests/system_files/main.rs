@@ -5,6 +5,7 @@ mod adapter;
 mod debugging;
 mod fake_store;
 mod http;
+mod replays;
 mod verdicts;
 mod wall_clock;
 

@@ -25,11 +25,6 @@ if mode == "abort-on-stop":
     signal.signal(signal.SIGTERM, lambda *_: os.abort())
 if mode == "dead" and is_restart:
     time.sleep(1000)
-if mode == "module":
-    try:
-        from patch import mode
-    except ImportError:
-        mode = "forgetful"
 
 
 def respond(method, key, value):

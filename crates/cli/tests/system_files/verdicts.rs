@@ -110,16 +110,6 @@ fn split_brain_is_certified_without_roles() {
 }
 
 #[test]
-fn changed_module_is_not_nondeterminism() {
-    let dir = write_store("");
-    assert_run(&dir, "module --out failures/first.toml", 1, "lost");
-    let system = "--system store.toml --set mode=module";
-    assert_prints(&dir, &format!("replay failures {system}"), 0, "1 identical");
-    std::fs::write(dir.path().join("patch.py"), "mode = 'correct'").unwrap();
-    assert_prints(&dir, &format!("replay failures/first.toml {system}"), 0, "two replays agree");
-}
-
-#[test]
 fn system_file_and_its_programs_are_protected_from_mistakes() {
     let dir = write_store("");
     assert_run(&dir, "correct --html verdicts.py", 64, "would overwrite");

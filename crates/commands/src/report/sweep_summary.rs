@@ -122,7 +122,7 @@ impl Report for SweepSummary {
         );
         if self.compared > 0 && self.differing.is_empty() {
             let compared = seeds(self.compared);
-            metric("determinism", format!("{compared} gave the same digest when rerun in another process"));
+            metric("determinism", format!("{compared} gave the same digest when replayed in another process"));
         }
         if self.tally.seeds == 0 {
             metric("result", "inconclusive: no seed ran".into());

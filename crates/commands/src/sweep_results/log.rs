@@ -8,7 +8,7 @@
 
 use schism_core::rng::seed_range::{SeedRange, SeedShard};
 use schism_core::run::{RunOutcome, SimulatorKind};
-use schism_core::scenario::recorded_inputs::RecordedInputs;
+use schism_core::scenario::recorded_inputs::{FileHashes, RecordedInputs};
 use schism_core::scenario::{ScheduleBound, SweepTolerance};
 use schism_core::sweep::REPLACEMENT_OFFSET;
 use schism_core::trace::digest::Digest;
@@ -145,7 +145,12 @@ enum LogLine {
     Log(Box<LogHeader>),
     Outcome(Box<RunOutcome>),
     NoOutcome(AbortedSeed),
-    Inputs(RecordedInputs),
+    Inputs {
+        #[serde(default)]
+        programs: FileHashes,
+        #[serde(default)]
+        files: FileHashes,
+    },
 }
 
 /// The logged result of one seed.
@@ -225,7 +230,7 @@ impl LogLine {
                 let counters = counters.as_object().into_iter().flatten().filter_map(|(_, count)| count.as_u64());
                 counters.chain(counts).chain([outcome.simulated_s as u64]).all(|count| count <= MAX_COUNT)
             }
-            LogLine::NoOutcome(_) | LogLine::Inputs(_) => true,
+            LogLine::NoOutcome(_) | LogLine::Inputs { .. } => true,
         }
     }
 }
@@ -285,12 +290,12 @@ impl ParsedLog {
                     on_entry(aborted.seed, false, line_as_str(&bytes));
                     self.add(aborted.seed, SeedEntry::NoOutcome(aborted));
                 }
-                Ok(LogLine::Inputs(inputs)) => {
+                Ok(LogLine::Inputs { programs, files }) => {
                     let differs = |(path, hash)| self.inputs.programs.get(path).is_some_and(|known| known != hash);
-                    if inputs.programs.iter().any(differs) {
+                    if programs.iter().any(differs) {
                         return Err(LogError::DifferentSweep { line: line_number });
                     }
-                    self.inputs.merge(inputs);
+                    self.inputs.merge(RecordedInputs { programs, files, ..RecordedInputs::default() });
                 }
                 Err(_) if bytes.ends_with(b"\n") => self.unparsable_lines += u64::from(bytes != b"\n"),
                 Err(_) => self.is_truncated = true,

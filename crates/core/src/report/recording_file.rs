@@ -101,6 +101,14 @@ pub fn trace_path(path: &Path) -> PathBuf {
     path.with_extension("trace")
 }
 
+/// Returns `true` if `path` is a file that is neither empty nor a trace of any version.
+pub fn holds_other_data(path: &Path) -> bool {
+    let (name, mut start) = (b"schism-trace", Vec::new());
+    let is_read = path.is_file()
+        && File::open(path).and_then(|file| file.take(name.len() as u64).read_to_end(&mut start)).is_ok();
+    is_read && !name.starts_with(&start)
+}
+
 /// Writes a trace file.
 ///
 /// # Errors

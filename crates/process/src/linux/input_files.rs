@@ -27,6 +27,11 @@ impl Machine {
             .iter()
             .any(|part| GENERATED.iter().any(|name| part.as_encoded_bytes().starts_with(name.as_bytes())));
         self.record_input(resolved, is_in_project && !is_generated);
+        // Python reads the bytecode of a module instead of its source, unless that has changed.
+        if let Some(cache) = resolved.parent().filter(|dir| dir.ends_with("__pycache__")) {
+            let source = format!("{}.py", file_name(resolved).split('.').next().unwrap_or_default());
+            self.record_file(path, &cache.with_file_name(source));
+        }
     }
 
     /// Records an executable. `is_main` is whether it runs in the process that a command has started.

@@ -79,3 +79,33 @@ fn seeds_vary_entropy_and_thread_order_and_expose_a_lost_update() {
     }
     assert!(lines("counter").iter().any(|line| *line != "counter: 60"));
 }
+
+#[test]
+fn program_observes_neither_the_machine_nor_its_own_lookups() {
+    if let Some(path) = rerun_argument() {
+        return print!("{}", Run::new(&[&path, "0"]).output());
+    }
+    let [first, second] = [(); 2].map(|()| Executable::compile("machine.c", &[]));
+    let expected = Run::new(&[&first.path(), "0"]).output();
+    let machine = "/dev/host/0/bin/program, Simulated x86-64-v3 processor, Linux 5.12.0, 4096 files\n";
+    assert!(expected.starts_with(machine), "{expected}");
+    assert_eq!(Run::new(&[&second.path(), "500"]).output(), expected);
+    let elsewhere = ["SCHISM_PATCH_CPUID=1", "prlimit", "--nofile=512:512", "setarch", "--uname-2.6"];
+    let test = "determinism::program_observes_neither_the_machine_nor_its_own_lookups";
+    let output = stdout(&mut rerun(&elsewhere, test, &second.path()));
+    assert!(output.contains(&expected), "{output}\ndiffers from\n{expected}");
+}
+
+#[test]
+fn loop_that_waits_for_a_file_lets_other_processes_run() {
+    let script = "(sleep 0.005; : > $TMPDIR/ready) & until [ -e $TMPDIR/ready ]; do :; done; echo done";
+    assert_eq!(Run::new(&["sh", "-c", script]).output(), "done\n");
+}
+
+#[test]
+fn order_of_a_directory_does_not_depend_on_its_history() {
+    let list = |names: &str| Run::new(&["sh", "-c", &format!("cd $TMPDIR; touch {names}; ls -U")]).output();
+    assert_eq!(list("a b c d e"), list("c e a d b"));
+    // The listing takes several calls.
+    assert_eq!(list("$(seq 3000)").lines().collect::<BTreeSet<_>>().len(), 3000);
+}

@@ -1,7 +1,7 @@
 //! Programs find what they expect of a machine.
 
 use crate::simulation::Run;
-use schism_process::Command;
+use schism_process::{Command, PROJECT_DIR};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
@@ -22,4 +22,27 @@ fn python_of_a_version_manager_runs_without_its_environment() {
     // The first use is during a run, when a new process would inherit the simulator's traps.
     Run { on_line: |host, path| drop(Command::new(path).spawn(host)), ..Run::new(&["echo", &wrapper]) }.output();
     assert_eq!(Run::new(&[&wrapper, "-ISc", "print('started')"]).output(), "started\n");
+}
+
+#[test]
+fn project_has_a_fixed_path_from_which_its_neighbours_are_reachable() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let project = dir.path().join("tests/chaos");
+    fs::create_dir_all(&project).unwrap();
+    fs::write(dir.path().join("config"), "two levels up\n").unwrap();
+    let script = r#"echo "$0"; cd "$(dirname "$0")"; pwd -P; cat ../../config; touch new || echo read-only"#;
+    fs::write(project.join("run.sh"), script).unwrap();
+    let command = Command::new("sh").args([project.join("run.sh").to_str().unwrap()]).project_dir(&project).piped();
+    let output = Run { command, ..Run::new(&["sh"]) }.output();
+    assert!(
+        output.starts_with(&format!("{PROJECT_DIR}/run.sh\n{PROJECT_DIR}\ntwo levels up\nread-only\n")),
+        "{output}"
+    );
+}
+
+#[test]
+fn lowered_resource_limit_is_inherited_and_enforced() {
+    let script = "ulimit -n 4; sh -c 'ulimit -n'; ulimit -n 5 || echo refused; exec 3< /etc/passwd; cat /etc/passwd";
+    let output = Run::new(&["sh", "-c", script]).output();
+    assert!(output.starts_with("4\nrefused\n") && !output.contains("root:"), "{output}");
 }

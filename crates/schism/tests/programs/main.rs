@@ -110,6 +110,7 @@ fn selected_server() -> Server {
     let shell = |script: &str| Program::new("sh").args(["-c", script]);
     server(match std::env::var(CASE_VAR).unwrap().as_str() {
         "no sync" => python_counter(false),
+        "sync" => python_counter(true),
         "signal" => shell("echo first; echo last; kill -SEGV $$"),
         "panic" => rust_program("panics_in_a_thread"),
         "placeholder" => shell("{port}"),
@@ -133,6 +134,12 @@ async fn scripted(cluster: Cluster<Server>) -> Result<(), ClientError> {
 #[schism::test]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn generated() -> Server {
+    selected_server()
+}
+
+#[schism::test(scenario = "tests/programs/power-loss.toml")]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn power_loss() -> Server {
     selected_server()
 }
 
@@ -178,4 +185,31 @@ fn single_seed_shows_labelled_output() {
     let (passed, output) = run("synced_data_survives_a_power_loss", ("SCHISM_SEED", "0"));
     let line = output.lines().find(|line| line.starts_with("[n2 0.")).unwrap_or_default();
     assert!(passed && line.ends_with(" s] serving with { n2 is 2 of n1=10.0.0.1,n2=10.0.0.2 }"), "{output}");
+}
+
+#[test]
+fn vanished_failure_does_not_pass_with_the_same_executable_and_programs() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let file = dir.path().join("recording.toml");
+    let run = |case, (variable, value): (&str, &str)| {
+        let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+        command.args(["--include-ignored", "--nocapture", "--exact", "power_loss"]).env_remove("SCHISM_SEEDS");
+        let output = command.env(CASE_VAR, case).env("SCHISM_SHRINK", "20").env(variable, value).output().unwrap();
+        (
+            output.status.success(),
+            String::from_utf8(output.stderr).unwrap().split_whitespace().collect::<Vec<_>>().join(" "),
+        )
+    };
+    let (_, report) = run("no sync", ("SCHISM_SEED", "0"));
+    let saved = report.split_once("SCHISM_REPLAY=").expect(&report).1.split(' ').next().unwrap();
+    let recording = std::fs::read_to_string(saved).unwrap();
+    let replay = |case, text: &str| {
+        std::fs::write(&file, text).unwrap();
+        run(case, ("SCHISM_REPLAY", file.to_str().unwrap()))
+    };
+    let (passed, report) = replay("sync", &recording);
+    assert!(!passed && report.contains("no recorded file of the system has changed"), "{report}");
+    let hash = &recording.split_once("test_executable = \"").unwrap().1[..32];
+    let (passed, report) = replay("sync", &recording.replace(hash, &"0".repeat(32)));
+    assert!(passed && report.contains("20 of 20 other schedules passed"), "{report}");
 }
