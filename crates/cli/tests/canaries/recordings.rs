@@ -16,7 +16,7 @@ const KINDS: &[&str] =
 fn scenarios() -> impl Strategy<Value = String> {
     let patterns = subsequence(&["random_sequence", "power_loss_during_write", "crash_during_request"], 0..=2);
     let simulator = prop_oneof![Just("fast"), Just("turmoil")];
-    (subsequence(KINDS, 1..=4), patterns, simulator, 0..4).prop_map(|(kinds, patterns, simulator, faults)| {
+    (subsequence(KINDS, 1..=4), patterns, simulator, 1..4).prop_map(|(kinds, patterns, simulator, faults)| {
         format!(
             r#"version = 1
             name = "generated"

@@ -44,8 +44,8 @@ fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
     let replay = format!("replay small.toml {SYSTEM}");
     assert_prints(&dir, &replay, 1, "identical: all events");
     edit(&dir, "store/fake_store.py", "and True", "and False");
-    let output = assert_prints(&dir, &replay, 0, "store/fake_store.py differs from the recorded program");
-    assert!(!output.contains("not deterministic") && output.matches("recorded program").count() == 1, "{output}");
+    let output = assert_prints(&dir, &replay, 0, "store/fake_store.py differs from the recorded file");
+    assert!(!output.contains("not deterministic") && output.matches("recorded file").count() == 1, "{output}");
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn sweep_is_resumed_only_with_the_same_files() {
     let sweep = |seeds| format!("sweep one.toml --system project/system.toml --seeds {seeds} --out log.jsonl --resume");
     assert_prints(&dir, &sweep(1), 0, "1 seed");
     assert_prints(&dir, &sweep(2), 0, "2 seeds");
-    assert_prints(&dir, "merge log.jsonl --out log.jsonl.merged", 0, "2 seeds");
+    assert_prints(&dir, "sweep merge log.jsonl --out log.jsonl.merged", 0, "2 seeds");
     std::fs::rename(dir.path().join("log.jsonl.merged"), dir.path().join("log.jsonl")).unwrap();
     let log = || std::fs::read(dir.path().join("log.jsonl")).unwrap();
     let before = log();

@@ -47,7 +47,7 @@ fn only_harmless_devices_and_no_named_pipes_can_be_opened() {
         "ls /dev; echo > /dev/null && echo null; ln -s {fifo} link; for f in {fifo} link; do (: <> $f) 2> /dev/null || echo refused; done"
     );
     let output = Run::new(&["sh", "-c", &script]).try_output().unwrap().replace("fuse\n", "");
-    let expected = "fd full null random shm stderr stdin stdout urandom zero null refused refused";
+    let expected = "fd full host null random shm stderr stdin stdout urandom zero null refused refused";
     assert_eq!(Vec::from_iter(output.split_whitespace()).join(" "), expected);
 }
 

@@ -225,7 +225,7 @@ impl TestDriver {
         let mut result = run(&scenario, capture)?;
         let failure =
             scenario.explicit.as_ref().filter(|explicit| explicit.verdict.verdict == Verdict::Violation.name());
-        if let Some(recorded) = failure.filter(|_| result.failed.is_empty()) {
+        if failure.is_some() && result.failed.is_empty() {
             let schedules = OtherSchedules::search(&scenario, |candidate, _| {
                 let other = run(candidate, CaptureOptions::default())?;
                 let verdict = other.verdict();
@@ -234,35 +234,36 @@ impl TestDriver {
                 }
                 Ok(verdict)
             })?;
-            failure_report::print_note(self.settings(), &format!("{} no longer fails; {schedules}", file.display()));
-            if result.failed.is_empty() {
-                self.check_fix(file, recorded, &result)?;
-            }
+            eprintln!(
+                "{}: the replay of {} has no violation; {schedules}",
+                self.settings().libtest_name(),
+                file.display()
+            );
         }
-        if result.failed.is_empty() {
-            return Ok(());
+        if !result.failed.is_empty() {
+            return Err(TestFailure::Violation(Box::new(FailingRun { origin, result, minimized: None, saved: None })));
         }
-        Err(TestFailure::Violation(Box::new(FailingRun { origin, result, minimized: None, saved: None })))
+        let other_leader = result.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::RequiredLeader);
+        let other_leader = other_leader.filter(|_| !self.settings().allows_inconclusive());
+        let unchanged = failure.and_then(|recorded| self.describe_unchanged(recorded, &result));
+        match other_leader.map(|reason| reason.message.clone()).or(unchanged) {
+            Some(reason) => Err(TestFailure::Harness(format!("{} is inconclusive: {reason}", file.display()))),
+            None => Ok(()),
+        }
     }
 
-    /// Checks that a change of the system can explain why the replay of a recorded failure has none.
-    fn check_fix(&self, file: &Path, recorded: &ExplicitRun, replayed: &RunResult) -> Result<(), TestFailure> {
-        let inconclusive =
-            |reason: &str| Err(TestFailure::Harness(format!("{} is inconclusive: {reason}", file.display())));
-        let other_leader =
-            replayed.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::RequiredLeader);
-        if let Some(reason) = other_leader.filter(|_| !self.settings().allows_inconclusive()) {
-            return inconclusive(&reason.message);
-        }
+    /// Explains why a replay without the recorded failure is inconclusive, unless the system has changed.
+    fn describe_unchanged(&self, recorded: &ExplicitRun, replayed: &RunResult) -> Option<String> {
         let changes = recorded.inputs.compare(&(&replayed.inputs).into());
         // The test's own code is part of the system. It is the only explanation if all other inputs are the same.
         let is_rebuilt =
             recorded.inputs.test_executable.is_none() || recorded.inputs.test_executable != hash_executable();
-        if changes.has_system_changed || is_rebuilt && changes.descriptions.is_empty() {
-            return Ok(());
+        let is_other_test = recorded.system != self.settings().qualified_name();
+        if is_other_test || changes.has_system_changed || is_rebuilt && changes.descriptions.is_empty() {
+            return None;
         }
         let differences = String::from_iter(changes.descriptions.iter().take(3).map(|change| format!("; {change}")));
-        inconclusive(&format!(
+        Some(format!(
             "the failure did not recur, but no recorded file of the system has changed{differences}. If the fix is \
              elsewhere, such as in a library, delete the recording"
         ))
