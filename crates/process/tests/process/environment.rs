@@ -42,7 +42,8 @@ fn project_has_a_fixed_path_from_which_its_neighbours_are_reachable() {
 
 #[test]
 fn lowered_resource_limit_is_inherited_and_enforced() {
-    let script = "ulimit -n 8; sh -c 'ulimit -n'; ulimit -n 9 || echo refused; (exec 8< /etc/passwd) || echo full";
+    let script = "ulimit -n 8; sh -c 'ulimit -n'; ulimit -n 9 || echo refused; \
+        paste /dev/null /dev/null /dev/null /dev/null /dev/null /dev/null || echo full";
     let output = Run::new(&["sh", "-c", script]).output();
     assert!(output.starts_with("8\nrefused\nfull\n"), "{output}");
 }
