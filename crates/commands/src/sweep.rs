@@ -278,8 +278,7 @@ impl SweepState<'_> {
     ) -> Result<SweepControl, CliError> {
         let result = self.explain_abort(seed, result)?;
         if let Some(log) = &mut self.log {
-            result.iter().for_each(|completed| log.append_inputs(completed.inputs.clone()));
-            log.append(seed, result.as_ref().map(|completed| completed.line.as_str()));
+            log.append(seed, &result);
         }
         let (entry, recording, determinism) = match result {
             Ok(CompletedSeed { outcome, recording, determinism, .. }) => {

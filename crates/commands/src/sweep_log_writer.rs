@@ -1,6 +1,7 @@
 //! Writes the log of `sweep --out`. Each seed is appended as it finishes, and the file is sorted by seed at the end.
 
 use super::exit_status::CliError;
+use super::seed_runner::CompletedSeed;
 use super::warn::warn;
 use crate::sweep_results::log::{AbortedSeed, LogHeader, MAX_LINE_BYTES, ParsedLog};
 use schism_core::report::atomic_file::{add_path_to_error, write_atomic};
@@ -108,23 +109,24 @@ impl LogWriter {
         }
     }
 
-    /// Appends the files that a seed has read, unless the log lists them already.
-    pub(crate) fn append_inputs(&mut self, inputs: RecordedInputs) {
+    /// Writes the files that a seed has read, unless the log lists them already.
+    fn write_inputs(&mut self, inputs: RecordedInputs) -> io::Result<()> {
         let new = self.inputs.merge(inputs);
-        if new != RecordedInputs::default() {
-            self.is_in_order &= self.last_seed.is_none();
-            self.has_failed |= self.write(&json_lines::to_json_line("inputs", new)).is_err();
+        if new == RecordedInputs::default() {
+            return Ok(());
         }
+        self.is_in_order &= self.last_seed.is_none();
+        self.write(&json_lines::to_json_line("inputs", new))
     }
 
-    /// Appends a seed's outcome line, or the reason why it has no outcome.
-    pub(crate) fn append(&mut self, seed: u64, line: Result<&str, &AbortedSeed>) {
-        self.is_in_order &= self.last_seed.is_none_or(|last| last < seed);
-        self.last_seed = Some(seed);
-        let written = match line {
-            Ok(line) => self.write(line),
+    /// Appends a seed's inputs and outcome, or the reason why it has no outcome.
+    pub(crate) fn append(&mut self, seed: u64, result: &Result<CompletedSeed, AbortedSeed>) {
+        let written = match result {
+            Ok(completed) => self.write_inputs(completed.inputs.clone()).and_then(|()| self.write(&completed.line)),
             Err(aborted) => self.write(&json_lines::to_json_line("no_outcome", aborted)),
         };
+        self.is_in_order &= self.last_seed.is_none_or(|last| last < seed);
+        self.last_seed = Some(seed);
         if let Err(error) = written
             && !std::mem::replace(&mut self.has_failed, true)
         {
