@@ -99,10 +99,8 @@ fn replay_file(
     };
     let replay = Replay { file: &name, scenario: &scenario, recorded: explicit, trace, system, options };
     let (mut entry, replayed) = replay.run()?;
-    let (expected, actual) = (
-        summarize_verdict(&explicit.verdict),
-        summarize_verdict(&replayed.to_recording().explicit.expect("a recording should have an explicit run").verdict),
-    );
+    let (expected, actual) =
+        (summarize_verdict(&explicit.verdict), summarize_verdict(&replayed.outcome.to_recorded_verdict()));
     entry.reason = match entry.result {
         ReplayStatus::Identical => return Ok((entry, replayed)),
         ReplayStatus::Diverged => Some(format!("the verdict is as recorded ({expected}), but the digest differs")),

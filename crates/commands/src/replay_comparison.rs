@@ -5,7 +5,7 @@ use super::recording_files::build_id;
 use crate::report::replay_result::{ReplayEntry, ReplayStatus};
 use schism_core::report::recording_file::RecordedTrace;
 use schism_core::run::{
-    CompletedRun, InconclusiveReason, OtherSchedules, RunError, RunOptions, System, UnmetRequirement, Verdict, run,
+    CompletedRun, InconclusiveReason, OtherSchedules, RunOptions, System, UnmetRequirement, Verdict, run,
 };
 use schism_core::scenario::system_names::split_parameters;
 use schism_core::scenario::{ExplicitRun, Scenario, is_system_file};
@@ -41,7 +41,7 @@ impl Replay<'_> {
     /// that fails instead of the replay.
     pub(crate) fn run(self) -> Result<(ReplayEntry, CompletedRun), CliError> {
         let Replay { file, scenario, recorded, trace, system, options } = self;
-        let mut replayed = run(scenario, system, recorded.seed, options)?;
+        let replayed = run(scenario, system, recorded.seed, options)?;
         let mut entry = ReplayEntry::new(file, recorded, &replayed.outcome);
         entry.same_build = trace.as_ref().map(|trace| trace.build == build_id());
         if entry.result == ReplayStatus::Identical {
@@ -61,21 +61,16 @@ impl Replay<'_> {
                 None => entry.same_build != Some(true),
             };
         }
-        if recorded.verdict.verdict != Verdict::Violation.name() || replayed.outcome.verdict == Verdict::Violation {
+        if !recorded.verdict.is_violation() || replayed.outcome.verdict == Verdict::Violation {
             return Ok((entry, replayed));
         }
-        let schedules = OtherSchedules::search(scenario, |candidate, seed| {
-            let other = run(candidate, system, seed, options)?;
-            let verdict = other.outcome.verdict;
-            if verdict == Verdict::Violation {
-                replayed = other;
-            }
-            Ok::<_, RunError>(verdict)
-        })?;
+        let run_other = |candidate: &Scenario, seed| run(candidate, system, seed, options);
+        let (schedules, failing) = OtherSchedules::search(scenario, run_other, |other| other.outcome.verdict)?;
+        let mut replayed = failing.unwrap_or(replayed);
         if replayed.outcome.verdict == Verdict::Pass && !has_system_changed {
             replayed.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::Reproduction, NOT_A_FIX.into()));
         }
-        let result = ReplayEntry::new(file, recorded, &replayed.outcome).result;
+        let result = ReplayStatus::new(&recorded.verdict, &replayed.outcome);
         Ok((ReplayEntry { result, other_schedules: Some(schedules), ..entry }, replayed))
     }
 }

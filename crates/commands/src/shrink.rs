@@ -13,7 +13,7 @@ use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg, reco
 use crate::report::shrink_result::{ShrinkReport, explicit_run};
 use clap::Args;
 use schism_core::report::recording_file;
-use schism_core::run::{RunError, System, Verdict, run};
+use schism_core::run::{RunError, System, run};
 use schism_core::scenario::{Scenario, is_system_file};
 use schism_core::shrink::{
     FailedCheck, InProcessOracle, PANIC_CHECK, SLOW_BUDGET_RUNS, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult,
@@ -89,7 +89,7 @@ impl ShrinkArgs {
             result => result.unwrap_or_else(TrialResult::from),
         };
         let Some(check) = self.check_to_preserve(&first)? else {
-            let was_violation = explicit_run(&recorded).verdict.verdict == Verdict::Violation.name();
+            let was_violation = explicit_run(&recorded).verdict.is_violation();
             let help = if was_violation { "; `replay` names what has changed, and tries other schedules" } else { "" };
             let note = format!("nothing to shrink: the run {}{help}", first.verdict);
             terminal.print_note(&wrap_text(&note, LINE_WIDTH, 2))?;

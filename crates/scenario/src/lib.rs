@@ -453,6 +453,13 @@ pub struct RecordedVerdict {
     pub digest: Digest,
 }
 
+impl RecordedVerdict {
+    /// Returns `true` if the recorded run had a violation.
+    pub fn is_violation(&self) -> bool {
+        self.verdict == "violation"
+    }
+}
+
 impl Scenario {
     /// Returns the simulator to run on. The default is turmoil, or `fast` for a recording.
     pub fn simulator(&self) -> SimulatorKind {

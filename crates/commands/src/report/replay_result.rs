@@ -31,7 +31,7 @@ pub(crate) enum ReplayStatus {
 impl ReplayStatus {
     /// Classifies a replay. Additional failed checks do not count as a different violation, because a newer version may
     /// run more checks.
-    fn new(recorded: &RecordedVerdict, replayed: &RunOutcome) -> ReplayStatus {
+    pub(crate) fn new(recorded: &RecordedVerdict, replayed: &RunOutcome) -> ReplayStatus {
         let failed = replayed.failed_checks();
         let is_reproduced = !recorded.checks.is_empty() && recorded.checks.iter().all(|check| failed.contains(check));
         match replayed.verdict {

@@ -23,25 +23,28 @@ pub struct OtherSchedules {
 
 impl OtherSchedules {
     /// Calls `run` with a copy of `recording` and its seed, for one new seed after another, until one fails.
+    /// Returns the results, and the failing run if there is one.
     ///
     /// # Errors
     /// Returns the first error of `run`.
-    pub fn search<E>(
+    pub fn search<T, E>(
         recording: &Scenario,
-        mut run: impl FnMut(&Scenario, u64) -> Result<Verdict, E>,
-    ) -> Result<OtherSchedules, E> {
+        mut run: impl FnMut(&Scenario, u64) -> Result<T, E>,
+        verdict: impl Fn(&T) -> Verdict,
+    ) -> Result<(OtherSchedules, Option<T>), E> {
         let (mut results, mut candidate) = (OtherSchedules::default(), recording.clone());
         for _ in 0..SCHEDULES {
             let Some(explicit) = &mut candidate.explicit else { break };
             explicit.seed = explicit.seed.wrapping_add(1);
             let seed = explicit.seed;
-            match run(&candidate, seed)? {
+            let other = run(&candidate, seed)?;
+            match verdict(&other) {
                 Verdict::Pass => results.passed += 1,
                 Verdict::Inconclusive => results.inconclusive += 1,
-                Verdict::Violation => return Ok(OtherSchedules { failing_seed: Some(seed), ..results }),
+                Verdict::Violation => return Ok((OtherSchedules { failing_seed: Some(seed), ..results }, Some(other))),
             }
         }
-        Ok(results)
+        Ok((results, None))
     }
 }
 

@@ -75,11 +75,7 @@ impl CompletedRun {
             schedule: self.plan.faults().to_vec(),
             script: self.recorded_script(),
             message_faults: Some(self.message_faults.clone()),
-            verdict: RecordedVerdict {
-                verdict: outcome.verdict.name().to_owned(),
-                checks: outcome.failed_checks(),
-                digest: outcome.digest,
-            },
+            verdict: outcome.to_recorded_verdict(),
             leaders: leaders.filter(|leaders| leaders.iter().any(|leader| !leader.is_empty())).unwrap_or_default(),
             inputs: (&self.inputs).into(),
         };
@@ -349,6 +345,11 @@ impl RunOutcome {
     pub fn failed_checks(&self) -> Vec<String> {
         let names: std::collections::BTreeSet<_> = self.violations.iter().map(|violation| violation.check).collect();
         names.into_iter().map(|name| name.name().to_owned()).collect()
+    }
+
+    /// Returns the result as a recording stores it.
+    pub fn to_recorded_verdict(&self) -> RecordedVerdict {
+        RecordedVerdict { verdict: self.verdict.name().to_owned(), checks: self.failed_checks(), digest: self.digest }
     }
 
     /// Returns `true` if `check` failed.

@@ -115,7 +115,8 @@ impl RunResult {
             measurement: capture.measures.then(|| Measurement::from(&run)),
             ..RunResult::default()
         };
-        let requested = capture.trace.then(|| run.to_recording());
+        // The trial has the recording of a run that fails.
+        let requested = (capture.trace && run.outcome.violations.is_empty()).then(|| run.to_recording());
         let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
         let explicit = explicit.or(requested).map(|explicit| explicit.to_toml());
         RunResult { failed, at_ns, simulated_ms, explicit, ..partial }

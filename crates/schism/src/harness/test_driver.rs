@@ -223,17 +223,11 @@ impl TestDriver {
             self.runner.run(RunInput::Explicit(scenario), capture).map_err(TestFailure::Harness)
         };
         let mut result = run(&scenario, capture)?;
-        let failure =
-            scenario.explicit.as_ref().filter(|explicit| explicit.verdict.verdict == Verdict::Violation.name());
+        let failure = scenario.explicit.as_ref().filter(|explicit| explicit.verdict.is_violation());
         if failure.is_some() && result.failed.is_empty() {
-            let schedules = OtherSchedules::search(&scenario, |candidate, _| {
-                let other = run(candidate, CaptureOptions::default())?;
-                let verdict = other.verdict();
-                if verdict == Verdict::Violation {
-                    result = other;
-                }
-                Ok(verdict)
-            })?;
+            let run_other = |candidate: &Scenario, _| run(candidate, CaptureOptions::default());
+            let (schedules, failing) = OtherSchedules::search(&scenario, run_other, RunResult::verdict)?;
+            result = failing.unwrap_or(result);
             eprintln!(
                 "{}: the replay of {} has no violation; {schedules}",
                 self.settings().libtest_name(),

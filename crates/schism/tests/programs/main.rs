@@ -143,10 +143,10 @@ fn power_loss() -> Server {
     selected_server()
 }
 
-/// Runs `test` with the given environment variable, and returns whether it passed and what it printed.
-fn run(test: &str, (variable, value): (&str, &str)) -> (bool, String) {
+/// Runs `test` with the given environment variables, and returns whether it passed and what it printed.
+fn run(test: &str, variables: &[(&str, &str)]) -> (bool, String) {
     let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-    command.args(["--include-ignored", "--nocapture", "--exact", test]).env(variable, value);
+    command.args(["--include-ignored", "--nocapture", "--exact", test]).envs(variables.iter().copied());
     let output = command.env_remove("SCHISM_SEEDS").output().unwrap();
     (output.status.success(), String::from_utf8(output.stderr).unwrap())
 }
@@ -158,7 +158,7 @@ fn failures_of_a_program_are_reported() {
         ("signal", "panic", "(SIGSEGV); its last output:\n    first\n    last"),
         ("panic", "panic", "\n    lost the lease\n"),
     ] {
-        let (passed, report) = run("scripted", (CASE_VAR, case));
+        let (passed, report) = run("scripted", &[(CASE_VAR, case)]);
         assert!(!passed && report.contains(&format!("failed with seed 0 (1 of 1): {check}")), "{report}");
         assert!(report.contains(evidence), "{report}");
     }
@@ -173,7 +173,7 @@ fn limits_are_not_verdicts() {
         ("generated", "thread", "used host.data_dir() of n1, so the run cannot be repeated"),
         ("scripted", "varies", "this is a limit of the simulator, not a failure of the service"),
     ] {
-        let (passed, report) = run(test, (CASE_VAR, case));
+        let (passed, report) = run(test, &[(CASE_VAR, case)]);
         let report = report.replace('\n', " ");
         assert!(!passed && report.starts_with(&format!("{test} could not be run")), "{report}");
         assert!(report.contains(reason), "{report}");
@@ -182,7 +182,7 @@ fn limits_are_not_verdicts() {
 
 #[test]
 fn single_seed_shows_labelled_output() {
-    let (passed, output) = run("synced_data_survives_a_power_loss", ("SCHISM_SEED", "0"));
+    let (passed, output) = run("synced_data_survives_a_power_loss", &[("SCHISM_SEED", "0")]);
     let line = output.lines().find(|line| line.starts_with("[n2 0.")).unwrap_or_default();
     assert!(passed && line.ends_with(" s] serving with { n2 is 2 of n1=10.0.0.1,n2=10.0.0.2 }"), "{output}");
 }
@@ -191,14 +191,9 @@ fn single_seed_shows_labelled_output() {
 fn vanished_failure_does_not_pass_with_the_same_executable_and_programs() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let file = dir.path().join("recording.toml");
-    let run = |case, (variable, value): (&str, &str)| {
-        let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-        command.args(["--include-ignored", "--nocapture", "--exact", "power_loss"]).env_remove("SCHISM_SEEDS");
-        let output = command.env(CASE_VAR, case).env("SCHISM_SHRINK", "20").env(variable, value).output().unwrap();
-        (
-            output.status.success(),
-            String::from_utf8(output.stderr).unwrap().split_whitespace().collect::<Vec<_>>().join(" "),
-        )
+    let run = |case, variable: (&str, &str)| {
+        let (passed, report) = run("power_loss", &[(CASE_VAR, case), ("SCHISM_SHRINK", "20"), variable]);
+        (passed, report.split_whitespace().collect::<Vec<_>>().join(" "))
     };
     let (_, report) = run("no sync", ("SCHISM_SEED", "0"));
     let saved = report.split_once("SCHISM_REPLAY=").expect(&report).1.split(' ').next().unwrap();

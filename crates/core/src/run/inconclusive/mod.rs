@@ -75,7 +75,7 @@ pub(super) fn find_reasons(
     );
     // A recorded violation is replayed only to see whether it recurs. A minimized recording may contain just one or two
     // operations.
-    let is_replay = scenario.explicit.as_ref().is_some_and(|explicit| explicit.verdict.verdict == "violation");
+    let is_replay = scenario.explicit.as_ref().is_some_and(|explicit| explicit.verdict.is_violation());
     let script = if is_replay { &[][..] } else { input.required_operations() };
     let params = too_few_acks::AckRequirements {
         planned: script.len(),
