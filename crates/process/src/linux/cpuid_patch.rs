@@ -83,6 +83,7 @@ fn find_instructions(file: &[u8]) -> Option<Vec<u64>> {
         let code = file.get(function.clone())?;
         if code.windows(2).any(|bytes| bytes == CPUID) {
             let instructions = Decoder::with_ip(64, code, function.start as u64, DecoderOptions::NONE).into_iter();
+            // What follows an invalid instruction may be data, which must not be changed.
             let valid = instructions.take_while(|found| !found.is_invalid());
             offsets
                 .extend(valid.filter(|found| found.code() == Code::Cpuid && found.len() == 2).map(|found| found.ip()));

@@ -1,9 +1,9 @@
 //! The namespaces and mounts of a host.
 //!
 //! A sandbox gives programs the same process IDs, paths and limits in every run, a read-only view of the machine's
-//! files, only harmless devices, and no network. Its first process never runs code of its own: the simulator injects system calls into it to
-//! mount file systems and to start programs. When that process dies, the kernel kills the others and removes the
-//! mounts. It dies with the simulator's thread (`PTRACE_O_EXITKILL`).
+//! files, only harmless devices, and no network. Its first process never runs code of its own: the simulator injects
+//! system calls into it to mount file systems and to start programs. When that process dies, the kernel kills the
+//! others and removes the mounts. It dies with the simulator's thread (`PTRACE_O_EXITKILL`).
 
 use super::hardware::{CPU_COUNT, enforced_limit};
 use super::injector::Arg::{Bytes, Int, Str, Strings};
@@ -187,6 +187,13 @@ impl Sandbox {
 
     /// Creates the links of `paths` and mounts its project directory, unless an earlier command has done so.
     pub(super) fn provide(&self, paths: &FixedPaths) -> io::Result<()> {
+        let remount = |flags| self.mount("", FIXED_ROOT, libc::MS_REMOUNT | libc::MS_BIND | flags, "");
+        remount(0)?;
+        let created = self.create_fixed_paths(paths);
+        remount(libc::MS_RDONLY).and(created)
+    }
+
+    fn create_fixed_paths(&self, paths: &FixedPaths) -> io::Result<()> {
         let link = |path: &Path, target: &Path| {
             let path = self.outside_path(&path.to_string_lossy());
             path.parent().map_or(Ok(()), fs::create_dir_all)?;

@@ -30,7 +30,8 @@ fn project_has_a_fixed_path_from_which_its_neighbours_are_reachable() {
     let project = dir.path().join("tests/chaos");
     fs::create_dir_all(&project).unwrap();
     fs::write(dir.path().join("config"), "two levels up\n").unwrap();
-    let script = r#"echo "$0"; cd "$(dirname "$0")"; pwd -P; cat ../../config; touch new || echo read-only"#;
+    let script =
+        r#"echo "$0"; cd "$(dirname "$0")"; pwd -P; cat ../../config; touch new || touch ../new || echo read-only"#;
     fs::write(project.join("run.sh"), script).unwrap();
     let command = Command::new("sh").args([project.join("run.sh").to_str().unwrap()]).project_dir(&project).piped();
     let output = Run { command, ..Run::new(&["sh"]) }.output();
