@@ -3,11 +3,10 @@
 use super::exit_status::CliError;
 use super::terminal::Terminal;
 use schism_core::report::recording_file::{self, RecordedTrace};
-use schism_core::rng;
 use schism_core::run::{CompletedRun, SimulatorKind};
+use schism_core::scenario::recorded_inputs::hash_file;
 use schism_core::scenario::{ExplicitRun, Scenario, is_system_file};
 use schism_viewer::{command_name, shell_quote};
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -21,20 +20,9 @@ const REGRESSIONS_DIR: &str = "sims/regressions";
 pub(crate) fn build_id() -> &'static str {
     static BUILD: OnceLock<String> = OnceLock::new();
     BUILD.get_or_init(|| {
-        let hash = std::env::current_exe().and_then(|path| hash_file(&path)).unwrap_or_default();
+        let hash = std::env::current_exe().ok().and_then(|path| hash_file(&path)).map_or(0, |hash| hash.0 as u64);
         format!("{}-{hash:016x}", env!("CARGO_PKG_VERSION"))
     })
-}
-
-/// Hashes a file in chunks. The executable is larger than the memory of most runs.
-fn hash_file(path: &Path) -> io::Result<u64> {
-    const CHUNK_BYTES: u64 = 1 << 18;
-    let (file, mut chunk, mut hash) = (std::fs::File::open(path)?, Vec::new(), 0);
-    while (&file).take(CHUNK_BYTES).read_to_end(&mut chunk)? > 0 {
-        hash = rng::hash_bytes(hash, &chunk);
-        chunk.clear();
-    }
-    Ok(hash)
 }
 
 /// Writes a recording and its trace to the default directory, and returns the recording's path.

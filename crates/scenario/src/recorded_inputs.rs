@@ -122,7 +122,7 @@ pub fn hash_file(path: &Path) -> Option<Digest> {
     let key = (path.to_owned(), path.metadata().ok().filter(|metadata| metadata.is_file())?.modified().ok()?);
     let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     if !cache.contains_key(&key) {
-        cache.insert(key.clone(), digest::compute_bytes(&std::fs::read(path).ok()?));
+        cache.insert(key.clone(), digest::compute_file(path).ok()?);
     }
     Some(cache[&key])
 }

@@ -6,6 +6,9 @@
 use super::postcard_encoding;
 use serde::{Serialize, de};
 use std::fmt;
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::path::Path;
 use xxhash_rust::xxh3::Xxh3;
 
 /// A 128-bit digest, displayed as 32 hexadecimal digits.
@@ -83,8 +86,14 @@ impl DigestHasher {
 }
 
 /// Returns the digest of the contents of a file, as `xxh128sum` prints it.
-pub fn compute_bytes(bytes: &[u8]) -> Digest {
-    Digest(xxhash_rust::xxh3::xxh3_128(bytes))
+///
+/// # Errors
+/// Returns an error if the file cannot be read.
+pub fn compute_file(path: &Path) -> io::Result<Digest> {
+    // An executable can be larger than the memory of a whole run, so it is not read at once.
+    let mut hasher = Xxh3::new();
+    io::copy(&mut BufReader::with_capacity(1 << 18, File::open(path)?), &mut hasher)?;
+    Ok(Digest(hasher.digest128()))
 }
 
 /// Returns the digest of a single value.
