@@ -84,6 +84,12 @@ fn node_program() {
     assert_system_replays(4, &format!("nodes:python3 -BES '{DIR}/node.py' None"));
 }
 
+#[test]
+fn maelstrom_program() {
+    let program = format!("{DIR}/../../../node-protocol/tests/nodes/gossip.py");
+    assert_system_replays(3, &format!("maelstrom/broadcast:python3 -BES '{program}'"));
+}
+
 /// The server exits after a disk error, which a pattern can observe in the same millisecond.
 #[test]
 fn system_file() {

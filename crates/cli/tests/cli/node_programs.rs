@@ -46,6 +46,24 @@ fn unsupported_workload_is_a_usage_error_that_mentions_maelstrom() {
     }
 }
 
+#[test]
+fn replay_and_resume_notice_a_changed_program() {
+    let dir = TestDir::new();
+    dir.write("one.toml", include_str!("../../../node-protocol/tests/nodes/one-node.toml"));
+    std::fs::copy(example_path("python/node.py"), dir.path("node.py")).unwrap();
+    let (program, correct) = (include_str!("../../../../examples/nodes/python/echo.py"), r#"message["body"]["echo"]"#);
+    let run = |echo: &str, arguments, exit_code, expected| {
+        dir.write("echo.py", &program.replace(correct, echo));
+        let output = run_with_system(&dir, arguments, "nodes/echo:python3 echo.py", exit_code);
+        assert!(output.contains(expected), "{output}");
+    };
+    run("'wrong'", "run one.toml --out run.toml", 1, "violation");
+    run(correct, "replay run.toml", 0, "20 of 20 other schedules passed");
+    run(correct, "sweep one.toml --seeds 1 --out log.jsonl", 0, "1 seed");
+    run("'wrong'", "sweep one.toml --seeds 2 --out log.jsonl --resume", 65, "echo.py");
+    run(&format!("{correct}, at=__import__('time').time_ns()"), "replay run.toml", 70, "echo.py differs");
+}
+
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod maelstrom {
     use super::*;
