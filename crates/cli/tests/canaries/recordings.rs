@@ -12,6 +12,26 @@ const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries");
 const KINDS: &[&str] =
     &["partition", "latency", "hold", "messages", "crash", "pause", "clock", "power_loss", "disk_errors", "slow_disk"];
 
+/// A disk fault ends the process in the millisecond of an event for which a sequence may be waiting. If the sequence
+/// took its next step at once, about one run in ten would differ from its replay.
+const DISK_FAULT_SEQUENCES: &str = r#"
+version = 1
+name = "sequences"
+title = "Random sequences of disk faults"
+sim = "fast"
+sites = [{ name = "here", nodes = 1, clients = 3 }]
+timing = { duration_ms = 15000, heartbeat_ms = 20, election_min_ms = 60, election_max_ms = 120 }
+workload = { operations = 150, start_ms = 0 }
+[nemesis]
+faults = 0
+start_ms = 200
+until_ms = 14000
+min_ms = 1
+max_ms = 500
+kinds = ["power_loss", "disk_errors"]
+patterns = ["random_sequence"]
+"#;
+
 /// Returns short scenarios with generated faults, triggered faults and patterns.
 fn scenarios() -> impl Strategy<Value = String> {
     let patterns = subsequence(&["random_sequence", "power_loss_during_write", "crash_during_request"], 0..=2);
@@ -40,10 +60,10 @@ fn scenarios() -> impl Strategy<Value = String> {
 }
 
 /// Checks `cases` generated runs of the system that `create` returns. `PROPTEST_CASES` overrides the number.
-fn assert_replays(cases: u32, create: impl Fn(&Scenario, u64) -> RunTarget) {
+fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: impl Fn(&Scenario, u64) -> RunTarget) {
     let config = ProptestConfig { cases, rng_seed: RngSeed::Fixed(0), max_shrink_iters: 20, ..Default::default() };
     let config = ProptestConfig { failure_persistence: None, ..contextualize_config(config) };
-    let result = TestRunner::new(config).run(&(scenarios(), 0..1_000_000u64), |(text, seed)| {
+    let result = TestRunner::new(config).run(&(scenarios, 0..1_000_000u64), |(text, seed)| {
         let run = |text: &str| {
             let scenario = Scenario::parse("generated", text).unwrap();
             run_target(&scenario, &create(&scenario, seed), seed, &RunOptions::default()).unwrap()
@@ -57,7 +77,8 @@ fn assert_replays(cases: u32, create: impl Fn(&Scenario, u64) -> RunTarget) {
     result.unwrap_or_else(|error| panic!("{error}"));
 }
 
-fn assert_system_replays(cases: u32, name: &str) {
+/// Returns the function that creates the system called `name`.
+fn system(name: &str) -> impl Fn(&Scenario, u64) -> RunTarget {
     static REGISTRATION: Once = Once::new();
     REGISTRATION.call_once(|| {
         schism_engines::systems::register_systems();
@@ -65,38 +86,42 @@ fn assert_system_replays(cases: u32, name: &str) {
         schism_system_file::register_systems();
     });
     let system = System::from_trusted_name(name).unwrap();
-    assert_replays(cases, |scenario, seed| create_target(scenario, system, seed));
+    move |scenario, seed| create_target(scenario, system, seed)
 }
 
 #[test]
 fn built_in_systems() {
-    assert_system_replays(30, "raft");
-    assert_system_replays(30, "dual-primary");
+    assert_replays(30, scenarios(), system("raft"));
+    assert_replays(30, scenarios(), system("dual-primary"));
+}
+
+#[test]
+fn sequences_that_react_to_the_end_of_a_process() {
+    assert_replays(50, Just(DISK_FAULT_SEQUENCES.to_owned()), system("raft"));
 }
 
 #[test]
 fn service_in_process() {
-    assert_replays(20, |scenario, _| service::create(scenario, Model::KeyValue, Defect::None));
+    assert_replays(20, scenarios(), |scenario, _| service::create(scenario, Model::KeyValue, Defect::None));
 }
 
 #[test]
 fn node_program() {
-    assert_system_replays(4, &format!("nodes:python3 -BES '{DIR}/node.py' None"));
+    assert_replays(4, scenarios(), system(&format!("nodes:python3 -BES '{DIR}/node.py' None")));
 }
 
 #[test]
 fn maelstrom_program() {
     let program = format!("{DIR}/../../../node-protocol/tests/nodes/gossip.py");
-    assert_system_replays(3, &format!("maelstrom/broadcast:python3 -BES '{program}'"));
+    assert_replays(3, scenarios(), system(&format!("maelstrom/broadcast:python3 -BES '{program}'")));
 }
 
-/// The server exits after a disk error, which a pattern can observe in the same millisecond.
 #[test]
 fn system_file() {
-    assert_system_replays(12, &format!("{DIR}/http.toml"));
+    assert_replays(12, scenarios(), system(&format!("{DIR}/http.toml")));
 }
 
 #[test]
 fn system_file_with_adapter() {
-    assert_system_replays(3, &format!("{DIR}/kv.toml"));
+    assert_replays(3, scenarios(), system(&format!("{DIR}/kv.toml")));
 }
