@@ -137,7 +137,15 @@ impl DeterminismCheck<'_> {
                 terminal.line(&wrap_text(&conclusion, LINE_WIDTH, 2))?;
             }
         }
-        Ok(same_process && fresh && changed_env)
+        Ok(same_process && fresh && changed_env && self.check_recording(first, terminal)?)
+    }
+
+    /// Replays the recording of the run, prints the result, and returns `true` if the replay was identical.
+    fn check_recording(&self, first: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
+        let recording = Scenario::parse("the recording", &first.to_recording().to_toml());
+        let recording = recording.map_err(|error| CliError::Harness(error.to_plain_text()))?;
+        let replayed = run(&recording, self.system, self.seed, self.options)?;
+        report_repetition(first, "from its recording", replayed.outcome.digest, &replayed.trace, terminal)
     }
 
     /// Repeats the run in a new process with the given factors changed.

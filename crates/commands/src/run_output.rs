@@ -27,8 +27,8 @@ pub(crate) struct RunOutputArgs {
     /// Select one node, such as n2, for --log and for --at.
     #[arg(long, value_name = "NODE")]
     pub node: Option<String>,
-    /// Check determinism by repeating the run: after other seeds, on another thread, and in a fresh process. If a
-    /// digest differs, print the first differing event and exit with code 70.
+    /// Check determinism by repeating the run: after other seeds, on another thread, in a fresh process, and from its
+    /// recording. If a digest differs, print the first differing event and exit with code 70.
     #[arg(long)]
     check_determinism: bool,
     /// Write a recording of the run to this file, and its trace next to it.

@@ -8,7 +8,7 @@ use super::determinism_check::PROGRAM_NONDETERMINISM;
 use super::warn::warn;
 use super::worker_process::{self, SeedError, SeedRequest, SeedResponse, WorkerSetup};
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{RunOptions, RunOutcome, System, Verdict};
+use schism_core::run::{RunOptions, RunOutcome, System};
 use schism_core::scenario::Scenario;
 use schism_core::scenario::recorded_inputs::RecordedInputs;
 use schism_core::sweep::worker_pool::WorkerPool;
@@ -121,8 +121,7 @@ impl SeedRunner {
                 self.compare_digests(&completed, rerun(request(seed)))?;
                 Err("the seed gives the same run again, but its recording does not; please report this as a bug".into())
             }));
-            let is_wanted = self.request.record_violation && completed.outcome.verdict == Verdict::Violation;
-            completed.recording.take_if(|_| !is_wanted);
+            completed.recording.take_if(|_| !self.request.wants_recording(completed.outcome.verdict));
         }
         Ok(completed)
     }

@@ -109,6 +109,11 @@ impl WorkerSetup {
 }
 
 impl SeedRequest {
+    /// Returns `true` if the response to a run with this verdict includes its recording.
+    pub(crate) fn wants_recording(&self, verdict: Verdict) -> bool {
+        self.record || self.record_violation && verdict == Verdict::Violation
+    }
+
     /// Runs the seed in this process. A panic is returned as an error.
     pub(crate) fn run(
         &self,
@@ -125,7 +130,7 @@ impl SeedRequest {
             true => SeedError::External(error.to_string()),
             false => SeedError::Harness(error.to_string()),
         })?;
-        let is_recorded = self.record || self.record_violation && run.outcome.verdict == Verdict::Violation;
+        let is_recorded = self.wants_recording(run.outcome.verdict);
         Ok(SeedResponse {
             outcome: json_lines::outcome_to_json_line(&run.outcome),
             recording: is_recorded.then(|| run.to_recording().to_toml()),
