@@ -25,6 +25,10 @@ pub(crate) const PROGRAM_NONDETERMINISM: &str = "two runs differ, which is a lim
     on the program: look for a program or file that changed between the runs, reads of /proc or of the machine's \
     other state, or the `rdrand` instruction";
 
+/// The diagnosis if only the replay of a run's recording differs.
+pub(crate) const RECORDING_DIVERGENCE: &str =
+    "the seed gives the same run again, but its recording does not; please report this as a bug";
+
 /// The parameters needed to repeat a run.
 pub(crate) struct DeterminismCheck<'a> {
     /// The scenario to run.
@@ -113,7 +117,7 @@ impl DeterminismCheck<'_> {
         for (condition, run) in determinism_check::repeat_in_process(self.seed, rerun)? {
             same_process &= report_repetition(first, condition, run.outcome.digest, &run.trace, terminal)?;
         }
-        let (digest, trace) = self.run_in_fresh_process(&[])?;
+        let (digest, trace) = self.run_in_fresh_process(&[], None)?;
         let fresh = report_repetition(first, "in a fresh process", digest, &trace, terminal)?;
         let mut factors = ENV_FACTORS.to_vec();
         let mut description = CHANGED_ENV_DESCRIPTION;
@@ -122,40 +126,44 @@ impl DeterminismCheck<'_> {
             // Keep these factors unchanged. They determine which executable is started for the external program.
             factors.retain(|(varied, _)| !matches!(varied, EnvFactor::Home | EnvFactor::Path | EnvFactor::WorkingDir));
         }
-        let (digest, trace) = self.run_in_fresh_process(&factors)?;
+        let (digest, trace) = self.run_in_fresh_process(&factors, None)?;
         let changed_env = report_repetition(first, description, digest, &trace, terminal)?;
         let mut culprits = Vec::new();
         for varied in factors.into_iter().filter(|_| fresh && !changed_env) {
-            let (digest, _) = self.run_in_fresh_process(&[varied])?;
+            let (digest, _) = self.run_in_fresh_process(&[varied], None)?;
             culprits.extend((digest != first.outcome.digest).then_some(varied.1));
         }
-        if let Some(conclusion) = diagnose(same_process, fresh, changed_env, &culprits) {
-            let conclusion = if first.inputs.has_processes() { PROGRAM_NONDETERMINISM.to_owned() } else { conclusion };
-            if terminal.json {
-                terminal.line(&json_lines::to_json_line("nondeterminism", Diagnosis { conclusion }))?;
-            } else {
-                terminal.line(&wrap_text(&conclusion, LINE_WIDTH, 2))?;
+        let conclusion = match diagnose(same_process, fresh, changed_env, &culprits) {
+            Some(_) if first.inputs.has_processes() => PROGRAM_NONDETERMINISM.to_owned(),
+            Some(conclusion) => conclusion,
+            None => {
+                let (digest, trace) = self.run_in_fresh_process(&[], Some(first.to_recording().to_toml()))?;
+                if report_repetition(first, "from its recording", digest, &trace, terminal)? {
+                    return Ok(true);
+                }
+                RECORDING_DIVERGENCE.to_owned()
             }
+        };
+        if terminal.json {
+            terminal.line(&json_lines::to_json_line("nondeterminism", Diagnosis { conclusion }))?;
+        } else {
+            terminal.line(&wrap_text(&conclusion, LINE_WIDTH, 2))?;
         }
-        Ok(same_process && fresh && changed_env && self.check_recording(first, terminal)?)
+        Ok(false)
     }
 
-    /// Replays the recording of the run, prints the result, and returns `true` if the replay was identical.
-    fn check_recording(&self, first: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
-        let recording = Scenario::parse("the recording", &first.to_recording().to_toml());
-        let recording = recording.map_err(|error| CliError::Harness(error.to_plain_text()))?;
-        let replayed = run(&recording, self.system, self.seed, self.options)?;
-        report_repetition(first, "from its recording", replayed.outcome.digest, &replayed.trace, terminal)
-    }
-
-    /// Repeats the run in a new process with the given factors changed.
-    fn run_in_fresh_process(&self, varied: &[(EnvFactor, &str)]) -> Result<(Digest, Trace), CliError> {
+    /// Repeats the run in a new process with the given factors changed, from the recording `replay` if there is one.
+    fn run_in_fresh_process(
+        &self,
+        varied: &[(EnvFactor, &str)],
+        replay: Option<String>,
+    ) -> Result<(Digest, Trace), CliError> {
         let failed = |cause: &dyn Display| CliError::Harness(format!("the run in a fresh process failed: {cause}"));
         let dir = tempfile::tempdir().map_err(|error| add_path_to_error(&std::env::temp_dir(), &error))?;
         let setup = WorkerSetup::new(self.scenario, self.system, self.options, None);
         let reply = with_changed_env(varied, worker_process::command(), dir.path(), |command| {
             let mut worker = setup.spawn(command, |_| ())?;
-            worker.send(&SeedRequest { seed: self.seed, trace: true, ..SeedRequest::default() });
+            worker.send(&SeedRequest { seed: self.seed, replay, trace: true, ..SeedRequest::default() });
             worker.receive::<Result<SeedResponse, SeedError>>(Duration::MAX)
         });
         let reply = reply.map_err(|error| failed(&error))?.map_err(|cause| failed(&cause))?;

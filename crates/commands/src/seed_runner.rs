@@ -4,7 +4,7 @@
 //! memory is freed when a worker exits. A sample of the seeds is also replayed from its recording in a fresh process.
 //! If any state persists between runs, the two runs of a sampled seed produce different digests.
 
-use super::determinism_check::PROGRAM_NONDETERMINISM;
+use super::determinism_check::{PROGRAM_NONDETERMINISM, RECORDING_DIVERGENCE};
 use super::warn::warn;
 use super::worker_process::{self, SeedError, SeedRequest, SeedResponse, WorkerSetup};
 use schism_core::rng::seed_range::SeedRange;
@@ -119,7 +119,7 @@ impl SeedRunner {
             let replayed = rerun(SeedRequest { replay: completed.recording.clone(), ..request(seed) });
             completed.determinism = Some(self.compare_digests(&completed, replayed).or_else(|_| {
                 self.compare_digests(&completed, rerun(request(seed)))?;
-                Err("the seed gives the same run again, but its recording does not; please report this as a bug".into())
+                Err(RECORDING_DIVERGENCE.into())
             }));
             completed.recording.take_if(|_| !self.request.wants_recording(completed.outcome.verdict));
         }

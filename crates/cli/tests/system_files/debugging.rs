@@ -155,7 +155,10 @@ fn search_detects_a_program_that_depends_on_the_machine() {
     let mut file = std::fs::File::create(input).unwrap();
     assert_prints(&dir, command, 0, "gave the same digest");
     std::thread::scope(|scope| {
-        let search = scope.spawn(|| assert_prints(&dir, command, 70, "1 seed not deterministic"));
+        let search = scope.spawn(|| {
+            assert_prints(&dir, command, 70, "1 seed not deterministic");
+            assert_prints(&dir, "run listed.toml --system store.toml --check-determinism", 70, "two runs differ");
+        });
         while !search.is_finished() {
             std::io::Write::write_all(&mut file, b".").unwrap();
             std::thread::sleep(std::time::Duration::from_millis(1));
