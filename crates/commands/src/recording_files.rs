@@ -4,7 +4,7 @@ use super::exit_status::CliError;
 use super::terminal::Terminal;
 use schism_core::report::recording_file::{self, RecordedTrace};
 use schism_core::run::{CompletedRun, SimulatorKind};
-use schism_core::scenario::recorded_inputs::hash_file;
+use schism_core::scenario::recorded_inputs::hash_executable;
 use schism_core::scenario::{ExplicitRun, Scenario, is_system_file};
 use schism_viewer::{command_name, shell_quote};
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ const REGRESSIONS_DIR: &str = "sims/regressions";
 pub(crate) fn build_id() -> &'static str {
     static BUILD: OnceLock<String> = OnceLock::new();
     BUILD.get_or_init(|| {
-        let hash = std::env::current_exe().ok().and_then(|path| hash_file(&path)).map_or(0, |hash| hash.0 as u64);
+        let hash = hash_executable().map_or(0, |hash| hash.0 as u64);
         format!("{}-{hash:016x}", env!("CARGO_PKG_VERSION"))
     })
 }

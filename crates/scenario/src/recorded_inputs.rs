@@ -127,6 +127,11 @@ pub fn hash_file(path: &Path) -> Option<Digest> {
     Some(cache[&key])
 }
 
+/// Returns the hash of this process's executable, unless it cannot be read.
+pub fn hash_executable() -> Option<Digest> {
+    hash_file(&std::env::current_exe().ok()?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,10 +8,9 @@ use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use crate::run::{OtherSchedules, UnmetRequirement, Verdict};
-use crate::scenario::recorded_inputs::hash_file;
+use crate::scenario::recorded_inputs::hash_executable;
 use crate::scenario::{self, ExplicitRun, Scenario, SweepTolerance};
 use crate::shrink::{SLOW_BUDGET_RUNS, ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
-use crate::trace::digest::Digest;
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file::{self, file_name_with_hash};
 use schism_core::sweep::{
@@ -380,10 +379,6 @@ fn format_recording(recording: &Scenario) -> String {
     let mut recording = recording.clone();
     recording.explicit.iter_mut().for_each(|explicit| explicit.inputs.test_executable = hash_executable());
     recording.to_toml()
-}
-
-fn hash_executable() -> Option<Digest> {
-    hash_file(&std::env::current_exe().ok()?)
 }
 
 /// Returns the shrink budget, in simulated milliseconds, for a run that lasted `run_ms`. A budget of 0 disables
