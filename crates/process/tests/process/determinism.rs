@@ -2,6 +2,7 @@
 
 use crate::simulation::{Executable, Run, rerun, rerun_argument, stdout};
 use std::collections::BTreeSet;
+use std::process::Command;
 
 /// Returns the output of the probe with each kind of disk and executor.
 fn probe(path: &str) -> String {
@@ -65,6 +66,18 @@ fn patching_hides_rdrand_from_programs_and_libraries() {
         output.lines().find(|line| line.contains("rdrand 0, constant a20f, number")).expect(&output).to_string()
     };
     assert_eq!(run(), run());
+}
+
+#[test]
+#[ignore = "needs Go"]
+fn patching_hides_the_processor_from_go() {
+    if let Some(path) = rerun_argument() {
+        return print!("{}", Run::new(&[&path, "-test.bench=.", "-test.benchtime=1x"]).output());
+    }
+    let executable = Executable::build(Command::new("go").args(["test", "-c"]), "processor_test.go");
+    let test = "determinism::patching_hides_the_processor_from_go";
+    let output = stdout(rerun(&["SCHISM_PATCH_CPUID=1"], test, &executable.path()).arg("--ignored"));
+    assert!(output.contains("cpu: Simulated x86-64-v3 processor"), "{output}");
 }
 
 #[test]

@@ -33,13 +33,17 @@ pub(crate) fn python(name: &str) -> [String; 3] {
     ["python3".into(), "-ISu".into(), source(name)]
 }
 
-/// A compiled C program.
+/// A compiled program.
 pub(crate) struct Executable(TempDir);
 
 impl Executable {
     pub(crate) fn compile(name: &str, flags: &[&str]) -> Executable {
+        Executable::build(process::Command::new("gcc").args(flags).arg("-pthread"), name)
+    }
+
+    pub(crate) fn build(compiler: &mut process::Command, name: &str) -> Executable {
         let executable = Executable(TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap());
-        stdout(process::Command::new("gcc").args(flags).args(["-pthread", &source(name), "-o", &executable.path()]));
+        stdout(compiler.args(["-o", &executable.path(), &source(name)]));
         executable
     }
 
