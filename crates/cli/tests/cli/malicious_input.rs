@@ -13,10 +13,7 @@ const STALE: &str = r#"{"client":0,"key":"\u001b[2J","op":"put","val":1,"start":
 
 /// Runs the command with a memory limit of 1 GiB and a timeout of one minute.
 fn run_bounded(dir: &TestDir, args: &str) -> CommandOutput {
-    let schism = env!("CARGO_BIN_EXE_schism");
-    let script = format!("ulimit -v 1048576; exec timeout 60 {schism} {args}");
-    let mut command = std::process::Command::new("sh");
-    CommandOutput::from(command.args(["-c", &script]).current_dir(dir.path("")).env_remove("CI").output().unwrap())
+    dir.run_in_shell("ulimit -v 1048576; exec timeout 60", args)
 }
 
 #[cfg(target_os = "linux")]

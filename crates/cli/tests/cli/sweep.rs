@@ -415,9 +415,7 @@ fn full_disk_error_includes_path() {
 fn sweep_with_an_incomplete_log_fails_and_can_be_resumed() {
     let (dir, sweep) = (TestDir::new(), "sweep small.toml --system raft --seeds 3 --out log.jsonl");
     // The limit has room for the header only.
-    let script = format!("trap '' XFSZ; ulimit -f 1; exec {} {sweep}", env!("CARGO_BIN_EXE_schism"));
-    let output = Command::new("sh").args(["-c", &script]).current_dir(dir.path("")).output().unwrap();
-    let output = CommandOutput::from(output);
+    let output = dir.run_in_shell("trap '' XFSZ; ulimit -f 1; exec", sweep);
     assert!(output.code == 70 && output.err.contains("is missing from the log"), "{}", output.err);
     assert_eq!(dir.run(&format!("{sweep} --resume")).code, 0);
     assert_eq!(dir.read("log.jsonl").matches(r#""kind":"outcome""#).count(), 3);

@@ -76,7 +76,12 @@ impl TestDir {
 
     pub(crate) fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(&self.program);
-        command.current_dir(self.directory.path()).args(arguments.split_whitespace());
+        command.args(arguments.split_whitespace());
+        self.isolate(command)
+    }
+
+    fn isolate(&self, mut command: Command) -> Command {
+        command.current_dir(self.directory.path());
         // The developer's own environment must not affect the tests.
         for variable in ["SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_LOG", "CI", "NO_COLOR"] {
             command.env_remove(variable);
@@ -86,6 +91,13 @@ impl TestDir {
 
     pub(crate) fn run(&self, arguments: &str) -> CommandOutput {
         CommandOutput::from(self.command(arguments).output().unwrap())
+    }
+
+    /// Runs the command in `sh`, with `prefix` before it on the command line.
+    pub(crate) fn run_in_shell(&self, prefix: &str, arguments: &str) -> CommandOutput {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!(r#"{prefix} "$0" {arguments}"#)]).arg(&self.program);
+        CommandOutput::from(self.isolate(shell).output().unwrap())
     }
 
     /// Asserts that a command refuses to overwrite a file, and changes no file in the directory.
