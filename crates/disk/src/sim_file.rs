@@ -245,11 +245,13 @@ impl SimFile {
         bytes
     }
 
-    /// Discards the undo records of changes that have become durable.
-    pub fn discard_durable_undo(&mut self, durable_up_to: &DurableHorizon) {
+    /// Discards the undo records of changes that have become durable, and returns their number.
+    pub fn discard_durable_undo(&mut self, durable_up_to: &DurableHorizon) -> u64 {
+        let count = self.unsynced.len();
         while self.unsynced.front().is_some_and(|oldest| durable_up_to.is_durable(oldest.time, oldest.journal_time)) {
             self.pop_oldest_undo();
         }
+        (count - self.unsynced.len()) as u64
     }
 
     /// Adds all unsynced changes to the journal, so that they become durable once the journal has been committed up to

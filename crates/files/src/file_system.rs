@@ -4,6 +4,7 @@
 //! [`sync_and_power_loss`](super::sync_and_power_loss).
 
 pub use super::sim_directory::{FileName, InodeId, SimDirectory};
+use super::sync_and_power_loss::StartedSync;
 use nix::errno::Errno;
 use nix::libc::{S_IFDIR, S_IFLNK, S_IFMT, S_IFREG, S_ISGID};
 use schism_disk::crash_model::CrashModel;
@@ -31,7 +32,11 @@ pub struct SimFileSystem {
     pub(super) now: u64,
     /// The time up to which the journal has been committed.
     pub(super) journal_committed: u64,
-    /// The directories with entries that are not durable.
+    /// The syncs that have started and not finished, oldest first.
+    pub(super) started_syncs: Vec<StartedSync>,
+    /// See [`SimFileSystem::defer_syncs`].
+    pub(super) defers_syncs: bool,
+    /// The directories that may have entries that are not durable.
     pub(super) dirty_dirs: BTreeSet<InodeId>,
     /// The number of pages in memory, including those of deleted files that the kernel still references.
     pub(super) pages: u64,
@@ -125,6 +130,8 @@ impl SimFileSystem {
             next_inode: ROOT_INODE,
             now: 1,
             journal_committed: 0,
+            started_syncs: Vec::new(),
+            defers_syncs: false,
             dirty_dirs: BTreeSet::new(),
             pages: 0,
             max_pages: bytes / PAGE_SIZE,

@@ -18,6 +18,15 @@ pub struct LostChanges {
     pub dir_entries: u64,
 }
 
+/// A sync that will succeed, unless the power fails before it finishes.
+pub(super) struct StartedSync {
+    /// The file or directory, or `None` for the whole file system.
+    inode: Option<InodeId>,
+    /// The time at which the sync started. It covers no later change.
+    time: u64,
+    commits_journal: bool,
+}
+
 impl SimFileSystem {
     pub(super) fn durable_horizon(&self) -> DurableHorizon {
         self.crash_model.durable_horizon(self.journal_committed, self.now)
@@ -29,50 +38,81 @@ impl SimFileSystem {
     /// # Errors
     /// Returns an error, without syncing, if the inode does not exist or if the disk fails or loses power.
     pub fn sync(&mut self, id: InodeId, data_only: bool) -> Result<(), Errno> {
+        let committed = self.journal_committed;
+        let node = self.inode(id)?;
+        let skips_metadata = data_only && matches!(&node.kind, InodeKind::File(file) if file.resized_at <= committed);
+        let needs_journal = node.last_change > committed && !skips_metadata;
+        self.start_sync(Some(id), needs_journal)
+    }
+
+    /// Makes all files and directories durable, like syncfs(2).
+    ///
+    /// # Errors
+    /// Returns an error, without syncing, if the disk fails or loses power.
+    pub fn sync_file_system(&mut self) -> Result<(), Errno> {
+        self.start_sync(None, true)
+    }
+
+    /// Applies the disk faults to a sync, and finishes it unless syncs are deferred.
+    fn start_sync(&mut self, inode: Option<InodeId>, needs_journal: bool) -> Result<(), Errno> {
         if let Err(error) = self.check_writable() {
-            return Err(if self.is_off { error } else { self.fail_sync(id) });
+            return Err(if self.is_off { error } else { self.fail_sync(inode) });
         }
         self.syncs += 1;
         match self.counter.record(None) {
             IoOutcome::PowerLost => return Err(self.power_off()),
             IoOutcome::Failed => {
                 self.inject_failure(Errno::EIO);
-                return Err(self.fail_sync(id));
+                return Err(self.fail_sync(inode));
             }
             IoOutcome::Done if self.faults.loses_syncs => return Ok(()),
             IoOutcome::Done => {}
         }
-        let (committed, crash_model) = (self.journal_committed, self.crash_model);
-        let node = self.inode(id)?;
-        let mut needs_journal = node.last_change > committed;
-        let mut released = Vec::new();
-        match &mut node.kind {
-            InodeKind::File(file) => {
-                needs_journal &= !data_only || file.resized_at > committed;
-                let before = file.page_count();
-                let synced = file.sync();
-                let freed = before - file.page_count();
-                self.synced_changes += synced;
-                self.pages -= freed;
-            }
-            InodeKind::Directory(dir) if crash_model == CrashModel::Posix => {
-                released = dir.sync();
-                self.dirty_dirs.remove(&id);
-            }
-            _ => {}
-        }
-        released.into_iter().for_each(|id| self.release_inode(id));
-        if needs_journal && crash_model == CrashModel::Ext4 {
-            self.journal_committed = self.now;
-            self.discard_durable_undo();
+        let commits_journal = needs_journal && self.crash_model == CrashModel::Ext4;
+        self.started_syncs.push(StartedSync { inode, time: self.now, commits_journal });
+        if !self.defers_syncs {
+            self.finish_syncs(self.now);
         }
         Ok(())
     }
 
-    /// Discards the pending writes of a file, as [`SimFile::fail_sync`] describes.
-    fn fail_sync(&mut self, id: InodeId) -> Errno {
+    /// Selects whether the syncs that start from now on take effect only in [`SimFileSystem::finish_syncs`].
+    pub fn defer_syncs(&mut self, defers: bool) {
+        self.defers_syncs = defers;
+    }
+
+    /// Finishes the syncs that started no later than `until`. Each makes durable what was changed before it started.
+    pub fn finish_syncs(&mut self, until: u64) {
+        let count = self.started_syncs.partition_point(|sync| sync.time <= until);
+        for StartedSync { inode, time, commits_journal } in Vec::from_iter(self.started_syncs.drain(..count)) {
+            let covered = DurableHorizon { journal_time: 0, writeback_time: time, is_ordered: false };
+            for id in self.covered_inodes(inode) {
+                self.synced_changes += self.change_file(id, |file| file.discard_durable_undo(&covered)).unwrap_or(0);
+                if self.crash_model == CrashModel::Posix
+                    && let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind)
+                {
+                    dir.discard_durable_undo(&covered).into_iter().for_each(|id| self.release_inode(id));
+                }
+            }
+            if commits_journal {
+                self.journal_committed = self.journal_committed.max(time);
+                self.discard_durable_undo();
+            }
+        }
+    }
+
+    fn covered_inodes(&self, inode: Option<InodeId>) -> Vec<InodeId> {
+        inode.map_or_else(|| self.inodes.keys().copied().collect(), |id| vec![id])
+    }
+
+    /// Discards the pending writes of a file or of all files, as [`SimFile::fail_sync`] describes.
+    fn fail_sync(&mut self, inode: Option<InodeId>) -> Errno {
         let (crash_model, now) = (self.crash_model, self.now);
-        self.change_file(id, |file| file.fail_sync(crash_model, now));
+        // Earlier syncs will report success, so their writes must not be discarded.
+        self.finish_syncs(now);
+        for id in self.covered_inodes(inode) {
+            self.change_file(id, |file| file.fail_sync(crash_model, now));
+        }
         Errno::EIO
     }
 
@@ -119,7 +159,7 @@ impl SimFileSystem {
     /// Makes everything durable, regardless of active faults.
     pub fn sync_all(&mut self) {
         self.sync_directories();
-        for id in Vec::from_iter(self.inodes.keys().copied()) {
+        for id in self.covered_inodes(None) {
             self.change_file(id, SimFile::sync);
         }
     }
@@ -204,6 +244,7 @@ impl SimFileSystem {
             (node.link_count, node.subdir_count, node.undo_count, node.lookup_count) = (0, 0, 0, 0);
         }
         self.rebuild_link_counts();
+        self.started_syncs.clear();
         self.is_off = false;
         self.counter.reset_write_position();
         self.journal_committed = self.now;

@@ -434,3 +434,18 @@ fn disk_faults_affect_file_operations() {
     let id = files.create(ROOT_INODE, b"h", FILE, None).unwrap();
     files.write(id, 0, b"there is room again").unwrap();
 }
+
+#[test]
+fn started_sync_is_undone_by_a_power_loss_but_not_by_a_later_failure() {
+    for later_sync_fails in [false, true] {
+        let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 20);
+        let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
+        files.write(id, 0, b"x").unwrap();
+        files.defer_syncs(true);
+        files.sync(id, false).unwrap();
+        files.set_faults(DiskFaults { fails: later_sync_fails, ..DiskFaults::default() });
+        assert_eq!(files.sync(id, false).is_err(), later_sync_fails);
+        files.lose_power(0);
+        assert_eq!(files.export().any(|(_, bytes)| bytes == b"x"), later_sync_fails);
+    }
+}

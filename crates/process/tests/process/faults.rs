@@ -117,3 +117,22 @@ fn disk_faults_delay_or_fail_a_sync() {
     assert_prints(run("sync", 1, r#""fault": "disk_errors", "target": "n1""#), "EIO 0.0\n9999 0.0\n");
     assert_prints(run("sync", 1, r#""fault": "full_disk", "target": "n1""#), "ENOSPC 0.0\n9999 0.0\n");
 }
+
+/// Returns the output for one way of syncing under `fault`, which a power loss follows.
+fn overlapping_sync(way: &str, fault: &str, crash_model: CrashModel) -> String {
+    let mut run = run(&format!("overlapping_sync {way}"), 1, &format!(r#"{fault}, "target": "n1""#));
+    run.faults = run.faults.replace(']', r#", {"at_ms": 2100, "for_ms": 1, "fault": "power_loss", "target": "n1"}]"#);
+    Run { crash_model, ..run }.output()
+}
+
+#[test]
+fn every_way_of_syncing_covers_only_earlier_changes_and_is_subject_to_faults() {
+    let slow_disk = r#""fault": "slow_disk", "extra_ms": 500"#;
+    for way in ["fsync", "fdatasync", "directory", "msync", "dsync", "sync", "syncfs"] {
+        let failure = if way == "sync" { "ok 0.0\nnone\n" } else { "EIO 0.0\nnone\n" };
+        let faults = [slow_disk, r#""fault": "lost_sync""#, r#""fault": "disk_errors""#];
+        let outputs = faults.map(|fault| overlapping_sync(way, fault, CrashModel::Ext4));
+        assert_eq!(outputs, ["ok 0.5\na\n", "ok 0.0\nnone\n", failure], "{way}");
+    }
+    assert_eq!(overlapping_sync("directory", slow_disk, CrashModel::Posix), "ok 0.5\na\n");
+}

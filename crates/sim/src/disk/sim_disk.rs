@@ -13,7 +13,7 @@
 //!
 //! A sync takes no simulated time, because a database may call it synchronously during a commit. Instead, the writer
 //! waits for [`Host::disk_latency`](crate::host::Host::disk_latency) *before* it syncs, so that power can be lost
-//! between the write and the sync.
+//! between the write and the sync. No write can therefore be made during a sync.
 
 use super::block_device::{BlockDevice, MemoryDevice};
 use super::data_dir::DataDir;

@@ -28,12 +28,21 @@ impl Host {
     pub fn install_in_data_dir<T>(&self, install: impl FnOnce() -> T) -> T {
         self.inner.disk.data_dir.clear_faults();
         let result = install();
-        self.sync_data_dir();
+        self.inner.disk.data_dir.sync();
         result
     }
 
-    /// Makes everything in the data directory durable.
-    pub fn sync_data_dir(&self) {
-        self.inner.disk.data_dir.sync();
+    /// Syncs everything in the data directory, subject to the disk faults. Returns `false` if the sync fails.
+    pub fn sync_data_dir(&self) -> bool {
+        self.inner.disk.data_dir.sync_file_system()
+    }
+
+    /// Calls `start`, which may sync files of the data directory, and returns its result and a function that finishes
+    /// those syncs. Only that function makes anything durable, and only the changes from before each sync started.
+    pub fn start_syncs<T>(&self, start: impl FnOnce() -> T) -> (T, impl FnOnce()) {
+        let data_dir = &self.inner.disk.data_dir;
+        data_dir.defer_syncs(true);
+        let (result, until) = (start(), data_dir.defer_syncs(false));
+        (result, move || data_dir.finish_syncs(until))
     }
 }

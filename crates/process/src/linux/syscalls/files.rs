@@ -14,6 +14,7 @@ use schism_trace::EventKind;
 use std::fs::Metadata;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
+use std::time::Duration;
 use syscalls::Sysno;
 
 /// The entries of a process's directory in `/proc` that do not depend on the load of the machine.
@@ -25,6 +26,8 @@ const PROC_COPY: &str = "/dev/shm/.proc";
 const SECTOR_BYTES: u64 = 512;
 /// The interval between attempts to lock a file, in nanoseconds.
 const LOCK_RETRY_NS: u64 = 10_000_000;
+/// The duration of a sync that fails. A slow disk does not extend it, because a panic is excused only soon after an error.
+const FAILED_SYNC_LATENCY: Duration = Duration::from_millis(1);
 /// The device numbers of `/dev/random` and `/dev/urandom`.
 const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
 
@@ -158,9 +161,7 @@ impl Thread {
             Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DIRECT != 0 && is_unaligned => {
                 Err(Errno::EINVAL.into())
             }
-            Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DSYNC != 0 || is_synced => {
-                self.sync(call).await
-            }
+            Some(Descriptor::Writable { .. }) if is_synced || self.is_synchronous(fd) => self.sync(call).await,
             _ => Ok(Outcome::Passthrough),
         }
     }
@@ -185,7 +186,13 @@ impl Thread {
         }
     }
 
-    /// Performs a call that makes data durable. The thread waits first, so that the power can fail before the sync.
+    /// Returns whether `fd` was opened with `O_SYNC` or `O_DSYNC`.
+    pub(super) fn is_synchronous(&self, fd: Fd) -> bool {
+        matches!(self.process.descriptor(fd), Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DSYNC != 0)
+    }
+
+    /// Performs a call that makes data durable. The data becomes durable only after the disk's latency, so the power can
+    /// fail first. What other threads write meanwhile is not covered.
     pub(super) async fn sync(&mut self, call: Call) -> SyscallResult {
         decode!(call, _address: Ptr, _length: usize, flags: i32);
         if call.number == Sysno::msync && flags & libc::MS_SYNC == 0 {
@@ -193,35 +200,38 @@ impl Thread {
         }
         decode!(call, fd: Fd);
         let host = &self.machine.host;
-        tokio::time::sleep(host.disk_latency()).await;
-        let result = match call.number {
+        let (result, finish) = host.start_syncs(|| match call.number {
             // The kernel would sync the real disks instead.
-            Sysno::sync | Sysno::syncfs => {
-                self.sync_data_dir((call.number == Sysno::syncfs).then_some(fd))?;
-                0
-            }
+            Sysno::sync | Sysno::syncfs => self.sync_data_dir((call.number == Sysno::syncfs).then_some(fd)),
             // A file in memory has nothing to sync.
             Sysno::fsync | Sysno::fdatasync
                 if matches!(self.process.descriptor(fd), Some(Descriptor::Writable { inode: Some(_), .. })) =>
             {
-                0
+                Ok(0)
             }
-            _ => self.execute_call(call)?,
-        };
+            _ => self.execute_call(call),
+        });
+        if let Err(SyscallError::Errno(_)) = result {
+            tokio::time::sleep(FAILED_SYNC_LATENCY).await;
+        }
+        let result = result?;
+        tokio::time::sleep(host.disk_latency()).await;
+        finish();
         host.record(EventKind::Sync { writes: 1 });
         Ok(Outcome::Return(result))
     }
 
-    /// Makes the data directory durable, unless `fd` is on another file system.
-    fn sync_data_dir(&self, fd: Option<Fd>) -> Result<(), SyscallError> {
+    /// Syncs the data directory, unless `fd` is on another file system. Without `fd`, as in sync(2), errors are ignored.
+    fn sync_data_dir(&self, fd: Option<Fd>) -> Result<u64, SyscallError> {
         let path = fd
             .map(|fd| self.tracee.proc_path(&format!("fd/{fd}")).read_link().map_err(|_| Errno::EBADF))
             .transpose()?;
-        if self.machine.has_simulated_disk && path.is_none_or(|path| path.starts_with(DATA_DIR)) {
-            self.with_disk(|| self.machine.sandbox.write_back()).map_err(cannot("sync the data directory"))?;
-            self.machine.host.sync_data_dir();
+        if !self.machine.has_simulated_disk || path.is_some_and(|path| !path.starts_with(DATA_DIR)) {
+            return Ok(0);
         }
-        Ok(())
+        let sync = || self.machine.sandbox.write_back().map(|()| self.machine.host.sync_data_dir());
+        let has_succeeded = self.with_disk(sync).map_err(cannot("sync the data directory"))?;
+        if has_succeeded || fd.is_none() { Ok(0) } else { Err(Errno::EIO.into()) }
     }
 
     /// Performs a call that locks a file. `nonblocking` is the variant of its command that does not wait.

@@ -55,7 +55,11 @@ impl Thread {
         });
         if self.process.file(from.0).is_none() && self.process.file(to.0).is_none() {
             self.touch(to.0);
-            return self.execute_call(call).map(Outcome::Return);
+            return if self.is_synchronous(to.0) {
+                self.sync(call).await
+            } else {
+                self.execute_call(call).map(Outcome::Return)
+            };
         }
         let (source, sink) = (self.open_end(from.0, from.1)?, self.open_end(to.0, to.1)?);
         let is_pipe = |end: &End| matches!(end, End::Simulated(file) if matches!(file.object, Object::PipeReader(_) | Object::PipeWriter(_)));
@@ -77,6 +81,10 @@ impl Thread {
                 Err(SyscallError::Errno(_) | SyscallError::Restartable) if copied > 0 => break,
                 result => copied += self.signal_broken_pipe(result, 0)?,
             }
+        }
+        // The kernel has synced each chunk, which took no time.
+        if self.is_synchronous(to.0) {
+            tokio::time::sleep(self.machine.host.disk_latency()).await;
         }
         self.touch(to.0);
         [source, sink].into_iter().try_for_each(|end| self.advance_end(end, copied))?;

@@ -1,4 +1,4 @@
-"""Prints what a program observes of faults. The argument names the function for n1, and n2 is a server."""
+"""Prints what a program observes of faults. The argument is the function for n1 and its arguments. n2 is a server."""
 
 import ctypes, errno, mmap, os, sys, time
 from socket import *
@@ -141,4 +141,35 @@ def synchronous_write():
     print(os.write(file, b"x"), round(now() - 1.1, 1))
 
 
-serve() if gethostname() == "n2" else globals()[sys.argv[1]]()
+def overlapping_sync(way):
+    """Makes change `a` before a sync and change `b` during it. Prints the result, and after a restart, the changes."""
+    if now() > 1:
+        return print(open("config").read().strip("-") + "".join(sorted(set(os.listdir()) - {"config"})) or "none")
+    from threading import Timer
+
+    file, libc = os.open("config", os.O_RDWR), ctypes.CDLL(None, use_errno=True)
+    os.write(file, b"--"), os.sync()
+    mapping, directory = mmap.mmap(file, 2), os.open(".", os.O_RDONLY)
+    synchronous = os.open("config", os.O_WRONLY | os.O_DSYNC)
+    change = {
+        "directory": lambda _, name: os.mkdir(name),
+        "msync": lambda offset, name: mapping.__setitem__(offset, ord(name)),
+    }.get(way, lambda offset, name: os.pwrite(file, name.encode(), offset))
+    sync = {
+        "fsync": lambda: os.fsync(file),
+        "fdatasync": lambda: os.fdatasync(file),
+        "directory": lambda: os.fsync(directory),
+        "msync": mapping.flush,
+        "dsync": lambda: os.write(synchronous, b"a"),
+        "sync": os.sync,
+        "syncfs": lambda: libc.syncfs(file) and errno.errorcode[ctypes.get_errno()],
+    }[way]
+    change(0, "a")
+    sleep_until(1.1)
+    Timer(0.1, attempt, [change, 1, "b"]).start()
+    print("EIO" if attempt(sync) == "EIO" else "ok", round(now() - 1.1, 1))
+    time.sleep(9)
+
+
+function, *arguments = sys.argv[1].split()
+serve() if gethostname() == "n2" else globals()[function](*arguments)

@@ -167,6 +167,23 @@ impl DataDir {
         lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().sync_all());
     }
 
+    /// Selects whether new syncs wait for [`DataDir::finish_syncs`], and returns the time of the file system.
+    pub(crate) fn defer_syncs(&self, defers: bool) -> u64 {
+        let Some(mount) = &*lock(&self.mount) else { return 0 };
+        mount.disk.file_system().defer_syncs(defers);
+        mount.disk.file_system().now()
+    }
+
+    /// Finishes the syncs that started no later than `until`, a time of the file system.
+    pub(crate) fn finish_syncs(&self, until: u64) {
+        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().finish_syncs(until));
+    }
+
+    /// Syncs the whole file system, subject to the active faults. Returns `false` if the sync fails.
+    pub(crate) fn sync_file_system(&self) -> bool {
+        lock(&self.mount).iter().all(|mount| mount.disk.file_system().sync_file_system().is_ok())
+    }
+
     /// Prepares the file system for a step of its host.
     pub(crate) fn begin_step(&self, now: Duration) {
         if let Some(mount) = &*lock(&self.mount) {
