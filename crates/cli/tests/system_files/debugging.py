@@ -2,6 +2,7 @@
 
 import faulthandler
 import json
+import mmap
 import os
 import signal
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -14,6 +15,15 @@ def report(assert_type, message, condition):
     assertion = dict(assert_type=assert_type, message=message, condition=condition, hit=True, must_hit=True)
     with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "a") as output:
         print(json.dumps({"antithesis_assert": assertion}), file=output)
+
+
+if bug == "unsynced-installation" and os.path.exists("id"):
+    report("always", "the installation is intact", open("id").read() == "n1")
+elif bug == "unsynced-installation":
+    id_file = os.open("id", os.O_CREAT | os.O_RDWR)
+    os.write(id_file, b"n?")
+    id_mapping = mmap.mmap(id_file, 2)
+    id_mapping[1:] = b"1"
 
 
 class Handler(BaseHTTPRequestHandler):

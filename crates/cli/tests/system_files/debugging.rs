@@ -61,6 +61,15 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
 }
 
 #[test]
+fn installation_is_durable_only_after_a_warm_up() {
+    let dir = write_store(r#"{ fault = "power_loss", target = "n1", at_ms = 1000, for_ms = 200 }"#);
+    let run = "run listed.toml --system store.toml --set bug=unsynced-installation --log";
+    assert_prints(&dir, run, 0, "pass");
+    edit(&dir, "store.toml", "version = 1", "version = 1\nwarm_up = false");
+    assert_prints(&dir, run, 1, "the installation is intact");
+}
+
+#[test]
 fn crash_of_a_leader_that_reports_no_role_is_covered() {
     let dir = write_store(r#"{ fault = "crash", target = "n1", at_ms = 1400, for_ms = 200 }"#);
     assert_prints(&dir, "run listed.toml --system store.toml --format json", 0, r#""leader_crashed":1"#);

@@ -256,4 +256,8 @@ impl HostPrograms for Machine {
     fn data_dir_in_memory(&self) -> Option<PathBuf> {
         (!self.has_simulated_disk).then(|| self.sandbox.outside_path(DATA_DIR))
     }
+
+    fn write_back(&self) -> std::io::Result<()> {
+        if self.has_simulated_disk { self.sandbox.write_back() } else { Ok(()) }
+    }
 }

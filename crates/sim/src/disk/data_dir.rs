@@ -31,6 +31,8 @@ mod absent {
             DataDir
         }
 
+        pub(crate) fn sync(&self) {}
+
         pub(crate) fn begin_step(&self, _now: Duration) {}
 
         pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {

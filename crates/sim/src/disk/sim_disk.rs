@@ -134,6 +134,14 @@ impl Disk {
         latency
     }
 
+    /// Makes the device and the data directory durable, regardless of faults.
+    pub(crate) fn make_durable(&self) {
+        let mut state = lock(&self.state);
+        state.content.sync();
+        state.synced = state.counter.operation_count();
+        self.data_dir.sync();
+    }
+
     /// Detaches the disk from its process and erases it.
     pub(crate) fn wipe(&self) {
         self.detach();

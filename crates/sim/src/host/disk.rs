@@ -57,6 +57,14 @@ impl Host {
         self.inner.disk.has_unsynced_writes()
     }
 
+    /// Makes everything that this host has written durable, regardless of faults.
+    pub(crate) fn make_disk_durable(&self) {
+        if let Some(Err(error)) = self.programs().map(|programs| programs.write_back()) {
+            self.sim_state().abort(format!("cannot sync the data directory of {}: {error}", self.name()));
+        }
+        self.inner.disk.make_durable();
+    }
+
     /// Passes the start time of the next step to the host's data directory.
     pub fn begin_step(&self, now: Duration) {
         self.inner.disk.data_dir.begin_step(now);

@@ -29,6 +29,12 @@ pub trait HostPrograms {
 
     /// Returns the path of the data directory, unless it is on the simulated disk.
     fn data_dir_in_memory(&self) -> Option<PathBuf>;
+
+    /// Has the kernel write the modified pages of shared mappings to the simulated disk.
+    ///
+    /// # Errors
+    /// Returns an error if the data directory is inaccessible.
+    fn write_back(&self) -> std::io::Result<()>;
 }
 
 type ProgramsSlot = RefCell<Option<Weak<dyn HostPrograms>>>;

@@ -30,7 +30,7 @@ pub(crate) struct FaultInjector {
     /// Whether triggers or patterns change the schedule during the run.
     is_dynamic: bool,
     sim_state: Arc<SimState>,
-    hosts: Vec<Host>,
+    pub hosts: Vec<Host>,
     /// The panics so far.
     panics: Vec<NodePanic>,
     /// The restart time of each process that has panicked or exited.

@@ -62,6 +62,8 @@ impl<W: SimWorkload> RunController<W> {
         self.sim_state.advance_to(now.as_nanos() as u64);
         let recorder = self.sim_state.recorder();
         if recorder.scenario_start().is_none() && self.workload.is_warmed_up() {
+            // A real installation is old enough for the kernel to have written it back.
+            self.injector.hosts.iter().for_each(Host::make_disk_durable);
             recorder.end_warm_up();
         }
         let elapsed = recorder.scenario_start().map(|start| now - start);

@@ -162,9 +162,13 @@ impl DataDir {
         lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().set_faults(DiskFaults::default()));
     }
 
-    /// Makes everything in the directory durable.
+    /// Makes everything in the directory durable, including the shared mappings of this process.
     pub(crate) fn sync(&self) {
-        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().sync_all());
+        let Some(mount) = &*lock(&self.mount) else { return };
+        if !mount.is_external() && !mount.is_detached {
+            mount.disk.flush();
+        }
+        mount.disk.file_system().sync_all();
     }
 
     /// Selects whether new syncs wait for [`DataDir::finish_syncs`], and returns the time of the file system.
