@@ -3,6 +3,7 @@
 //!
 //! * [`sparse_content`]: sparse file contents.
 //! * [`sim_file`]: a file that tracks its unsynced changes.
+//! * [`lost_data`]: the description of what a file has lost.
 //! * [`crash_model`]: the rules for which data becomes durable without a sync.
 //! * [`faults`]: other disk faults and the operations that they affect.
 //! * [`keyed_random`]: the seeded randomness for torn writes.
@@ -10,5 +11,6 @@
 pub mod crash_model;
 pub mod faults;
 pub mod keyed_random;
+pub mod lost_data;
 pub mod sim_file;
 pub mod sparse_content;

@@ -5,6 +5,7 @@
 
 use super::crash_model::{CrashModel, DurableHorizon};
 use super::keyed_random::{keyed_random, scale_below};
+use super::lost_data::LostData;
 use super::sparse_content::{Extent, PAGE_SIZE, SparseContent};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -87,6 +88,22 @@ impl UnsyncedChange {
 struct UndoneChange {
     change: UnsyncedChange,
     bytes: Vec<u8>,
+}
+
+/// Returns the sectors that a durable change has partly zeroed, each with the index of the last such change. Such a
+/// sector is written before the journal records the change (see `ext4_block_truncate_page` in the kernel).
+fn rewritten_sectors(undone: &[UndoneChange], durable_up_to: &DurableHorizon) -> BTreeMap<u64, u64> {
+    let mut rewritten = BTreeMap::new();
+    for (index, UndoneChange { change, .. }) in (0..).zip(undone) {
+        let is_durable = durable_up_to.is_durable(change.time, change.journal_time);
+        let boundaries = match change.kind {
+            ChangeKind::Clear { at, end } if is_durable => [at, end],
+            ChangeKind::Length(to) if is_durable => [to, to],
+            _ => continue,
+        };
+        rewritten.extend(boundaries.map(|boundary| (boundary / SECTOR_SIZE, index)));
+    }
+    rewritten
 }
 
 impl SimFile {
@@ -260,14 +277,16 @@ impl SimFile {
         self.unsynced.iter_mut().for_each(|change| change.journal_time = change.journal_time.min(time));
     }
 
-    /// Simulates a power loss and returns the number of changes that were completely or partially lost. To simulate
-    /// torn writes, set `torn` to a seed, which selects the length and the sectors that survive; see [`CrashModel`].
-    pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
+    /// Simulates a power loss and returns what was lost. To simulate torn writes,
+    /// set `torn` to a seed, which selects the length and the sectors that survive; see [`CrashModel`].
+    pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> LostData {
         self.discard_durable_undo(durable_up_to);
+        let old_length = self.length;
         let undone = self.undo_all();
-        let mut lost = self.unwritten.len() as u64;
+        let (mut changes, mut ranges) = (self.unwritten.len() as u64, Vec::new());
         for (offset, old) in std::mem::take(&mut self.unwritten) {
             self.content.write(offset, &old);
+            ranges.push(offset..old_length.min(offset + PAGE_SIZE));
         }
         let is_durable = |change: &UnsyncedChange| durable_up_to.is_durable(change.time, change.journal_time);
         // If a length change is lost, later changes are lost too, because they were written to different blocks.
@@ -278,17 +297,7 @@ impl SimFile {
         let cutoff = |key: u64| random(key).map_or(0, |random| scale_below(random, limit + 1));
         let (length_cutoff, synced_length, is_ordered) = (cutoff(LENGTH_KEY), self.length, durable_up_to.is_ordered);
         let garbage = random(GARBAGE_KEY).filter(|random| !is_ordered && random & 1 == 0);
-        // With torn writes, a partially zeroed sector is written before the journal records the change (see
-        // ext4_block_truncate_page in the kernel).
-        let mut rewritten = BTreeMap::new();
-        for (index, UndoneChange { change, .. }) in (0..).zip(&undone) {
-            let boundaries = match change.kind {
-                ChangeKind::Clear { at, end } if torn.is_some() && is_durable(change) => [at, end],
-                ChangeKind::Length(to) if torn.is_some() && is_durable(change) => [to, to],
-                _ => continue,
-            };
-            rewritten.extend(boundaries.map(|boundary| (boundary / SECTOR_SIZE, index)));
-        }
+        let rewritten = if torn.is_some() { rewritten_sectors(&undone, durable_up_to) } else { BTreeMap::new() };
         for (index, UndoneChange { change, bytes }) in (0..).zip(&undone) {
             let has_length = is_durable(change) || index < length_cutoff;
             let is_within = matches!(change.kind, ChangeKind::Write { end, .. } if end <= synced_length);
@@ -301,7 +310,8 @@ impl SimFile {
                     self.length = to;
                 }
                 ChangeKind::Clear { at, end } if is_durable(change) => self.content.clear(at, end),
-                ChangeKind::Length(_) | ChangeKind::Clear { .. } => {}
+                ChangeKind::Clear { at, end } => ranges.push(at..end),
+                ChangeKind::Length(_) => {}
                 ChangeKind::Write { at, end } => {
                     let unit = if is_ordered { PAGE_SIZE } else { 1 };
                     let prefix = random(PREFIX_KEY).filter(|_| index == length_cutoff && index < limit);
@@ -315,6 +325,7 @@ impl SimFile {
                             continue;
                         }
                         is_complete = false;
+                        ranges.push(start..stop);
                         if let (Some(seed), Some(_)) = (garbage, length) {
                             self.write_garbage(start.max(change.length), stop, seed);
                         }
@@ -322,10 +333,11 @@ impl SimFile {
                     self.length = self.length.max(length.unwrap_or(0));
                 }
             }
-            lost += u64::from(!is_complete);
+            changes += u64::from(!is_complete);
         }
         self.content.clear(self.length, u64::MAX);
-        lost
+        ranges.push(self.length..old_length);
+        LostData { changes, ranges, lengths: [old_length, self.length] }
     }
 
     /// Fills `from..to` with random bytes, which stand for the earlier contents of a block.
@@ -486,7 +498,7 @@ mod tests {
                     Step::PowerLoss(torn) => {
                         let durable_up_to = DurableHorizon { is_ordered, ..DurableHorizon::synced_at(synced) };
                         let durable_up_to = torn.map_or(durable_up_to, |seed| durable_up_to.with_torn_journal(seed, now));
-                        let lost = file.lose_power(&durable_up_to, torn);
+                        let lost = file.lose_power(&durable_up_to, torn).changes;
                         seen = bytes(&file);
                         prop_assert!(torn.is_some() || seen == versions[0] && lost == versions.len() as u64 - 1);
                         let lengths = || versions.iter().map(Vec::len);

@@ -5,17 +5,46 @@ use nix::errno::Errno;
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::IoOutcome;
 use schism_disk::keyed_random::{keyed_random, scale_below};
+use schism_disk::lost_data::LostData;
 use schism_disk::sim_file::SimFile;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of changes that a power loss discarded.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// The number of files and directory entries that the description of a power loss names.
+const MAX_DESCRIBED_LOSSES: usize = 10;
+
+/// The changes that a power loss discarded.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LostChanges {
     /// The number of writes and other file changes that were lost completely or partially.
     pub writes: u64,
     /// The number of directory entry changes that were lost.
     pub dir_entries: u64,
+    /// A bounded number of phrases that name the losses, such as "`log` lost bytes 0..9".
+    pub descriptions: Vec<String>,
+}
+
+/// The inode of each path, relative to the root.
+type Paths = BTreeMap<String, InodeId>;
+
+/// Describes the data that files have lost, and the differences between the paths `before` and `after` a power loss.
+fn describe_losses(mut files: BTreeMap<InodeId, LostData>, before: &Paths, after: &Paths) -> Vec<String> {
+    let lost_data = |(path, id): (&String, &InodeId)| Some(format!("`{path}` lost {}", files.remove(id)?));
+    let mut losses = Vec::from_iter(after.iter().chain(before).filter_map(lost_data));
+    for path in BTreeSet::from_iter(before.keys().chain(after.keys())) {
+        let change = match (before.get(path), after.get(path)) {
+            (Some(_), None) => "creation",
+            (None, Some(_)) => "removal",
+            (old, new) if old != new => "replacement",
+            _ => continue,
+        };
+        losses.push(format!("the {change} of `{path}` was lost"));
+    }
+    if losses.len() > MAX_DESCRIBED_LOSSES {
+        let omitted = losses.drain(MAX_DESCRIBED_LOSSES..).len();
+        losses.push(format!("and {omitted} more"));
+    }
+    losses
 }
 
 /// A sync that will succeed, unless the power fails before it finishes.
@@ -127,7 +156,7 @@ impl SimFileSystem {
     /// Damages the largest file whose path contains `pattern`, as [`SimFile::damage`] describes. Returns `false` if no such
     /// file has any data.
     pub fn damage_file(&mut self, pattern: &str, random: u64, truncates: bool) -> bool {
-        let matching = self.regular_files().into_iter().filter(|(path, ..)| path.contains(pattern));
+        let matching = self.regular_files().filter(|(path, ..)| format!("/{path}").contains(pattern));
         let mut files: Vec<_> = matching.map(|(_, id, file)| (Reverse(file.length()), id)).collect();
         files.sort_unstable();
         files.into_iter().any(|(_, id)| self.change_file(id, |file| file.damage(random, truncates)) == Some(true))
@@ -135,25 +164,32 @@ impl SimFileSystem {
 
     /// Returns the contents of each regular file as a program would read them now, by its path relative to the root.
     pub fn export(&self) -> impl Iterator<Item = (String, Vec<u8>)> {
-        self.regular_files().into_iter().map(|(path, _, file)| {
+        self.regular_files().map(|(path, _, file)| {
             let mut contents = Vec::new();
             file.read(0, file.length(), &mut contents);
-            (path[1..].to_owned(), contents)
+            (path, contents)
         })
     }
 
-    /// Returns the regular files, each with its absolute path.
-    fn regular_files(&self) -> Vec<(String, InodeId, &SimFile)> {
-        let (mut files, mut pending) = (Vec::new(), vec![(String::new(), ROOT_INODE)]);
-        while let Some((path, id)) = pending.pop() {
-            match &self.inodes[&id].kind {
-                InodeKind::Directory(dir) => pending
-                    .extend(dir.entries().map(|(name, id)| (format!("{path}/{}", String::from_utf8_lossy(name)), id))),
-                InodeKind::File(file) => files.push((path, id, file)),
-                _ => {}
+    /// Returns the regular files, each with its path relative to the root.
+    fn regular_files(&self) -> impl Iterator<Item = (String, InodeId, &SimFile)> {
+        self.paths().into_iter().filter_map(|(path, id)| match &self.inodes[&id].kind {
+            InodeKind::File(file) => Some((path, id, file)),
+            _ => None,
+        })
+    }
+
+    fn paths(&self) -> Paths {
+        let (mut paths, mut pending) = (Paths::new(), vec![(String::new(), ROOT_INODE)]);
+        while let Some((prefix, id)) = pending.pop() {
+            let InodeKind::Directory(dir) = &self.inodes[&id].kind else { continue };
+            for (name, id) in dir.entries() {
+                let path = format!("{prefix}{}", String::from_utf8_lossy(name));
+                pending.push((format!("{path}/"), id));
+                paths.insert(path, id);
             }
         }
-        files
+        paths
     }
 
     /// Makes everything durable, regardless of active faults.
@@ -229,14 +265,16 @@ impl SimFileSystem {
         if let (Some(seed), CrashModel::Ext4) = (torn, self.crash_model) {
             durable_up_to = durable_up_to.with_torn_journal(seed, self.now);
         }
-        let mut lost = LostChanges::default();
+        let (mut lost, mut lost_data, old_paths) = (LostChanges::default(), BTreeMap::new(), self.paths());
         for (id, node) in &mut self.inodes {
             if !node.is_reachable() {
                 continue;
             }
             match &mut node.kind {
                 InodeKind::File(file) => {
-                    lost.writes += file.lose_power(&durable_up_to, torn.map(|seed| keyed_random(seed, *id)))
+                    let data = file.lose_power(&durable_up_to, torn.map(|seed| keyed_random(seed, *id)));
+                    lost.writes += data.changes;
+                    lost_data.extend((data.changes > 0).then_some((*id, data)));
                 }
                 InodeKind::Directory(dir) => lost.dir_entries += dir.lose_power(&durable_up_to, torn),
                 _ => {}
@@ -248,7 +286,7 @@ impl SimFileSystem {
         self.is_off = false;
         self.counter.reset_write_position();
         self.journal_committed = self.now;
-        lost
+        LostChanges { descriptions: describe_losses(lost_data, &old_paths, &self.paths()), ..lost }
     }
 
     /// Erases all files and directories, including durable ones. A mounted disk must be remounted afterwards.

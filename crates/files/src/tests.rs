@@ -380,7 +380,7 @@ fn deleted_file_has_no_effect_whether_or_not_the_kernel_has_forgotten_it() {
         files.forget_inode(id, is_forgotten.into());
         (files.total_and_free_pages(), files.is_dirty(), files.lose_power(0))
     };
-    assert_eq!([true, false].map(observe), [((256, 256), false, LostChanges::default()); 2]);
+    assert_eq!([true, false].map(observe), [(); 2].map(|()| ((256, 256), false, LostChanges::default())));
 }
 
 #[test]
@@ -425,7 +425,9 @@ fn disk_faults_affect_file_operations() {
     assert_eq!(files.sync_and_failure_counts().1, 5, "every failed or corrupted operation should be counted");
     files.set_faults(DiskFaults::default());
     // The failed sync has lost the only page. The length and the name are also lost, because the second sync was dropped.
-    assert_eq!(files.lose_power(0), LostChanges { writes: 2, dir_entries: 1 });
+    let descriptions = ["`f` lost bytes 0..4096 (length 0 instead of 4096)", "the creation of `f` was lost"];
+    let descriptions = descriptions.map(String::from).into();
+    assert_eq!(files.lose_power(0), LostChanges { writes: 2, dir_entries: 1, descriptions });
     assert_eq!(files.lookup(ROOT_INODE, b"f"), Err(Errno::ENOENT));
     let id = files.create(ROOT_INODE, b"g", FILE, None).unwrap();
     let page_count = (0..).find(|at| files.write(id, at * 4096, &[1; 4096]).is_err());
@@ -448,4 +450,19 @@ fn started_sync_is_undone_by_a_power_loss_but_not_by_a_later_failure() {
         files.lose_power(0);
         assert_eq!(files.export().any(|(_, bytes)| bytes == b"x"), later_sync_fails);
     }
+}
+
+#[test]
+fn description_of_a_power_loss_is_bounded() {
+    let mut files = SimFileSystem::new(CrashModel::Posix, 1 << 20);
+    let [id, ..] = [b"a", b"b", b"c"].map(|name| files.create(ROOT_INODE, name, FILE, None).unwrap());
+    files.set_length(id, 99).unwrap();
+    files.sync_all();
+    [50, 2, 0, 1, 10, 20, 30, 40].into_iter().for_each(|offset| files.write(id, offset, b"xx").unwrap());
+    files.rename((ROOT_INODE, b"b"), (ROOT_INODE, b"c"), false).unwrap();
+    (b'd'..=b'z').for_each(|name| files.link(id, ROOT_INODE, &[name]).unwrap());
+    let lines = files.lose_power(0).descriptions;
+    assert_eq!(lines[0], "`a` lost bytes 0..4, 10..12, 20..22, 30..32 and 2 more");
+    assert_eq!(lines[1..3], ["the removal of `b` was lost", "the replacement of `c` was lost"]);
+    assert_eq!(lines[10..], ["and 16 more"]);
 }

@@ -66,7 +66,8 @@ fn installation_is_durable_only_after_a_warm_up() {
     let run = "run listed.toml --system store.toml --set bug=unsynced-installation --log";
     assert_prints(&dir, run, 0, "pass");
     edit(&dir, "store.toml", "version = 1", "version = 1\nwarm_up = false");
-    assert_prints(&dir, run, 1, "the installation is intact");
+    let log = assert_prints(&dir, run, 1, "the installation is intact");
+    assert!(log.contains("1.000 s n1 power loss: `id` lost bytes 0..2 (length 0 instead of 2)"), "{log}");
 }
 
 #[test]

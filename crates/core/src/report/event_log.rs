@@ -1,6 +1,7 @@
 //! One chronological log of a run: faults, changes of the nodes, their output, the clients' attempts and the violations.
 
 use crate::history::Operation;
+use crate::history::text_escaping::escape_control_chars;
 use crate::run::CompletedRun;
 use crate::systems::client_protocol::ClientReply;
 use crate::trace::{Event, EventKind, HostId};
@@ -45,6 +46,11 @@ pub struct LogEntry {
 pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
     let mut log: Vec<LogEntry> = run.trace.events.iter().filter_map(|event| describe(run, event)).collect();
     let output = &run.program_output;
+    log.extend(output.lost_data.iter().map(|(t_ns, host, description)| {
+        let (source, text) =
+            (run.trace.name(*host).to_owned(), format!("power loss: {}", escape_control_chars(description)));
+        LogEntry { t_ns: *t_ns, kind: LogKind::Node, host: Some(*host), source, text }
+    }));
     if let Some(first) = output.lines.front().filter(|_| output.dropped_lines > 0) {
         let text = format!("{} earlier lines of output were dropped", output.dropped_lines);
         log.push(LogEntry { t_ns: first.t_ns, kind: LogKind::Output, host: None, source: "schism".into(), text });

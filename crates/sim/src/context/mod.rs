@@ -27,6 +27,8 @@ pub(crate) struct RunContext {
     /// The time and host of each disk failure or corrupt read. The trace does not record these failures, only their
     /// consequences.
     disk_failures: Mutex<Vec<(u64, HostId)>>,
+    /// The time, host and description of each piece of data that a power loss has discarded.
+    lost_data: Mutex<Vec<(u64, HostId, String)>>,
     abort_reason: OnceLock<String>,
 }
 
@@ -45,6 +47,7 @@ impl RunContext {
             active_faults: Mutex::new(active_faults),
             ineffective: Mutex::default(),
             disk_failures: Mutex::default(),
+            lost_data: Mutex::default(),
             abort_reason: OnceLock::new(),
         }
     }
@@ -108,6 +111,16 @@ impl RunContext {
         if failures.last() != Some(&failure) {
             failures.push(failure);
         }
+    }
+
+    /// Records, for the log only, something that a power loss has discarded on `host`.
+    pub(crate) fn report_lost_data(&self, host: HostId, description: String) {
+        lock(&self.lost_data).push((self.recorder.scenario_ns(), host, description));
+    }
+
+    /// Takes the reports of lost data, as (time in nanoseconds, host, description).
+    pub(crate) fn take_lost_data(&self) -> Vec<(u64, HostId, String)> {
+        std::mem::take(&mut lock(&self.lost_data))
     }
 
     /// Takes the recorded disk failures, as (time in nanoseconds, host).

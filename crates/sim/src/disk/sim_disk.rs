@@ -169,10 +169,12 @@ impl Disk {
         state.power_losses += 1;
         let (now, horizon) = (state.counter.operation_count(), DurableHorizon::synced_at(state.synced));
         let seed = torn.then(|| rng::hash(self.context.seed(), &[0x7465_6172, u64::from(self.host.0), now]));
-        let lost =
-            state.content.lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed) as u32;
+        let lost = state.content.lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed);
         drop(guard);
-        let lost = lost + self.data_dir.power_off(torn);
+        if lost.changes > 0 {
+            self.context.report_lost_data(self.host, format!("the disk lost {lost}"));
+        }
+        let lost = lost.changes as u32 + self.data_dir.power_off(torn);
         self.context.recorder().record(self.host, EventKind::PowerOff { lost });
         (self.on_power_loss)();
     }

@@ -36,6 +36,8 @@ pub struct ProgramOutput {
     pub lines: VecDeque<OutputLine>,
     /// The number of earlier lines.
     pub dropped_lines: u64,
+    /// What power losses have discarded, as (scenario time in nanoseconds, host, description).
+    pub lost_data: Vec<(u64, HostId, String)>,
     bytes: usize,
     shapes: BTreeSet<u64>,
 }

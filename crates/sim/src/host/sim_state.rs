@@ -276,7 +276,9 @@ impl SimState {
 
     /// Takes the output so far.
     pub fn take_output(&self) -> ProgramOutput {
-        std::mem::take(&mut lock(&self.output))
+        let mut output = std::mem::take(&mut *lock(&self.output));
+        output.lost_data = self.context.take_lost_data();
+        output
     }
 
     /// Records a line of an Antithesis SDK on `host`. One that cannot be read ends the run without a verdict.

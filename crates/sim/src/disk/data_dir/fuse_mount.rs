@@ -240,6 +240,7 @@ impl DataDir {
         files.set_faults(DiskFaults { torn, ..self.faults() });
         let lost = files.lose_power(rng::hash(self.context.seed(), &[0x6669_6c65, u64::from(self.host.0), now_ns]));
         files.set_power(false);
+        lost.descriptions.into_iter().for_each(|text| self.context.report_lost_data(self.host, text));
         (lost.writes + lost.dir_entries) as u32
     }
 
