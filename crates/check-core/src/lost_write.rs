@@ -28,7 +28,7 @@ mod value_lineage;
 use super::{Certificate, CheckName, Violation, format_seconds};
 use crate::history::{History, Operation};
 use schism_trace::kv::{Key, Op};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use value_lineage::ValueFamilies;
 
 /// Returns a violation for each lost write in `history`, in order of invocation.
@@ -43,8 +43,12 @@ pub fn check(history: &History) -> Vec<Violation> {
     lost.into_iter().map(|(write, proof)| violation(write, proof)).collect()
 }
 
-/// Returns `true` if a replica that merely lagged would explain this violation of [`check`]: the proof is a read at
-/// another node, which acknowledged no write until the key was overwritten. The write may have survived elsewhere.
+/// Returns `true` if replicas that merely lagged would explain this violation of [`check`].
+///
+/// Until the key is known to have been overwritten, every operation that misses the write must be a read at a node that
+/// may have lagged. That is not the node that acknowledged the write, nor one that had acknowledged a later write, nor
+/// one that *took over*: it acknowledged its first write in that period. If the key is never overwritten, the node that
+/// acknowledged the write must also still accept writes, because the write may otherwise be gone with that node.
 pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
     let find = |id: &u32| history.operations.iter().find(|operation| operation.id == *id);
     let [Some(write), Some(proof)] = [0, 1].map(|index| violation.certificate.operations.get(index).and_then(find))
@@ -52,14 +56,26 @@ pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
         return false;
     };
     let node = |operation: &Operation| operation.acknowledger().map(|by| by.node);
-    let writes = || history.operations.iter().filter(|other| other.is_acknowledged_write() && other.id != write.id);
-    let overwrites = writes().filter(|other| other.key() == write.key() && other.start_ns > write.end_ns);
-    let Some(until_ns) = overwrites.map(|other| other.end_ns).min().map(|ns| ns.max(proof.end_ns)) else {
-        return false;
+    let on_key = Vec::from_iter(history.operations.iter().filter(|other| other.key() == write.key()));
+    let Some(families) = ValueFamilies::new(&on_key) else { return false };
+    let observers = on_key.iter().filter(|other| other.start_ns >= proof.start_ns && other.observed_value().is_some());
+    let (stale, newer): (Vec<&Operation>, Vec<_>) = observers.copied().partition(|other| families.misses(write, other));
+    let (later, earlier): (Vec<&Operation>, Vec<_>) = (history.operations.iter())
+        .filter(|other| other.is_acknowledged_write())
+        .partition(|other| other.start_ns > write.end_ns);
+    // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
+    let overwrites = later.iter().filter(|other| other.key() == write.key()).chain(&newer);
+    let until_ns = match overwrites.map(|other| other.end_ns).min() {
+        Some(end_ns) => end_ns.max(proof.end_ns),
+        None if later.iter().any(|other| node(other) == node(write) && other.start_ns > proof.start_ns) => u64::MAX,
+        None => return false,
     };
-    let accepts_writes =
-        writes().any(|other| node(other) == node(proof) && other.start_ns > write.end_ns && other.end_ns <= until_ns);
-    !proof.is_acknowledged_write() && node(proof) != node(write) && !accepts_writes
+    let earlier_writers = BTreeSet::from_iter(earlier.into_iter().map(node));
+    stale.into_iter().filter(|read| read.start_ns <= until_ns).all(|read| {
+        let limit_ns = if earlier_writers.contains(&node(read)) { read.start_ns } else { until_ns };
+        let is_current = later.iter().any(|other| node(other) == node(read) && other.end_ns <= limit_ns);
+        !read.is_acknowledged_write() && node(read) != node(write) && !is_current
+    })
 }
 
 /// Returns the lost writes among the operations on one key, each with the earliest operation that proves the loss.

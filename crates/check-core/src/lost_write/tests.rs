@@ -139,21 +139,32 @@ fn cas_from_absence_proves_earlier_write_lost() {
     assert!(losses(&[(0, 1, put(1)), (0, 3, delete()), (2, 3, cas(None, 2)), (4, 5, get(Some(2)))]).is_empty());
 }
 
+/// Returns whether lag explains that n2 reads 17 after n1 has acknowledged 21. `first_writer` has acknowledged 17, and
+/// the operations `later` follow, each at a node.
+fn lag_explains(first_writer: u16, later: &[(u16, (Op, OperationStatus))]) -> bool {
+    let start = [(first_writer, put(17)), (1, put(21)), (2, get(Some(17)))];
+    let operations = (0..).zip(start.iter().chain(later)).map(|(id, &(node, (op, mut status)))| {
+        if let OperationStatus::Ok { by: Some(by), .. } = &mut status {
+            by.node = HostId(node);
+        }
+        operation(id, op, (2 * u64::from(id), 2 * u64::from(id) + 1), status)
+    });
+    let history = History { operations: operations.collect() };
+    may_be_stale_read(&check(&history)[0], &history)
+}
+
 #[test]
-fn read_at_a_node_that_accepts_no_writes_may_be_stale() {
-    let at =
-        |node: u16, outcome| OperationStatus::Ok { outcome, by: Some(Acknowledger { node: HostId(node), term: 1 }) };
-    let may_be_stale = |reader: u16, next_writer: u16| {
-        let operations = vec![
-            operation(0, put(17).0, (0, 1), put(17).1),
-            operation(1, put(21).0, (2, 3), put(21).1),
-            operation(2, get(None).0, (4, 5), at(reader, Response::Value(Some(17)))),
-            operation(3, put(30).0, (6, 7), at(next_writer, Response::Done)),
-        ];
-        let history = History { operations };
-        may_be_stale_read(&check(&history)[0], &history)
-    };
-    assert_eq!([may_be_stale(2, 1), may_be_stale(1, 1), may_be_stale(2, 2)], [true, false, false]);
+fn lagging_replica_is_told_from_a_lost_write() {
+    let other_key = (Op::Put { key: Key(8), value: 1 }, ok(Response::Done));
+    assert!(lag_explains(1, &[(1, put(30))]));
+    assert!(lag_explains(1, &[(1, unknown(put(30))), (2, get(Some(30)))]), "a delayed write replaces the value");
+    assert!(lag_explains(2, &[(2, put(30))]), "n2 accepts writes again once it has caught up");
+    assert!(lag_explains(1, &[(1, other_key)]), "n2 lags until the end");
+    assert!(!lag_explains(1, &[]), "nothing shows that n1 has survived");
+    assert!(!lag_explains(1, &[(2, put(30))]), "n2 has taken over");
+    assert!(!lag_explains(2, &[(2, other_key), (2, get(Some(17))), (2, put(30))]), "n2 has a later write");
+    assert!(!lag_explains(1, &[(1, get(Some(17))), (1, put(30))]), "n1 lacks the write too");
+    assert!(!lag_explains(2, &[(2, cas(Some(17), 30))]), "a write builds on the old value");
 }
 
 #[test]

@@ -199,6 +199,16 @@ impl<'a> ValueFamilies<'a> {
         value_observers.chain(absence_observers).min_by_key(|observer| (observer.start_ns, observer.id))
     }
 
+    /// Returns `true` if `observer` found a state that cannot follow `write`. Assumes that it was invoked after `write`
+    /// was last visible.
+    pub(crate) fn misses(&self, write: &Operation, observer: &Operation) -> bool {
+        let own = write.op.written_value().and_then(|value| self.by_value.get(&value)).copied();
+        match observer.observed_value().flatten() {
+            Some(value) => self.by_value.get(&value).is_some_and(|seen| self.proves(write, own, *seen)),
+            None => own.is_some() && !self.delete_fits(write.start_ns, observer.end_ns),
+        }
+    }
+
     /// Returns `false` if `write` is certainly not lost. This filter takes only O(log n) time.
     fn may_be_lost(&self, write: &Operation, own: Option<usize>, visible_until: u64) -> bool {
         let older = self.by_lineage_end.partition_point(|(lineage_end, _)| *lineage_end < write.start_ns);
