@@ -1,4 +1,5 @@
 // Entry point of the HTML viewer: decodes the runs, creates a pane for each, and keeps the page in sync with the view.
+import { setUpCertificate } from "./certificate.mjs";
 import { operationsBySite, SITE_CHARTS } from "./charts.mjs";
 import { formatMessage, setUpCopyButton, setUpFilters, setUpKeys, setUpPlayback, setUpSearch, setUpTheme } from "./controls.mjs";
 import { inflate } from "./decode.mjs";
@@ -76,6 +77,7 @@ async function start() {
   view.set({ t: stops[0]?.t ?? 0 });
   const violation = page.log?.find((entry) => entry.kind === "violation");
   if (page.log) setUpLog(document.getElementById("log"), page.log, runs[0], view);
+  if (violation) setUpCertificate(document.getElementById("certificate"), runs[0], view, onSelect);
   if (violation && !location.hash) {
     const t = violation.t_ns / 1e6;
     view.show(t - VIOLATION_LEAD_MS, t + VIOLATION_LEAD_MS / 4, { t });

@@ -28,7 +28,7 @@ pub const WATERFALL_CSS: &str = include_str!("../page/waterfall.css");
 pub const RAFT_CSS: &str = include_str!("../page/raft.css");
 
 /// The viewer's JavaScript modules as (file name, source) pairs, in dependency order. Other pages reuse some of them.
-pub const SCRIPT_MODULES: [(&str, &str); 31] = [
+pub const SCRIPT_MODULES: [(&str, &str); 32] = [
     ("decode.mjs", include_str!("../page/decode.mjs")),
     ("elements.mjs", include_str!("../page/elements.mjs")),
     ("waterfall.mjs", include_str!("../page/waterfall.mjs")),
@@ -57,6 +57,7 @@ pub const SCRIPT_MODULES: [(&str, &str); 31] = [
     ("raft_cluster.mjs", include_str!("../page/raft_cluster.mjs")),
     ("raft_view.mjs", include_str!("../page/raft_view.mjs")),
     ("tables.mjs", include_str!("../page/tables.mjs")),
+    ("certificate.mjs", include_str!("../page/certificate.mjs")),
     ("log_view.mjs", include_str!("../page/log_view.mjs")),
     ("controls.mjs", include_str!("../page/controls.mjs")),
     ("main.mjs", include_str!("../page/main.mjs")),

@@ -287,6 +287,28 @@ test("a single run opens at its violation, and its log can be searched and filte
   await context.close();
 });
 
+test("a failing run opens with its certificate and the history of its key, and a passing run does not", async () => {
+  const { page, context, errors } = await openFile(browser, pagePath("violation"));
+  const certificates = readJsonLines("violation").at(-1).violations.map(({ certificate }) => certificate).sort((a, b) => a.at_ns - b.at_ns);
+  const textsOf = (selector) => page.locator(`#certificate ${selector}`).allTextContents();
+  for (const index of [0, certificates.length - 1]) {
+    if (index) await page.locator("#certificate select").selectOption({ index });
+    const { explanation, operations } = certificates[index];
+    assert.deepEqual(await textsOf(".explanation"), [explanation]);
+    assert.deepEqual((await textsOf(".cited button")).sort(), operations.map((id) => `#${id}`).sort());
+    assert.ok((await page.locator("#certificate .cited").first().boundingBox()).y < page.viewportSize().height);
+  }
+  while ((await textsOf(".gap")).length) await page.locator("#certificate .gap button").first().click();
+  const onKey = await page.evaluate((id) => schism.runs[0].operations.filter(({ key }) => key === schism.runs[0].byId.get(id).key).map(({ id }) => id), certificates.at(-1).operations[0]);
+  assert.deepEqual(await textsOf("td button"), onKey.map((id) => `#${id}`));
+  await page.locator("#certificate td button").first().click();
+  assert.deepEqual([(await viewOf(page)).operation, errors], [onKey[0], []]);
+  await context.close();
+  const passing = await openFile(browser, pagePath("chaos"));
+  assert.equal(await passing.page.locator("#certificate").isVisible(), false);
+  await passing.context.close();
+});
+
 test("a search result is scrolled into view", async () => {
   for (const viewport of [{ width: 1280, height: 800 }, { width: 390, height: 844 }]) {
     const { page, context } = await openSplitBrain({ viewport });

@@ -1,0 +1,76 @@
+// The first section of the report of a failing run: the certificate of a violation, and the history of its key.
+import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "./format.mjs";
+import { buildElement } from "./inspector.mjs";
+import { certificateTime } from "./run_model.mjs";
+
+/** The number of operations that are shown on each side of a cited one, and that one click on a gap adds. */
+const [HISTORY_CONTEXT, HISTORY_EXPANSION] = [3, 200];
+
+/** Returns the operations on the keys that `certificate` cites, in order of invocation, and the names of those keys. */
+function citedHistory(run, certificate) {
+  const cited = (certificate.operations ?? []).flatMap((id) => run.byId.get(id) ?? []);
+  // The operations of other models have no meaningful keys.
+  if (cited.some(({ request }) => request)) return { operations: run.operations, subject: "the service" };
+  const keys = [...new Set(cited.map(({ key }) => key))];
+  return { operations: run.operations.filter(({ key }) => keys.includes(key)), subject: formatList(keys.map((key) => run.seat(key))) };
+}
+
+/** Returns a table of the cited operations and their neighbours, with the faults that start between them. */
+function historyTable(run, certificate, onSelect) {
+  const { operations, subject } = citedHistory(run, certificate);
+  if (!operations.length) return null;
+  const isCited = operations.map(({ id }) => certificate.operations.includes(id));
+  const isShown = isCited.map((_, at) => isCited.slice(Math.max(at - HISTORY_CONTEXT, 0), at + HISTORY_CONTEXT + 1).includes(true));
+  const body = buildElement("tbody");
+  const link = (text, onclick) => buildElement("button", { type: "button", class: "link", onclick }, text);
+  const wideRow = (kind, content) => buildElement("tr", { class: kind }, buildElement("td", { colspan: 6 }, content));
+  const operationLine = (operation, at) => buildElement("tr", { class: isCited[at] ? "cited" : null }, [
+    [link(`#${operation.id}`, () => onSelect(operation)), isCited[at] ? " cited" : ""], operation.clientName,
+    formatOperation(operation), formatSeconds(operation.start), formatSeconds(operation.end), formatResult(run, operation),
+  ].map((cell) => buildElement("td", {}, cell)));
+  const gapLine = (from) => {
+    const next = isShown.indexOf(true, from);
+    const until = next < 0 ? operations.length : next;
+    return wideRow("gap", link(formatCount(until - from, "more operation"), () => {
+      // The first gap is expanded from its end, which is nearest to the cited operations.
+      const start = from ? from : Math.max(until - HISTORY_EXPANSION, 0);
+      isShown.fill(true, start, Math.min(start + HISTORY_EXPANSION, until));
+      render();
+    }));
+  };
+  const render = () => {
+    let faults = run.faults.toSorted((a, b) => a.from - b.from);
+    body.replaceChildren(...operations.flatMap((operation, at) => {
+      if (!isShown[at]) return at === 0 || isShown[at - 1] ? [gapLine(at)] : [];
+      const started = faults.filter(({ from }) => from <= operation.start);
+      faults = faults.slice(started.length);
+      // Of the faults before the first row, only those that are still active matter.
+      const listed = started.filter(({ until }) => at > isShown.indexOf(true) || until > operation.start);
+      return [...listed.map(({ text }) => wideRow("fault", `fault: ${text}`)), operationLine(operation, at)];
+    }));
+  };
+  render();
+  const columns = ["operation", "client", "request", "from", "until", "result"].map((name) => buildElement("th", { scope: "col" }, name));
+  return buildElement("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "History" },
+    buildElement("table", {}, buildElement("caption", {}, `History of ${subject}`), buildElement("thead", {}, buildElement("tr", {}, columns)), body));
+}
+
+/** Shows the first violation of `run` in `container`, with a menu of the others. `onSelect` receives a clicked operation. */
+export function setUpCertificate(container, run, view, onSelect) {
+  const violations = run.outcome.violations.map((violation) => ({ ...violation, t: certificateTime(run, violation.certificate) })).sort((a, b) => a.t - b.t);
+  const title = ({ check, t }) => `${formatCheckName(check)} at ${formatSeconds(t)}`;
+  const [heading, details] = [buildElement("h2"), buildElement("div")];
+  const show = (violation) => {
+    heading.textContent = `\u2717 ${run.system} violates ${title(violation)}`;
+    details.replaceChildren(buildElement("p", { class: "explanation" }, run.substituteNames(violation.certificate.explanation)), historyTable(run, violation.certificate, onSelect) ?? "");
+  };
+  const onchange = ({ target }) => {
+    show(violations[target.selectedIndex]);
+    view.go(violations[target.selectedIndex].t);
+  };
+  const menu = buildElement("label", { hidden: violations.length < 2 }, `${formatCount(violations.length, "violation")} `,
+    buildElement("select", { onchange }, violations.map((violation) => buildElement("option", {}, title(violation)))));
+  show(violations[0]);
+  container.replaceChildren(buildElement("div", { class: "heading" }, heading, menu), details);
+  container.hidden = false;
+}
