@@ -47,8 +47,7 @@ pub fn check(history: &History) -> Vec<Violation> {
 ///
 /// Until the key is known to have been overwritten, every operation that misses the write must be a read at a node that
 /// may have lagged. That is not the node that acknowledged the write, nor one that had acknowledged a later write, nor
-/// one that *took over*: it acknowledged its first write in that period. If the key is never overwritten, the node that
-/// acknowledged the write must also still accept writes, because the write may otherwise be gone with that node.
+/// one that *took over*: it acknowledged its first write in that period.
 pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
     let find = |id: &u32| history.operations.iter().find(|operation| operation.id == *id);
     let [Some(write), Some(proof)] = [0, 1].map(|index| violation.certificate.operations.get(index).and_then(find))
@@ -65,11 +64,7 @@ pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
         .partition(|other| other.start_ns > write.end_ns);
     // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
     let overwrites = later.iter().filter(|other| other.key() == write.key()).chain(&newer);
-    let until_ns = match overwrites.map(|other| other.end_ns).min() {
-        Some(end_ns) => end_ns.max(proof.end_ns),
-        None if later.iter().any(|other| node(other) == node(write) && other.start_ns > proof.start_ns) => u64::MAX,
-        None => return false,
-    };
+    let until_ns = overwrites.map(|other| other.end_ns).min().unwrap_or(u64::MAX).max(proof.end_ns);
     let earlier_writers = BTreeSet::from_iter(earlier.into_iter().map(node));
     stale.into_iter().filter(|read| read.start_ns <= until_ns).all(|read| {
         let limit_ns = if earlier_writers.contains(&node(read)) { read.start_ns } else { until_ns };

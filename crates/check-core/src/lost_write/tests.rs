@@ -159,8 +159,8 @@ fn lagging_replica_is_told_from_a_lost_write() {
     assert!(lag_explains(1, &[(1, put(30))]));
     assert!(lag_explains(1, &[(1, unknown(put(30))), (2, get(Some(30)))]), "a delayed write replaces the value");
     assert!(lag_explains(2, &[(2, put(30))]), "n2 accepts writes again once it has caught up");
-    assert!(lag_explains(1, &[(1, other_key)]), "n2 lags until the end");
-    assert!(!lag_explains(1, &[]), "nothing shows that n1 has survived");
+    assert!(lag_explains(1, &[]), "n2 lags until the end");
+    assert!(!lag_explains(1, &[(2, other_key)]), "n2 has taken over, and the key keeps its old value");
     assert!(!lag_explains(1, &[(2, put(30))]), "n2 has taken over");
     assert!(!lag_explains(2, &[(2, other_key), (2, get(Some(17))), (2, put(30))]), "n2 has a later write");
     assert!(!lag_explains(1, &[(1, get(Some(17))), (1, put(30))]), "n1 lacks the write too");
