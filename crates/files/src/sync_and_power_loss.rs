@@ -106,8 +106,10 @@ impl SimFileSystem {
     }
 
     /// Selects whether the syncs that start from now on take effect only in [`SimFileSystem::finish_syncs`].
-    pub fn defer_syncs(&mut self, defers: bool) {
+    /// Returns the current time.
+    pub fn defer_syncs(&mut self, defers: bool) -> u64 {
         self.defers_syncs = defers;
+        self.now
     }
 
     /// Finishes the syncs that started no later than `until`. Each makes durable what was changed before it started.
@@ -194,10 +196,8 @@ impl SimFileSystem {
 
     /// Makes everything durable, regardless of active faults.
     pub fn sync_all(&mut self) {
-        self.sync_directories();
-        for id in self.covered_inodes(None) {
-            self.change_file(id, SimFile::sync);
-        }
+        self.started_syncs.push(StartedSync { inode: None, time: self.now, commits_journal: true });
+        self.finish_syncs(self.now);
     }
 
     /// Makes all directory entries durable, which frees the space of unlinked files. A kernel does the same before it

@@ -28,7 +28,7 @@ pub(crate) struct RunContext {
     /// consequences.
     disk_failures: Mutex<Vec<(u64, HostId)>>,
     /// The time, host and description of each piece of data that a power loss has discarded.
-    lost_data: Mutex<Vec<(u64, HostId, String)>>,
+    pub(crate) lost_data: Mutex<Vec<(u64, HostId, String)>>,
     abort_reason: OnceLock<String>,
 }
 
@@ -116,11 +116,6 @@ impl RunContext {
     /// Records, for the log only, something that a power loss has discarded on `host`.
     pub(crate) fn report_lost_data(&self, host: HostId, description: String) {
         lock(&self.lost_data).push((self.recorder.scenario_ns(), host, description));
-    }
-
-    /// Takes the reports of lost data, as (time in nanoseconds, host, description).
-    pub(crate) fn take_lost_data(&self) -> Vec<(u64, HostId, String)> {
-        std::mem::take(&mut lock(&self.lost_data))
     }
 
     /// Takes the recorded disk failures, as (time in nanoseconds, host).

@@ -1,4 +1,4 @@
-//! Access to the programs of a host from outside the simulation, while a run is stopped.
+//! Access to the programs of a host from outside the simulation, between steps or while a run is stopped.
 
 use super::Host;
 use std::cell::RefCell;

@@ -277,7 +277,7 @@ impl SimState {
     /// Takes the output so far.
     pub fn take_output(&self) -> ProgramOutput {
         let mut output = std::mem::take(&mut *lock(&self.output));
-        output.lost_data = self.context.take_lost_data();
+        output.lost_data = std::mem::take(&mut lock(&self.context.lost_data));
         output
     }
 

@@ -26,7 +26,7 @@ const PROC_COPY: &str = "/dev/shm/.proc";
 const SECTOR_BYTES: u64 = 512;
 /// The interval between attempts to lock a file, in nanoseconds.
 const LOCK_RETRY_NS: u64 = 10_000_000;
-/// The duration of a sync that fails. A slow disk does not extend it, because a panic is excused only soon after an error.
+/// The duration of a sync that fails. It is short even on a slow disk, as an error excuses only a prompt panic.
 const FAILED_SYNC_LATENCY: Duration = Duration::from_millis(1);
 /// The device numbers of `/dev/random` and `/dev/urandom`.
 const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
@@ -191,8 +191,8 @@ impl Thread {
         matches!(self.process.descriptor(fd), Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DSYNC != 0)
     }
 
-    /// Performs a call that makes data durable. The data becomes durable only after the disk's latency, so the power can
-    /// fail first. What other threads write meanwhile is not covered.
+    /// Performs a call that makes data durable. That happens only after the disk's latency, so the power can fail
+    /// first. What other threads write meanwhile is not covered.
     pub(super) async fn sync(&mut self, call: Call) -> SyscallResult {
         decode!(call, _address: Ptr, _length: usize, flags: i32);
         if call.number == Sysno::msync && flags & libc::MS_SYNC == 0 {
@@ -221,7 +221,7 @@ impl Thread {
         Ok(Outcome::Return(result))
     }
 
-    /// Syncs the data directory, unless `fd` is on another file system. Without `fd`, as in sync(2), errors are ignored.
+    /// Syncs the data directory, unless `fd` is on another file system. Without `fd`, it hides errors, like sync(2).
     fn sync_data_dir(&self, fd: Option<Fd>) -> Result<u64, SyscallError> {
         let path = fd
             .map(|fd| self.tracee.proc_path(&format!("fd/{fd}")).read_link().map_err(|_| Errno::EBADF))

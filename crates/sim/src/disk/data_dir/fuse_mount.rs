@@ -18,6 +18,7 @@ use crate::executor::process_table::ProcessTable;
 use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
 use schism_files::faults::DiskFaults;
+use schism_files::file_system::SimFileSystem;
 use schism_files::mount::{DiskClient, MountedDisk};
 use schism_trace::rng;
 use schism_trace::{EventKind, HostId};
@@ -157,9 +158,9 @@ impl DataDir {
         interpose::without_interposition(|| mount.as_ref().map(|mount| mount.disk.serve_device(device)));
     }
 
-    /// Removes the faults from the file system until the next step.
-    pub(crate) fn clear_faults(&self) {
-        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().set_faults(DiskFaults::default()));
+    /// Calls `f` with the file system, unless the directory has never been used.
+    pub(crate) fn with_files<T>(&self, f: impl FnOnce(&mut SimFileSystem) -> T) -> Option<T> {
+        lock(&self.mount).as_ref().map(|mount| f(&mut mount.disk.file_system()))
     }
 
     /// Makes everything in the directory durable, including the shared mappings of this process.
@@ -169,23 +170,6 @@ impl DataDir {
             mount.disk.flush();
         }
         mount.disk.file_system().sync_all();
-    }
-
-    /// Selects whether new syncs wait for [`DataDir::finish_syncs`], and returns the time of the file system.
-    pub(crate) fn defer_syncs(&self, defers: bool) -> u64 {
-        let Some(mount) = &*lock(&self.mount) else { return 0 };
-        mount.disk.file_system().defer_syncs(defers);
-        mount.disk.file_system().now()
-    }
-
-    /// Finishes the syncs that started no later than `until`, a time of the file system.
-    pub(crate) fn finish_syncs(&self, until: u64) {
-        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().finish_syncs(until));
-    }
-
-    /// Syncs the whole file system, subject to the active faults. Returns `false` if the sync fails.
-    pub(crate) fn sync_file_system(&self) -> bool {
-        lock(&self.mount).iter().all(|mount| mount.disk.file_system().sync_file_system().is_ok())
     }
 
     /// Prepares the file system for a step of its host.
@@ -226,7 +210,7 @@ impl DataDir {
 
     /// Returns whether a power loss would discard any change.
     pub(crate) fn is_dirty(&self) -> bool {
-        lock(&self.mount).as_ref().is_some_and(|mount| mount.disk.file_system().is_dirty())
+        self.with_files(|files| files.is_dirty()) == Some(true)
     }
 
     /// Simulates a power loss and returns the number of discarded changes.
@@ -258,7 +242,7 @@ impl DataDir {
 
     /// Damages a file of a detached directory. Returns `false` if none matches `pattern`.
     pub(crate) fn damage(&self, pattern: &str, random: u64, truncates: bool) -> bool {
-        lock(&self.mount).as_ref().is_some_and(|mount| mount.disk.file_system().damage_file(pattern, random, truncates))
+        self.with_files(|files| files.damage_file(pattern, random, truncates)) == Some(true)
     }
 
     /// Calls `visit` with the path and the contents of each file. Returns `false` if the directory has never been used.
@@ -271,7 +255,7 @@ impl DataDir {
 
     /// Erases a detached directory.
     pub(crate) fn wipe(&self) {
-        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().wipe());
+        self.with_files(SimFileSystem::wipe);
     }
 
     /// Remounts the directory for a new process.
