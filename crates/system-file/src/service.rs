@@ -12,7 +12,7 @@ use schism::run::system_registry::{ExternalProgram, SystemDescriptor, SystemInst
 use schism::run::{RunTarget, System, SystemError};
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::{Scenario, is_system_file};
-use schism::systems::{Deployment, FaultAssumptions, SystemProperties};
+use schism::systems::{Deployment, FaultAssumptions, OperationText, SystemProperties};
 use std::cell::OnceCell;
 use std::path::Path;
 use std::rc::Rc;
@@ -164,6 +164,10 @@ impl Service for SystemFile {
 
     fn adapt_operation(&self, op: Op) -> Op {
         clients::adapt_operation(&self.spec.protocol, op)
+    }
+
+    fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {
+        clients::describe_operation(&self.spec.protocol, op, outcome)
     }
 
     fn describe_unready(&self, node: &str) -> Option<String> {

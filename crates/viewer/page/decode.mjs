@@ -87,6 +87,7 @@ export function decodeOperations(raw) {
     requestId: `p${get("session", i)}#${get("sequence", i)}`,
     op: get("op", i),
     request: get("request", i),
+    response: get("response", i),
     key: get("key", i),
     value: get("value", i),
     expected: get("expected", i),

@@ -15,11 +15,11 @@ export function formatOperation({ op, request, seat, buyer, value, expected }) {
 }
 
 /** Formats the result of an operation, for example `done at n4` or `read 7 at n1`. */
-export function formatResult(run, { request, status, result, found, by, buyer }) {
+export function formatResult(run, { request, response, status, result, found, by, buyer }) {
   if (status === "fail") return "failed: it did not take effect";
   if (status === "info") return "unknown: it may or may not take effect";
   const at = by === null ? "" : ` at ${run.name(by)}`;
-  if (request) return `ok${at}`;
+  if (request) return `${response ?? "ok"}${at}`;
   if (buyer && result !== "value") return result === "swapped" ? `sold${at}` : `already sold to ${run.buyerOf(found)}`;
   if (result === "value") return `read ${run.buyerOf(found) ?? "nothing"}${at}`;
   if (result === "unmatched") return `did not match${at}`;

@@ -3,7 +3,7 @@
 use schism::harness::{CallRequest, CallResult, Consistency, KeyValue, Service};
 use schism::host::Host;
 use schism::kv::{Op, Response};
-use schism::systems::SystemProperties;
+use schism::systems::{OperationText, SystemProperties};
 use schism_system_file::clients::{self, StoreClients};
 use schism_system_file::spec::SystemSpec;
 use std::sync::Arc;
@@ -47,5 +47,9 @@ impl Service for RunningStore {
 
     fn adapt_operation(&self, op: Op) -> Op {
         clients::adapt_operation(&self.spec.protocol, op)
+    }
+
+    fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {
+        clients::describe_operation(&self.spec.protocol, op, outcome)
     }
 }

@@ -49,6 +49,19 @@ fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
 }
 
 #[test]
+fn log_shows_locks_and_queues_in_their_own_terms() {
+    let canaries = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries");
+    let dir = write_store("none", "", &SCENARIO.replace("clients = 1", "clients = 3").replace("keys = 1", "keys = 2"));
+    for (system, expected) in [
+        ("lock", ["acquire <- n1: granted", "acquire <- n1: held by another client", "release <- n1: done"]),
+        ("queue", ["<- n1: enqueued", "dequeue <- n1: item", "dequeue <- n1: empty"]),
+    ] {
+        let log = assert_prints(&dir, &format!("run calm.toml --system {canaries}/{system}.toml --log"), 0, "");
+        assert!(expected.iter().all(|text| log.contains(text)) && !log.contains(" k0"), "{log}");
+    }
+}
+
+#[test]
 fn expectation_of_the_system_file_applies() {
     let dir = write_store("loses-writes", "", SCENARIO);
     edit(

@@ -151,7 +151,8 @@ fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
     let end = match operation.status {
         OperationStatus::Ok { outcome, by } => {
             let by = by.map_or(String::new(), |by| format!(" at {}", run.trace.name(by.node)));
-            if request.is_some() { format!("ok{by}") } else { format!("{outcome}{by}") }
+            let response = run.responses.get(&operation.id).map_or("ok", String::as_str);
+            if request.is_some() { format!("{response}{by}") } else { format!("{outcome}{by}") }
         }
         OperationStatus::Fail => "failed".into(),
         OperationStatus::Info => "unknown".into(),

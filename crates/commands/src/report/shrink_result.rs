@@ -138,7 +138,7 @@ fn write_list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
 fn describe_script(scenario: &Scenario) -> Vec<String> {
     let ExplicitRun { system, seed, script, .. } = explicit_run(scenario);
     let target = System::from_trusted_name(system).ok().map(|system| create_target(scenario, system, *seed));
-    let request = |op: &ScriptedOp| Some(target.as_ref()?.cluster.describe_operation(op.id, op.op)?.request);
+    let request = |op: &ScriptedOp| Some(target.as_ref()?.cluster.describe_operation(op.id, op.op, None)?.request);
     script.iter().map(|op| describe_operation(op, request(op), scenario)).collect()
 }
 

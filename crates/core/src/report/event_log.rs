@@ -111,7 +111,9 @@ fn add_attempts(run: &CompletedRun, log: &mut Vec<LogEntry>) {
         let Some(((reply, end_ns), text)) = attempt.reply.zip(attempt.describe_reply()) else { continue };
         let text = match (reply, errors.get(&(*client, end_ns))) {
             // The history of another model holds placeholders instead of responses.
-            (ClientReply::Ok { .. }, _) if run.requests.contains_key(&id) => "ok".to_owned(),
+            (ClientReply::Ok { .. }, _) if run.requests.contains_key(&id) => {
+                run.responses.get(&id).map_or("ok", String::as_str).to_owned()
+            }
             (ClientReply::Ok { acknowledged_by, .. }, _) if acknowledged_by != node => {
                 format!("{text}, from {acknowledged_by}")
             }

@@ -36,6 +36,8 @@ pub struct CompletedRun {
     pub attempts: Vec<AttemptRecord>,
     /// The request that each operation in `history` stands for, by operation ID. Empty for a key-value store.
     pub requests: BTreeMap<u32, String>,
+    /// The responses to those requests, abbreviated, if the system can describe them.
+    pub responses: BTreeMap<u32, String>,
     /// The reasons why the run is inconclusive, regardless of its verdict. The entries correspond to those of
     /// [`RunOutcome::inconclusive`].
     pub reasons: Vec<InconclusiveReason>,

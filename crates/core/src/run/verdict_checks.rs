@@ -63,12 +63,13 @@ pub fn check_run(
     let outcome = input.build_outcome(results, table, &reasons, coverage);
     let SimOutput { simulator, trace, message_faults, bytes_between_nodes, inputs, program_output, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
-    let placeholders = history.operations.iter().filter(|_| target.checker.is_some());
-    let requests = placeholders
-        .filter_map(|operation| {
-            Some((operation.id, target.cluster.describe_operation(operation.id, operation.op)?.request))
-        })
-        .collect();
+    let (mut requests, mut responses) = (BTreeMap::new(), BTreeMap::new());
+    for operation in history.operations.iter().filter(|_| target.checker.is_some()) {
+        if let Some(text) = target.cluster.describe_operation(operation.id, operation.op, operation.outcome()) {
+            requests.insert(operation.id, text.request);
+            responses.extend(text.response.map(|response| (operation.id, format!("{response:.200}"))));
+        }
+    }
     Ok(CompletedRun {
         scenario,
         plan,
@@ -78,6 +79,7 @@ pub fn check_run(
         history,
         attempts: Vec::new(),
         requests,
+        responses,
         reasons,
         bytes_between_nodes,
         inputs,

@@ -13,7 +13,7 @@ pub mod wire_codec;
 
 use crate::executor::process_table::NodePanic;
 use crate::host::Host;
-use crate::kv::{Command, Key, Op, Value};
+use crate::kv::{Command, Key, Op, Response, Value};
 use crate::network::rpc_transport::RpcError;
 use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
@@ -59,8 +59,9 @@ pub trait Cluster {
         op
     }
 
-    /// Describes a scripted operation in the terms of the system's own workload, if they differ from `op`.
-    fn describe_operation(&self, _operation: u32, _op: Op) -> Option<OperationText> {
+    /// Describes a scripted operation in the terms of the system's own workload, if they differ from `op`. `outcome`
+    /// is its result in the history, if it has one.
+    fn describe_operation(&self, _operation: u32, _op: Op, _outcome: Option<Response>) -> Option<OperationText> {
         None
     }
 

@@ -46,7 +46,7 @@ use node_program::{NodeProgram, NodeProtocol};
 use output_parser::NodeOutput;
 use raft_report::ReportedLog;
 use schism::host::{Host, lock};
-use schism::kv::Op;
+use schism::kv::{Op, Response};
 use schism::systems::{
     AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
     ProcessFuture, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
@@ -246,7 +246,7 @@ impl Cluster for NodesCluster {
         self.shared.program.adapt_operation(op)
     }
 
-    fn describe_operation(&self, operation: u32, op: Op) -> Option<OperationText> {
+    fn describe_operation(&self, operation: u32, op: Op, _: Option<Response>) -> Option<OperationText> {
         let op = self.adapt_operation(op);
         let request = self.shared.requests.workload().request(ClientInvocation { client: 0, operation, op });
         // The `from` of a cas is chosen during the run.

@@ -37,12 +37,12 @@ pub(super) type OperationLogs = BTreeMap<u32, OperationLog>;
 
 /// Describes the operations of `run` that were attempted at least once.
 pub(super) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> OperationLogs {
-    let ops: BTreeMap<_, _> = run.history.operations.iter().map(|operation| (operation.id, operation.op)).collect();
+    let ops: BTreeMap<_, _> = run.history.operations.iter().map(|operation| (operation.id, operation)).collect();
     let name = |node| run.plan.spec.topology.host_name(node);
     let mut logs = OperationLogs::new();
     for attempt @ &AttemptRecord { operation, node, start_ns, reply, .. } in &run.attempts {
-        let op = ops[&operation];
-        let text = target.checker.as_ref().and_then(|_| target.cluster.describe_operation(operation, op));
+        let (op, outcome) = (ops[&operation].op, ops[&operation].outcome());
+        let text = target.checker.as_ref().and_then(|_| target.cluster.describe_operation(operation, op, outcome));
         let response = reply.map(|(reply, end_ns)| match (reply, &text) {
             (ClientReply::Ok { .. }, Some(text)) => (text.response.clone().unwrap_or_else(|| "ok".into()), end_ns),
             _ => (attempt.describe_reply().unwrap_or_default(), end_ns),

@@ -210,9 +210,12 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         })
     }
 
-    fn describe_operation(&self, operation: u32, _: kv::Op) -> Option<OperationText> {
+    fn describe_operation(&self, operation: u32, op: kv::Op, outcome: Option<kv::Response>) -> Option<OperationText> {
+        if S::Model::IS_KEY_VALUE {
+            return self.service.describe_operation(op, outcome);
+        }
         let calls = lock(&self.calls);
-        let CallRecord { op, ret } = calls.get(&operation).filter(|_| !S::Model::IS_KEY_VALUE)?;
+        let CallRecord { op, ret } = calls.get(&operation)?;
         let response = ret.as_ref().map(|ret| format!("{ret:?}"));
         Some(OperationText { key: self.model.key(op), request: format!("{op:?}"), response })
     }

@@ -5,7 +5,8 @@ use crate::check::linearizability::sequential_model::Model;
 use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
 use crate::systems::{
-    ExecutorRequirement, FaultAssumptions, Observability, PromisedAvailability, SystemCapabilities, SystemProperties,
+    ExecutorRequirement, FaultAssumptions, Observability, OperationText, PromisedAvailability, SystemCapabilities,
+    SystemProperties,
 };
 use std::fmt::Debug;
 use std::future::Future;
@@ -48,6 +49,12 @@ pub trait Service: 'static {
     /// compare-and-set can replace it with a put. The default is `op` itself.
     fn adapt_operation(&self, op: kv::Op) -> kv::Op {
         op
+    }
+
+    /// Describes `op` and its `outcome` for reports, if the service encodes other operations, such as those of a lock,
+    /// in the key-value model and checks them with [`Consistency::with_checker`].
+    fn describe_operation(&self, _op: kv::Op, _outcome: Option<Response>) -> Option<OperationText> {
+        None
     }
 
     /// Returns `true` if a client may retry `op` after an attempt with an unknown outcome.

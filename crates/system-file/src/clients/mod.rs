@@ -17,7 +17,8 @@ use lock_workload::{LockChecker, LockWorkload};
 pub use lock_workload::{LockRequest, LockResponse, LockSession};
 use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue};
 use schism::host::Host;
-use schism::kv::{Op, Response, Value};
+use schism::kv::{Key, Op, Response, Value};
+use schism::systems::OperationText;
 use schism::trace::{HostId, Role};
 use std::cell::Cell;
 use std::future::Future;
@@ -192,16 +193,33 @@ pub fn is_idempotent(protocol: &ClientProtocol, op: &Op) -> bool {
     !op.is_write() && !protocol.is_queue()
 }
 
-/// Replaces an operation that the protocol does not have.
+/// Replaces an operation that the protocol does not have. A lock and a queue have no keys, so their operations all use
+/// the first.
 pub fn adapt_operation(protocol: &ClientProtocol, op: Op) -> Op {
-    match protocol {
-        ClientProtocol::Http(http) => http.adapt_operation(op),
+    let (key, is_lock) = (Key(0), protocol.lock_session().is_some());
+    match (protocol, op.written_value()) {
+        (ClientProtocol::Http(http), _) => http.adapt_operation(op),
+        _ if !is_lock && !protocol.is_queue() => op,
         // Like a compare-and-set, an attempt to acquire a lock can complete without an effect.
-        _ if protocol.lock_session().is_some() && op.is_write() => {
-            Op::Cas { key: op.key(), expected: None, new: op.written_value().unwrap_or(0) }
-        }
-        ClientProtocol::Etcd(_) | ClientProtocol::Redis(_) | ClientProtocol::Adapter(_) => op,
+        (_, value) if is_lock && op.is_write() => Op::Cas { key, expected: None, new: value.unwrap_or(0) },
+        (_, Some(value)) => Op::Put { key, value },
+        (_, None) => Op::Get { key },
     }
+}
+
+/// Describes the operation on a lock or queue that `op` encodes. Returns `None` for a key-value store.
+pub fn describe_operation(protocol: &ClientProtocol, op: Op, outcome: Option<Response>) -> Option<OperationText> {
+    let (request, response) = match (op.written_value(), outcome) {
+        (Some(item), _) if protocol.is_queue() => (format!("enqueue {item}"), "enqueued".into()),
+        (None, Some(Response::Value(Some(item)))) if protocol.is_queue() => ("dequeue".into(), format!("item {item}")),
+        _ if protocol.is_queue() => ("dequeue".into(), "empty".into()),
+        _ if protocol.lock_session().is_none() => return None,
+        (_, Some(Response::Unmatched)) => ("acquire".into(), "held by another client".into()),
+        _ if op.is_write() => ("acquire".into(), "granted".into()),
+        // A client also releases a lock that it does not hold, which has no effect.
+        _ => ("release".into(), "done".into()),
+    };
+    Some(OperationText { key: 0, request, response: outcome.and(Some(response)) })
 }
 
 /// Parses a value that a store has returned. Clients write only numbers in their shortest decimal form.
@@ -210,7 +228,7 @@ fn parse_written_value(bytes: &[u8]) -> Option<Value> {
 }
 
 /// Returns the error for a response of `node` to `op` that holds something that no client writes.
-fn invalid_value(node: HostId, op: Op, value: &[u8]) -> StoreError {
+fn invalid_value(node: HostId, op: impl std::fmt::Display, value: &[u8]) -> StoreError {
     StoreError::Invalid(format!(
         "{node} responded to `{op}` with `{:.200}`, which no client wrote",
         value.escape_ascii().to_string().replace("\\\"", "\"")

@@ -240,6 +240,7 @@ fn operations_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
         let mut row = operation_to_row(operation);
         if let Some(request) = run.requests.get(&operation.id) {
             row["request"] = request.as_str().into();
+            row["response"] = json!(run.responses.get(&operation.id));
         }
         table.push(&row);
     }

@@ -135,11 +135,9 @@ impl AdapterClient {
                 if let Some(value) =
                     completion.fields.get("value").filter(|value| returns_value && !value.is_null() && !value.is_u64())
                 {
-                    return Err(invalid_value(
-                        invocation.node,
-                        invocation.op,
-                        value.to_string().replace('"', "").as_bytes(),
-                    ));
+                    let is_queue = self.config.model == DataModel::Queue;
+                    let op = if is_queue { "dequeue".to_owned() } else { invocation.op.to_string() };
+                    return Err(invalid_value(invocation.node, op, value.to_string().replace('"', "").as_bytes()));
                 }
                 self.parse_response(process, invocation, &completion).ok_or(StoreError::Indeterminate)
             }
