@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
+/// The timeout of a node's first status query. It doubles whenever it expires, so that a slow response is accepted in
+/// the end, and a request that a starting node has dropped is repeated soon.
+const INITIAL_STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The last known status of each node of a store.
 pub struct RoleMonitor {
@@ -19,12 +21,15 @@ pub struct RoleMonitor {
     statuses: RefCell<BTreeMap<HostId, NodeStatus>>,
     /// The problem of each node whose last query did not find it ready.
     problems: RefCell<BTreeMap<HostId, String>>,
+    /// The timeout of each node's next query.
+    timeouts: RefCell<BTreeMap<HostId, Duration>>,
 }
 
 impl RoleMonitor {
     /// Creates a monitor of nodes that have not responded yet.
     pub fn new(store: Rc<dyn StoreClient>, nodes: impl Iterator<Item = HostId>) -> RoleMonitor {
-        let monitor = RoleMonitor { store, statuses: RefCell::default(), problems: RefCell::default() };
+        let (statuses, problems, timeouts) = Default::default();
+        let monitor = RoleMonitor { store, statuses, problems, timeouts };
         nodes.for_each(|node| monitor.forget(node));
         monitor
     }
@@ -32,6 +37,7 @@ impl RoleMonitor {
     /// Discards the status of a node whose processes have ended.
     pub fn forget(&self, node: HostId) {
         self.statuses.borrow_mut().remove(&node);
+        self.timeouts.borrow_mut().insert(node, INITIAL_STATUS_TIMEOUT);
         self.problems.borrow_mut().insert(node, "it has not reported its status".to_owned());
     }
 
@@ -46,8 +52,11 @@ impl RoleMonitor {
 
     /// Queries `node` once, and records a change of its role or term. A node that does not respond keeps its status.
     pub async fn poll(&self, sim_state: &SimState, node: HostId) {
-        let result = tokio::time::timeout(STATUS_TIMEOUT, self.store.status(node)).await;
-        let result = result.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
+        let timeout = self.timeouts.borrow()[&node];
+        let result = tokio::time::timeout(timeout, self.store.status(node)).await.unwrap_or_else(|_| {
+            self.timeouts.borrow_mut().insert(node, 2 * timeout);
+            Err(std::io::ErrorKind::TimedOut.into())
+        });
         let previous = self.status(node);
         if sim_state.with_active_faults(|active| active.process_state(node)) != ProcessState::Running {
             return;

@@ -19,14 +19,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
-/// The interval between status requests to each node. Each request costs the node dozens of system calls.
-const STATUS_INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest interval between status requests to each node. Each request costs the node dozens of system calls.
+const MIN_STATUS_INTERVAL: Duration = Duration::from_millis(250);
+/// The number of status requests in the time of one failover, unless that would make them more frequent.
+const STATUS_REQUESTS_PER_FAILOVER: u32 = 10;
 /// The maximum delay before a node's programs start. Real nodes never start at the same instant. If they did, each etcd
 /// node would wait a second for each of the others, which listen but do not respond yet.
 const MAX_START_DELAY_MS: u64 = 100;
-/// The interval between pings of a client host's adapter, and their timeout. A simulated process never waits for a CPU.
-const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between pings of a client host's adapter, and their timeout, unless an attempt may take longer. A
+/// simulated process never waits for a CPU.
+const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Registers the embedded system files by name, and lets the command line name any other by its path.
 ///
@@ -136,8 +140,12 @@ impl Service for SystemFile {
             return;
         }
         start_client(&*monitor.store, &host).await;
+        let scenario_failover = Duration::from_millis(ClusterLayout::from_host(&host).failover_ms);
+        let (failover, started_at) = (self.spec.election_timeout.unwrap_or(scenario_failover), Instant::now());
         loop {
-            tokio::time::sleep(STATUS_INTERVAL).await;
+            // A node can be ready long before a failover would be over, so the interval grows with its uptime.
+            let interval = failover.min(started_at.elapsed()) / STATUS_REQUESTS_PER_FAILOVER;
+            tokio::time::sleep(interval.max(MIN_STATUS_INTERVAL)).await;
             monitor.poll(sim_state, host.id()).await;
             check_health(&*monitor.store, &host);
         }
@@ -198,9 +206,10 @@ async fn start_client(store: &dyn StoreClient, host: &Host) {
 /// store that never recovers.
 async fn start_and_watch(store: Rc<dyn StoreClient>, host: Host) {
     start_client(&*store, &host).await;
+    let interval = Duration::from_millis(ClusterLayout::from_host(&host).attempt_timeout_ms).max(MIN_PING_INTERVAL);
     host.clone().spawn(async move {
-        while store.ping(host.id(), PING_INTERVAL).await.is_ok() {
-            tokio::time::sleep(PING_INTERVAL).await;
+        while store.ping(host.id(), interval).await.is_ok() {
+            tokio::time::sleep(interval).await;
         }
         check_health(&*store, &host);
     });

@@ -10,14 +10,24 @@ from pymongo import MongoClient, errors, monitoring
 from pymongo.read_concern import ReadConcern
 from pymongo.write_concern import WriteConcern
 
-from schism_adapter import TIMEOUT_S, Refused, serve
+from schism_adapter import Refused, serve
 
 REPLICA_SET = "schism"
 # Error codes which mean that the server was not primary and did nothing. Other errors, such as 11602 on stepping down,
 # may occur after the write.
 NOT_PRIMARY = {10058, 10107, 13435}
-# The history must show each attempt, so the driver must not retry.
-OPTIONS = {"retryWrites": False, "retryReads": False, "socketTimeoutMS": TIMEOUT_S * 1000}
+
+
+def driver_options(config):
+    """The history must show each attempt, so the driver must not retry."""
+    timeout_ms = config.library_timeout_s * 1000
+    return {
+        "retryWrites": False,
+        "retryReads": False,
+        "socketTimeoutMS": timeout_ms,
+        "connectTimeoutMS": 2 * timeout_ms,
+        "serverSelectionTimeoutMS": int(config.timeout_s * 500),
+    }
 
 
 class LastServer(monitoring.CommandListener, threading.local):
@@ -46,9 +56,8 @@ class Client:
                     config.nodes,
                     settings["port"],
                     replicaSet=REPLICA_SET,
-                    serverSelectionTimeoutMS=int(config.timeout_s * 500),
                     event_listeners=[Client.last_server],
-                    **OPTIONS,
+                    **driver_options(config),
                 )
         self.keys = Client.driver.schism.get_collection(
             "kv", write_concern=WriteConcern(settings.get("w")), read_concern=ReadConcern(settings.get("read_concern"))
@@ -101,9 +110,7 @@ class Client:
 class Monitor:
     def __init__(self, node, config):
         self.config, self.is_first = config, node == config.nodes[0]
-        self.driver = MongoClient(
-            node, config.settings["port"], directConnection=True, serverSelectionTimeoutMS=200, **OPTIONS
-        )
+        self.driver = MongoClient(node, config.settings["port"], directConnection=True, **driver_options(config))
 
     def status(self):
         hello, settings = self.driver.admin.command("hello"), self.config.settings

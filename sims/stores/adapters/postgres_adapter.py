@@ -2,7 +2,7 @@
 
 import psycopg
 
-from schism_adapter import TIMEOUT_S, serve
+from schism_adapter import serve
 
 
 class Client:
@@ -15,8 +15,8 @@ class Client:
             user="postgres",
             autocommit=True,
             target_session_attrs=self.server,
-            connect_timeout=TIMEOUT_S,
-            tcp_user_timeout=TIMEOUT_S * 1000,
+            connect_timeout=config.library_timeout_s,
+            tcp_user_timeout=config.library_timeout_s * 1000,
         )
         self.execute = self.connection.execute
         self.commits_reads = config.settings.get("commits_reads", False)

@@ -7,7 +7,7 @@ import base64
 
 import pika
 
-from schism_adapter import TIMEOUT_S, Refused, http_json, parse_value, serve
+from schism_adapter import Refused, http_json, parse_value, serve
 
 QUEUE = "schism"
 HEADERS = {"authorization": "Basic " + base64.b64encode(b"guest:guest").decode(), "content-type": "application/json"}
@@ -15,9 +15,17 @@ HEADERS = {"authorization": "Basic " + base64.b64encode(b"guest:guest").decode()
 
 class Client:
     def __init__(self, node, config):
+        timeout_s = config.library_timeout_s
         # An idle blocking connection sends no heartbeats, so TCP has to detect a dead peer.
-        tcp_options = {"TCP_USER_TIMEOUT": TIMEOUT_S * 1000}
-        parameters = pika.ConnectionParameters(node, config.settings["port"], heartbeat=0, tcp_options=tcp_options)
+        tcp_options = {"TCP_USER_TIMEOUT": timeout_s * 1000}
+        parameters = pika.ConnectionParameters(
+            node,
+            config.settings["port"],
+            heartbeat=0,
+            tcp_options=tcp_options,
+            socket_timeout=timeout_s,
+            stack_timeout=2 * timeout_s,
+        )
         self.connection = pika.BlockingConnection(parameters)
         self.channel = self.connection.channel()
         self.channel.confirm_delivery()
@@ -44,7 +52,8 @@ class Monitor:
         self.node, self.config = node, config
 
     def api(self, path, method="GET", body=None):
-        return http_json(self.node, self.config.settings["management_port"], f"/api/{path}", method, body, HEADERS)
+        port, timeout_s = self.config.settings["management_port"], self.config.library_timeout_s
+        return http_json(self.node, port, f"/api/{path}", method, body, HEADERS, timeout_s)
 
     def status(self):
         nodes = self.config.nodes

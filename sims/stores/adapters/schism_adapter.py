@@ -14,24 +14,32 @@ import collections
 import contextlib
 import http.client
 import json
+import math
 import os
 import sys
 import threading
 import traceback
 
-Config = collections.namedtuple("Config", "nodes timeout_s settings")
-
-# The timeout for client libraries. The harness usually times out much earlier.
+# The lower bound of `Config.library_timeout_s`. Creating a table or a session can take much longer than an operation.
 TIMEOUT_S = 10
+
+
+class Config(collections.namedtuple("Config", "nodes timeout_s settings")):
+    """The contents of `init`. `timeout_s` is the timeout of an attempt."""
+
+    @property
+    def library_timeout_s(self):
+        """The timeout for client libraries, in whole seconds. It never expires before the attempt does."""
+        return max(TIMEOUT_S, math.ceil(2 * self.timeout_s))
 
 
 class Refused(Exception):
     """The operation did not and will not take effect. Raise this only for specific errors that guarantee it."""
 
 
-def http_json(node, port, path, method="GET", body=None, headers=None):
+def http_json(node, port, path, method="GET", body=None, headers=None, timeout_s=TIMEOUT_S):
     """Calls a monitoring endpoint. Raises OSError unless the call succeeds."""
-    with contextlib.closing(http.client.HTTPConnection(node, port, timeout=TIMEOUT_S)) as connection:
+    with contextlib.closing(http.client.HTTPConnection(node, port, timeout=timeout_s)) as connection:
         try:
             connection.request(method, path, body and json.dumps(body), headers or {})
             response = connection.getresponse()
@@ -131,7 +139,7 @@ class _Server:
             finished.set()
 
         _spawn(attempt)
-        finished.wait(0.7 * request.get("timeout_ms", TIMEOUT_S * 1000) / 1000)
+        finished.wait(0.7 * request.get("timeout_ms", self.config.library_timeout_s * 1000) / 1000)
         connection = self.idle.pop(slot, None)
         if connection is None:
             raise Refused(f"not connected: {problems or 'timeout'}")

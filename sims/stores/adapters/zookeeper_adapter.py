@@ -11,21 +11,23 @@ from kazoo.exceptions import BadVersionError, KazooException, NodeExistsError, N
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.retry import KazooRetry
 
-from schism_adapter import TIMEOUT_S, parse_value, serve
+from schism_adapter import parse_value, serve
 
 LOCK = "/lock"
 
 
 class Client:
-    def __init__(self, node, config, session_ms=40_000):
+    def __init__(self, node, config, session_ms=None):
         port = config.settings["port"]
+        # kazoo derives its timeouts for connecting and reading from that of the session.
+        session_ms = session_ms or 4 * config.library_timeout_s * 1000
         # kazoo would wait for its whole timeout if the connection is refused.
-        socket.create_connection((node, port), TIMEOUT_S).close()
+        socket.create_connection((node, port), config.library_timeout_s).close()
         # Disable reconnection. Otherwise, a lock holder would continue in a new session without its lock. In kazoo
         # 2.11, `max_tries` includes the first attempt, and 0 means unlimited. kazoo retries commands only through
         # `KazooClient.retry`, which this adapter does not use.
         self.zk = KazooClient(f"{node}:{port}", timeout=session_ms / 1000, connection_retry=KazooRetry(max_tries=1))
-        self.zk.start(TIMEOUT_S)
+        self.zk.start(config.library_timeout_s)
 
     def read(self, key):
         """Returns the value and version of a key."""
@@ -103,10 +105,10 @@ class Monitor:
     """Uses the `srvr` command, which needs no session and therefore no quorum."""
 
     def __init__(self, node, config):
-        self.address = (node, config.settings["port"])
+        self.address, self.timeout_s = (node, config.settings["port"]), config.library_timeout_s
 
     def status(self):
-        with socket.create_connection(self.address, TIMEOUT_S) as server, server.makefile() as lines:
+        with socket.create_connection(self.address, self.timeout_s) as server, server.makefile() as lines:
             server.sendall(b"srvr")
             fields = dict(line.strip().split(": ", 1) for line in lines if ": " in line)
         mode = fields.get("Mode")

@@ -85,6 +85,13 @@ fn fault_finds_the_leader_once_the_cluster_is_ready() {
 }
 
 #[test]
+fn status_that_takes_seconds_is_accepted() {
+    let dir = write_store("none", "", SCENARIO);
+    edit(&dir, "store/fake_store.py", "return self.server.status()", "return time.sleep(3) or self.server.status()");
+    assert_prints(&dir, &format!("run calm.toml {SYSTEM} --log"), 0, "leader");
+}
+
+#[test]
 fn limit_of_the_simulator_stops_every_command_without_a_verdict() {
     let dir = write_store("none", "import signal; signal.raise_signal(signal.SIGSTOP)", SCENARIO);
     for command in ["run", "shrink", "sweep"] {

@@ -31,6 +31,8 @@ pub struct ClusterLayout {
     pub election_ms: u64,
     /// The time without contact after which a standby takes over, in milliseconds.
     pub takeover_ms: u64,
+    /// The time that the system is expected to take to replace its leader or to restart, in milliseconds.
+    pub failover_ms: u64,
     /// The timeout of each attempt of a client, in milliseconds.
     pub attempt_timeout_ms: u64,
 }
@@ -44,6 +46,7 @@ impl ClusterLayout {
             heartbeat_ms: scenario.timing.heartbeat_ms,
             election_ms: scenario.timing.election_max_ms,
             takeover_ms: scenario.takeover_timeout_ms(),
+            failover_ms: scenario.timing.failover_ms.unwrap_or(scenario.timing.election_max_ms),
             attempt_timeout_ms: scenario.timing.attempt_timeout_ms,
         }
     }

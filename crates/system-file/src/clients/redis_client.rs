@@ -52,8 +52,9 @@ impl RedisClient {
     async fn connect(&self, from: HostId, to: HostId, port: u16) -> RedisResult<MultiplexedConnection> {
         let stream = self.hosts.connect(from, to, port).await?;
         let connection_info = RedisConnectionInfo::default().set_skip_set_lib_name();
-        let (connection, driver) =
-            MultiplexedConnection::new_with_config(&connection_info, stream, AsyncConnectionConfig::default()).await?;
+        // The caller enforces the deadline. By default, the library would give up on a response after 500 ms.
+        let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+        let (connection, driver) = MultiplexedConnection::new_with_config(&connection_info, stream, config).await?;
         // The task ends with the connection, and its errors surface in requests.
         self.hosts.spawn(Box::pin(driver));
         Ok(connection)

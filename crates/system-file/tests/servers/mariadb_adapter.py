@@ -2,12 +2,13 @@
 
 import pymysql
 
-from schism_adapter import TIMEOUT_S, serve
+from schism_adapter import serve
 
 
 class Client:
-    def __init__(self, node, _config):
-        self.connection = pymysql.connect(host=node, user="root", autocommit=True, read_timeout=TIMEOUT_S)
+    def __init__(self, node, config):
+        timeouts = dict.fromkeys(["connect_timeout", "read_timeout"], config.library_timeout_s)
+        self.connection = pymysql.connect(host=node, user="root", autocommit=True, **timeouts)
         self.cursor = self.connection.cursor()
         self.cursor.execute("CREATE DATABASE IF NOT EXISTS schism")
         self.cursor.execute("CREATE TABLE IF NOT EXISTS schism.kv (k VARCHAR(20) PRIMARY KEY, v BIGINT)")

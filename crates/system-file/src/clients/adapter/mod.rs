@@ -33,7 +33,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The time that an adapter may take to respond to `init` and, on the wall clock, to `ping`.
+/// The time that an adapter may take to respond to `init` and, on the wall clock, to `ping`, unless an attempt may take
+/// longer.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the `PYTHONPATH` of an adapter: the directory of the built-in modules, followed by the user's path.
@@ -107,10 +108,11 @@ impl AdapterClient {
     /// Sends a request to the adapter on `host`, which has failed unless it responds `ok` within `limit`.
     async fn require_ok(&self, host: HostId, request: Json, limit: Duration) -> Result<(), ClientFailure> {
         let (process, f) = (self.process(host), request["f"].clone());
+        let limit = limit.max(Duration::from_millis(self.timeout_ms));
         match timeout(limit, call(&process, request)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => process.fail(format!("refused {f}: {error}")),
-            Err(_) => process.fail(format!("did not respond to {f} within {} s", limit.as_secs())),
+            Err(_) => process.fail(format!("did not respond to {f} within {} s", limit.as_secs_f64())),
         }
         self.check_health()
     }
