@@ -16,7 +16,7 @@
 
 // * `spec`, `http_spec`: the contents of a file. `parse` reads and validates them.
 // * `service`: runs the programs as simulated processes.
-// * `clients`: the HTTP, etcd and Redis clients, and adapters for other protocols.
+// * `clients`: the HTTP, etcd, NATS and Redis clients, and adapters for other protocols.
 // * `simulated_hosts`: the sockets and adapters of those clients in a simulation.
 // * `role_monitor`: polls the roles and the readiness of the nodes.
 // * `queue_checker`: the checker for queues.

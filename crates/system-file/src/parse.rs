@@ -193,6 +193,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         match field(table, "kind").and_then(|kind| kind.get_ref().as_str()) {
             Some("http") => self.document.deserialize(settings).map(ClientProtocol::Http),
             Some("etcd") => self.document.deserialize(settings).map(ClientProtocol::Etcd),
+            Some("nats") => self.document.deserialize(settings).map(ClientProtocol::Nats),
             Some("redis") => self.document.deserialize(settings).map(ClientProtocol::Redis),
             Some("adapter") => {
                 let config: AdapterConfig = self.document.deserialize(settings)?;
@@ -202,7 +203,8 @@ impl<'v, 'a> Parser<'v, 'a> {
             kind => {
                 let problem =
                     kind.map_or("the protocol needs a `kind`".into(), |kind| format!("unknown protocol `{kind}`"));
-                let help = allowed_names_help(kind.unwrap_or_default(), vec!["http", "etcd", "redis", "adapter"]);
+                let help =
+                    allowed_names_help(kind.unwrap_or_default(), vec!["http", "etcd", "nats", "redis", "adapter"]);
                 self.error_at(table, "kind", problem, &help)
             }
         }
@@ -232,14 +234,16 @@ impl<'v, 'a> Parser<'v, 'a> {
             }
         }
         let table = self.protocol();
-        ["port", "sentinel"].iter().try_for_each(|name| self.check_range(table, name, 1, u16::MAX.into()))?;
+        ["port", "monitoring_port", "sentinel"]
+            .iter()
+            .try_for_each(|name| self.check_range(table, name, 1, u16::MAX.into()))?;
         self.check_range(table, "lock_session_ms", 1, MAX_DURATION_MS)?;
         match &spec.protocol {
             ClientProtocol::Http(http) => self.validate_http(http, &placeholders),
             ClientProtocol::Etcd(config) if config.lock_session_ms.is_some_and(|ms| ms % 1000 != 0) => {
                 self.error_at(table, "lock_session_ms", "an etcd lease lasts whole seconds", "use a multiple of 1000")
             }
-            ClientProtocol::Etcd(_) | ClientProtocol::Redis(_) => Ok(()),
+            ClientProtocol::Etcd(_) | ClientProtocol::Nats(_) | ClientProtocol::Redis(_) => Ok(()),
             ClientProtocol::Adapter(config) => self.validate_adapter(config),
         }
     }

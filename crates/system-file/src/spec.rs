@@ -48,6 +48,8 @@ pub enum ClientProtocol {
     Http(Box<HttpSpec>),
     /// The etcd v3 API, through its JSON gateway.
     Etcd(EtcdConfig),
+    /// A stream of NATS JetStream, used as a key-value store.
+    Nats(NatsConfig),
     /// The Redis protocol.
     Redis(RedisConfig),
     /// Any protocol, through an external client program.
@@ -65,6 +67,16 @@ pub struct EtcdConfig {
     pub local_reads: bool,
     /// The lock session timeout, as in [`AdapterConfig`]. It must be a whole number of seconds.
     pub lock_session_ms: Option<u64>,
+}
+
+/// The settings of the NATS client.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NatsConfig {
+    /// The client port.
+    pub port: u16,
+    /// The HTTP port on which a server reports its role.
+    pub monitoring_port: u16,
 }
 
 /// The settings of the Redis client.
@@ -118,7 +130,7 @@ impl ClientProtocol {
             | ClientProtocol::Adapter(AdapterConfig { lock_session_ms, .. }) => {
                 lock_session_ms.map(Duration::from_millis)
             }
-            ClientProtocol::Http(_) | ClientProtocol::Redis(_) => None,
+            ClientProtocol::Http(_) | ClientProtocol::Nats(_) | ClientProtocol::Redis(_) => None,
         }
     }
 

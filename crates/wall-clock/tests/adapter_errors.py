@@ -7,8 +7,6 @@ import unittest
 from unittest import mock
 
 import kazoo.exceptions
-import nats.errors
-import nats.js.errors
 import pika.exceptions
 import psycopg.errors
 import pymongo.errors
@@ -58,23 +56,6 @@ class DefiniteErrors(unittest.TestCase):
         keys = failing("update_one", mock.Mock(matched_count=0, upserted_id=None))
         keys.find_one.return_value = {"v": 7}
         self.assertEqual(respond("mongodb", CAS, keys=keys)["value"], 7)
-
-    def test_nats(self):
-        def api_error(code):
-            return nats.js.errors.APIError(err_code=code)
-
-        # After a definite error, the adapter tries again, and the second attempt succeeds.
-        for error, expected in [
-            (api_error(10071), "ok"),
-            (api_error(10164), "ok"),
-            (api_error(10077), "info"),  # The message could not be stored.
-            (api_error(10023), "info"),  # Insufficient resources.
-            (nats.js.errors.NoStreamResponseError(), "info"),
-            (nats.errors.TimeoutError(), "info"),
-        ]:
-            stream = mock.AsyncMock(**{"publish.side_effect": [error, None]})
-            stream.get_last_msg.return_value = mock.Mock(seq=5, data=b"1")
-            self.assertEqual(respond("nats", CAS, stream=stream)["type"], expected, error)
 
     def test_postgres(self):
         errors = psycopg.errors

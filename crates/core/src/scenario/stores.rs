@@ -18,4 +18,4 @@ pub static SYSTEM_FILES: &[(&str, &str)] = embed!("systems", ".toml":
 
 /// The Python modules that adapters may import, as (name, source) pairs.
 pub static PYTHON_MODULES: &[(&str, &str)] = embed!("adapters", ".py":
-    "schism_adapter", "mongodb_adapter", "nats_adapter", "postgres_adapter", "rabbitmq_adapter", "zookeeper_adapter");
+    "schism_adapter", "mongodb_adapter", "postgres_adapter", "rabbitmq_adapter", "zookeeper_adapter");

@@ -8,6 +8,7 @@ mod etcd;
 mod http;
 mod http_connection;
 mod lock_workload;
+mod nats;
 mod redis_client;
 
 use crate::queue_checker::QueueChecker;
@@ -259,6 +260,9 @@ impl StoreClients {
             ClientProtocol::Etcd(etcd) => Rc::new(etcd::EtcdClient::new(hosts.clone(), etcd.port, etcd.local_reads)),
             ClientProtocol::Redis(redis) => {
                 Rc::new(redis_client::RedisClient::new(hosts.clone(), redis.port, redis.sentinel, layout.nodes().len()))
+            }
+            ClientProtocol::Nats(config) => {
+                Rc::new(nats::NatsClient::new(hosts.clone(), *config, layout.nodes().len()))
             }
             ClientProtocol::Adapter(config) => Rc::new(adapter::AdapterClient::new(hosts.clone(), config, layout)),
         };

@@ -1,0 +1,292 @@
+//! A client for NATS JetStream.
+//!
+//! As in JetStream's key-value buckets, each key is a subject, and the subject's last message is the key's value. An
+//! empty message marks a deleted key. Reads ask the leader of the stream.
+//!
+//! The `async-nats` crate cannot run in a simulation: it opens its own TCP sockets and spawns its own tasks. This
+//! module therefore implements the few commands of the protocol that a request and its reply need.
+
+use super::{
+    ByteStream, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
+    http_connection, invalid_value, parse_written_value,
+};
+use crate::spec::NatsConfig;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::FutureExt;
+use schism::kv::{Op, Response, Value};
+use schism::trace::{HostId, Role};
+use serde_json::{Value as Json, json};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::rc::Rc;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+
+const STREAM: &str = "KV_schism";
+const MAX_REPLICAS: usize = 3;
+const NO_MESSAGE: u64 = 10037;
+const NO_STREAM: u64 = 10059;
+/// The only error codes which mean that a message was not stored. Recent servers use the second for a concurrent write.
+const WRONG_LAST_SEQUENCE: [u64; 2] = [10071, 10164];
+
+/// The NATS connections of all clients.
+pub(crate) struct NatsClient {
+    hosts: Rc<dyn ClientHosts>,
+    config: NatsConfig,
+    nodes: usize,
+    next_inbox: Cell<u64>,
+    /// Connections without an outstanding request, by client and node.
+    idle_connections: RefCell<BTreeMap<(u32, HostId), Connection>>,
+    monitoring_connections: RefCell<BTreeMap<HostId, http_connection::Connection>>,
+    /// The nodes whose last report listed the stream.
+    replicas: RefCell<BTreeSet<HostId>>,
+}
+
+impl NatsClient {
+    /// Creates a client without any connections.
+    pub(crate) fn new(hosts: Rc<dyn ClientHosts>, config: NatsConfig, nodes: usize) -> NatsClient {
+        let (next_inbox, idle_connections, monitoring_connections, replicas) = Default::default();
+        NatsClient { hosts, config, nodes, next_inbox, idle_connections, monitoring_connections, replicas }
+    }
+
+    async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
+        let stream = self.hosts.connect(from, to, self.config.port).await?;
+        Connection::open(stream, self.next_inbox.replace(self.next_inbox.get() + 1)).await
+    }
+
+    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let slot = (invocation.client_index, invocation.node);
+        let idle = self.idle_connections.borrow_mut().remove(&slot);
+        let mut connection = match idle.and_then(Connection::into_open) {
+            Some(connection) => connection,
+            None => (self.connect(invocation.client_host, invocation.node).await)
+                .map_err(|error| invocation.fail(StoreError::Refused, error))?,
+        };
+        let outcome = connection.perform(invocation).await;
+        self.idle_connections.borrow_mut().insert(slot, connection);
+        Ok(StoreResponse { outcome: outcome?, responder: invocation.node, term: 0 })
+    }
+
+    /// Returns the node's own view of JetStream from its monitoring port. The JetStream API would return the leader's.
+    async fn fetch_report(&self, node: HostId) -> io::Result<Json> {
+        let idle = self.monitoring_connections.borrow_mut().remove(&node);
+        let mut connection = match idle.filter(|connection| !connection.is_closed()) {
+            Some(connection) => connection,
+            None => http_connection::connect(&*self.hosts, node, node, self.config.monitoring_port).await?,
+        };
+        let request = hyper::Request::get("/jsz?accounts=true&streams=true").header("host", "store");
+        let request = request.body(String::new()).map_err(io::Error::other)?;
+        let response = http_connection::send(&mut connection, request).await?;
+        self.monitoring_connections.borrow_mut().insert(node, connection);
+        Ok(serde_json::from_str(response.body())?)
+    }
+
+    async fn query_status(&self, node: HostId) -> io::Result<NodeStatus> {
+        let (report, name) = (self.fetch_report(node).await?, node.to_string());
+        let stream = report.pointer("/account_details/0/stream_detail/0");
+        match stream {
+            Some(_) => self.replicas.borrow_mut().insert(node),
+            None => self.replicas.borrow_mut().remove(&node),
+        };
+        // A node without a replica forwards requests once it knows the leader of the cluster's metadata.
+        let group = stream.map_or(&report["meta_cluster"], |stream| &stream["cluster"]);
+        let leader = if self.nodes == 1 { Some(name.as_str()) } else { group["leader"].as_str() };
+        // A power loss can delete the stream, even while a node still lists its replica.
+        let has_stream = stream.is_some()
+            || self.replicas.borrow().len() >= self.nodes.min(MAX_REPLICAS)
+            || leader.is_some() && self.find_or_create_stream(node).await?;
+        let is_leader = stream.is_some() && leader == Some(&name);
+        // Only the leader knows whether the replicas are current.
+        let is_current = group["replicas"].as_array().into_iter().flatten().all(|replica| replica["current"] == true);
+        let is_ready = has_stream && report["disabled"] != true && leader.is_some() && (!is_leader || is_current);
+        Ok(NodeStatus { role: Some(if is_leader { Role::Leader } else { Role::Follower }), term: 0, is_ready })
+    }
+
+    /// Returns whether the stream is available. If it does not exist, requests its creation.
+    async fn find_or_create_stream(&self, node: HostId) -> io::Result<bool> {
+        let mut connection = self.connect(node, node).await?;
+        let info = connection.request(&format!("$JS.API.STREAM.INFO.{STREAM}"), "", "").await?;
+        if info["error"]["err_code"] == NO_STREAM {
+            let (subjects, replicas) = ([format!("{STREAM}.>")], self.nodes.min(MAX_REPLICAS));
+            let config =
+                json!({ "name": STREAM, "subjects": subjects, "num_replicas": replicas, "max_msgs_per_subject": 1 });
+            connection.request(&format!("$JS.API.STREAM.CREATE.{STREAM}"), "", &config.to_string()).await?;
+        }
+        Ok(info["error"].is_null())
+    }
+}
+
+impl StoreClient for NatsClient {
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+        Box::pin(self.execute(invocation))
+    }
+
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
+        Box::pin(self.query_status(node))
+    }
+}
+
+/// A connection with at most one outstanding request.
+struct Connection {
+    stream: BufReader<Box<dyn ByteStream>>,
+    /// A number that is unique in the run. With that of the request, it forms the subject of a reply.
+    inbox: u64,
+    requests: u64,
+    /// The commands that are sent with the next request.
+    unsent: String,
+    has_failed: bool,
+}
+
+impl Connection {
+    /// Waits for the server's greeting, so that no request is sent to a paused server.
+    async fn open(stream: Box<dyn ByteStream>, inbox: u64) -> io::Result<Connection> {
+        let options = json!({ "verbose": false, "headers": true, "no_responders": true });
+        let unsent = format!("CONNECT {options}\r\nSUB _INBOX.{inbox}.* 1\r\n");
+        let mut connection =
+            Connection { stream: BufReader::new(stream), inbox, requests: 0, unsent, has_failed: false };
+        connection.receive().await?;
+        Ok(connection)
+    }
+
+    /// Handles what has arrived while the connection was idle. Returns `None` if it has failed or has been closed,
+    /// because a write to it would needlessly have an unknown outcome.
+    fn into_open(mut self) -> Option<Connection> {
+        while !self.has_failed && self.stream.fill_buf().now_or_never().is_some() {
+            self.receive().now_or_never()?.ok()?;
+        }
+        (!self.has_failed).then_some(self)
+    }
+
+    /// Reads one command of the server. If it is a message, returns its subject and its payload, with any headers.
+    async fn receive(&mut self) -> io::Result<Option<(String, Vec<u8>)>> {
+        let mut line = String::new();
+        self.stream.read_line(&mut line).await?;
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            _ if !line.ends_with('\n') => return Err(io::ErrorKind::UnexpectedEof.into()),
+            ["MSG" | "HMSG", subject, .., length] => {
+                let mut payload = vec![0; length.parse::<u32>().map_err(io::Error::other)? as usize + "\r\n".len()];
+                self.stream.read_exact(&mut payload).await?;
+                return Ok(Some((subject.to_owned(), payload)));
+            }
+            ["PING"] => self.unsent += "PONG\r\n",
+            ["INFO", ..] => {}
+            _ => return Err(io::Error::other(line)),
+        }
+        Ok(None)
+    }
+
+    /// Publishes a message and returns the first reply. Each line of `headers` must end in CRLF.
+    async fn request(&mut self, subject: &str, headers: &str, body: &str) -> io::Result<Json> {
+        self.requests += 1;
+        let (reply_to, unsent) = (format!("_INBOX.{}.{}", self.inbox, self.requests), std::mem::take(&mut self.unsent));
+        let block = if headers.is_empty() { String::new() } else { format!("NATS/1.0\r\n{headers}\r\n") };
+        let (command, sizes) = match block.len() {
+            0 => ("PUB", body.len().to_string()),
+            size => ("HPUB", format!("{size} {}", size + body.len())),
+        };
+        let commands = format!("{unsent}{command} {subject} {reply_to} {sizes}\r\n{block}{body}\r\n");
+        self.has_failed = true;
+        self.stream.write_all(commands.as_bytes()).await?;
+        loop {
+            // An old and a new leader can both reply, so a message may belong to an earlier request.
+            if let Some((_, payload)) = self.receive().await?.filter(|(subject, _)| *subject == reply_to) {
+                self.has_failed = false;
+                // If nothing subscribes to the subject, the reply is a header with the status 503.
+                return serde_json::from_slice(&payload)
+                    .map_err(|_| io::Error::other(String::from_utf8_lossy(&payload)));
+            }
+        }
+    }
+
+    async fn perform(&mut self, invocation: &StoreInvocation) -> Result<Response, StoreError> {
+        let Op::Cas { expected, .. } = invocation.op else {
+            invocation.is_sent.set(true);
+            return match invocation.op {
+                Op::Get { .. } => Ok(Response::Value(self.read(invocation).await?.1)),
+                _ => self.write(invocation, "").await.map(|_| Response::Done),
+            };
+        };
+        loop {
+            // If the attempt ends during the read, it has had no effect.
+            invocation.is_sent.set(false);
+            let (sequence, found) = self.read(invocation).await?;
+            if found != expected {
+                return Ok(Response::Mismatch { found });
+            }
+            invocation.is_sent.set(true);
+            if self.write(invocation, &format!("Nats-Expected-Last-Subject-Sequence: {sequence}\r\n")).await? {
+                return Ok(Response::Swapped);
+            }
+        }
+    }
+
+    /// Returns the sequence number of the key's last message, or 0 if there is none, and the key's value.
+    async fn read(&mut self, invocation: &StoreInvocation) -> Result<(u64, Option<Value>), StoreError> {
+        let query = json!({ "last_by_subj": format!("{STREAM}.{}", invocation.op.key()) }).to_string();
+        let reply = self.request(&format!("$JS.API.STREAM.MSG.GET.{STREAM}"), "", &query).await;
+        let reply = reply.map_err(|error| invocation.fail(StoreError::Refused, error))?;
+        let (sequence, data) = match reply["message"]["seq"].as_u64() {
+            Some(sequence) => (sequence, reply["message"]["data"].as_str().unwrap_or_default()),
+            None if reply["error"]["err_code"] == NO_MESSAGE => (0, ""),
+            None => return Err(invocation.fail(StoreError::Refused, &reply["error"])),
+        };
+        let data = STANDARD.decode(data).unwrap_or_else(|_| data.into());
+        match parse_written_value(&data) {
+            None if !data.is_empty() => Err(invalid_value(invocation.node, invocation.op, &data)),
+            value => Ok((sequence, value)),
+        }
+    }
+
+    /// Publishes the value of the operation. Returns `false` if the `condition`, a header, did not hold.
+    async fn write(&mut self, invocation: &StoreInvocation, condition: &str) -> Result<bool, StoreError> {
+        let value = invocation.op.written_value().map_or(String::new(), |value| value.to_string());
+        let reply = self.request(&format!("{STREAM}.{}", invocation.op.key()), condition, &value).await;
+        let reply = reply.map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
+        let is_mismatch = WRONG_LAST_SEQUENCE.iter().any(|code| reply["error"]["err_code"] == *code);
+        match reply.get("error") {
+            None if reply["seq"].is_u64() => Ok(true),
+            Some(_) if is_mismatch && !condition.is_empty() => Ok(false),
+            error => Err(invocation.fail(StoreError::Indeterminate, error.unwrap_or(&reply))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::kv::Key;
+    use std::time::Duration;
+
+    /// Performs a compare-and-set from 1 to 2 against a server that sends `replies` to the requests of those numbers.
+    async fn compare_and_set(replies: &[(u64, &str)]) -> Result<Response, StoreError> {
+        let (client, mut server) = tokio::io::duplex(4096);
+        let frame =
+            |(number, body): &(u64, &str)| format!("PING\r\nMSG _INBOX.0.{number} 1 {}\r\n{body}\r\n", body.len());
+        let output = format!("INFO {{}}\r\n{}", String::from_iter(replies.iter().map(frame)));
+        server.write_all(output.as_bytes()).await.unwrap();
+        server.shutdown().await.unwrap();
+        let (op, node, timeout) = (Op::Cas { key: Key(0), expected: Some(1), new: 2 }, HostId(1), Duration::ZERO);
+        let (client_index, is_sent, error) = Default::default();
+        let invocation = StoreInvocation { client_index, client_host: node, node, op, timeout, is_sent, error };
+        Connection::open(Box::new(client), 0).await.unwrap().perform(&invocation).await
+    }
+
+    #[tokio::test]
+    async fn only_a_wrong_last_sequence_is_definite() {
+        let (one, stored) = (r#"{"message":{"seq":5,"data":"MQ=="}}"#, r#"{"seq":6}"#);
+        let error = |code: u32| json!({ "error": { "err_code": code }, "seq": 0 }).to_string();
+        for (reply, expected) in [
+            (error(10071), Ok(Response::Swapped)),
+            (error(10164), Ok(Response::Swapped)),
+            (error(10077), Err(StoreError::Indeterminate)),
+            ("NATS/1.0 503\r\n\r\n".to_owned(), Err(StoreError::Indeterminate)),
+        ] {
+            assert_eq!(compare_and_set(&[(1, one), (2, &reply), (3, one), (4, stored)]).await, expected, "{reply}");
+        }
+        assert_eq!(compare_and_set(&[(1, &error(10008))]).await, Err(StoreError::Refused));
+        assert_eq!(compare_and_set(&[(1, one)]).await, Err(StoreError::Indeterminate));
+        // The second reply to the first request is not one to the second.
+        assert_eq!(compare_and_set(&[(1, one), (1, &error(10008)), (2, stored)]).await, Ok(Response::Swapped));
+    }
+}
