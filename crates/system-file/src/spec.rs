@@ -46,7 +46,7 @@ pub struct SystemSpec {
 pub enum ClientProtocol {
     /// HTTP requests that the file describes.
     Http(Box<HttpSpec>),
-    /// The etcd v3 API, through its JSON gateway.
+    /// The etcd v3 API, through gRPC.
     Etcd(EtcdConfig),
     /// A stream of NATS JetStream, used as a key-value store.
     Nats(NatsConfig),

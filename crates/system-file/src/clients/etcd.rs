@@ -1,23 +1,78 @@
-//! A client for the etcd v3 API, through each server's JSON gateway.
+//! A client for the etcd v3 API, through gRPC.
 
-use super::http_connection::{self, Connection};
+use super::grpc_connection::{self, Connection, call};
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
 use super::{
     ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
     parse_written_value,
 };
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use hyper::Request;
-use schism::kv::{Key, Op, Response, Value};
+use futures_util::FutureExt;
+use schism::kv::{Op, Response};
 use schism::trace::{HostId, Role};
-use serde_json::{Value as Json, json};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
+
+const TXN: &str = "etcdserverpb.KV/Txn";
+const LOCK_KEY: &str = "lock";
+
+/// Declares Protocol Buffers messages, so that the build needs no `protoc`.
+macro_rules! messages {
+    ($($name:ident { $($field:ident: $type:ty = ($($encoding:tt)*)),* })*) => {$(
+        #[derive(Clone, PartialEq, prost::Message)]
+        struct $name { $(#[prost($($encoding)*)] $field: $type),* }
+    )*};
+}
+
+// The fields of etcd's `api/etcdserverpb/rpc.proto` that this client uses. The cases of a `oneof` are optional fields.
+messages! {
+    ResponseHeader { member_id: u64 = (uint64, tag = "2"), raft_term: u64 = (uint64, tag = "4") }
+    KeyValue { value: Vec<u8> = (bytes = "vec", tag = "5") }
+    RangeRequest { key: String = (string), serializable: bool = (bool, tag = "7") }
+    RangeResponse { header: ResponseHeader = (message, required), kvs: Vec<KeyValue> = (message, repeated) }
+    PutRequest { key: String = (string), value: String = (string), lease: i64 = (int64) }
+    DeleteRangeRequest { key: String = (string) }
+    WriteResponse { header: ResponseHeader = (message, required) }
+    Compare {
+        target: i32 = (int32, tag = "2"),
+        key: String = (string),
+        create_revision: Option<i64> = (int64, optional, tag = "5"),
+        value: Option<String> = (string, optional, tag = "7"),
+        lease: Option<i64> = (int64, optional)
+    }
+    RequestOp {
+        range: Option<RangeRequest> = (message, optional),
+        put: Option<PutRequest> = (message, optional),
+        delete_range: Option<DeleteRangeRequest> = (message, optional)
+    }
+    ResponseOp { range: RangeResponse = (message, required) }
+    TxnRequest {
+        compare: Compare = (message, required),
+        success: RequestOp = (message, required),
+        failure: Option<RequestOp> = (message, optional)
+    }
+    TxnResponse {
+        header: ResponseHeader = (message, required),
+        succeeded: bool = (bool),
+        response: ResponseOp = (message, required)
+    }
+    LeaseGrantRequest { ttl_s: i64 = (int64) }
+    LeaseRequest { id: i64 = (int64) }
+    LeaseResponse { id: i64 = (int64, tag = "2"), ttl_s: i64 = (int64) }
+    StatusResponse {
+        header: ResponseHeader = (message, required),
+        leader: u64 = (uint64, tag = "4"),
+        raft_term: u64 = (uint64, tag = "6")
+    }
+}
+
+/// The values of `Compare::target`. The default comparison is equality.
+const TARGET_CREATE: i32 = 1;
+const TARGET_VALUE: i32 = 3;
+const TARGET_LEASE: i32 = 4;
 
 /// The etcd connections of all clients.
 pub(crate) struct EtcdClient {
@@ -35,42 +90,76 @@ impl EtcdClient {
     }
 
     async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
-        http_connection::connect(&*self.hosts, from, to, self.port).await
+        let (connection, driver) = grpc_connection::start(self.hosts.connect(from, to, self.port).await?).await?;
+        self.hosts.spawn(driver);
+        Ok(connection)
     }
 
     /// Takes the idle connection of a client to a node, or opens a new one.
     async fn take_connection(&self, client: Option<u32>, from: HostId, to: HostId) -> io::Result<Connection> {
         let idle = self.idle_connections.borrow_mut().remove(&(client, to));
-        match idle.filter(|connection| !connection.is_closed()) {
-            Some(connection) => Ok(connection),
-            None => self.connect(from, to).await,
+        match idle.and_then(|connection| connection.ready().now_or_never()) {
+            Some(Ok(connection)) => Ok(connection),
+            _ => self.connect(from, to).await,
         }
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
         let (client, node) = (Some(invocation.client_index), invocation.node);
         let connection = self.take_connection(client, invocation.client_host, node).await;
-        let mut connection = connection.map_err(|error| invocation.fail(StoreError::Refused, error))?;
+        let connection = connection.map_err(|error| invocation.fail(StoreError::Refused, error))?;
         invocation.is_sent.set(true);
-        let (path, body) = build_request(&invocation.op, self.local_reads);
         // No error is definite. For example, etcd 3.5.16 stores some puts that fail with "database space exceeded".
-        let response = post(&mut connection, path, &body)
-            .await
-            .map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
+        let response = self.send(&connection, invocation.op).await;
+        let (header, range) = response.map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
         self.idle_connections.borrow_mut().insert((client, node), connection);
-        let (outcome, term) = parse_outcome(&invocation.op, &response).ok_or_else(|| {
-            let range = response.pointer("/responses/0/response_range").unwrap_or(&response);
-            let value = range["kvs"][0]["value"].as_str().and_then(|value| STANDARD.decode(value).ok());
-            invalid_value(node, invocation.op, &value.unwrap_or_else(|| response.to_string().into_bytes()))
-        })?;
-        Ok(StoreResponse { outcome, responder: invocation.node, term })
+        let parse = |KeyValue { value }: &KeyValue| {
+            parse_written_value(value).ok_or_else(|| invalid_value(node, invocation.op, value))
+        };
+        let outcome = match (invocation.op, range.map(|kvs| kvs.first().map(parse).transpose()).transpose()?) {
+            (Op::Cas { .. }, Some(found)) => Response::Mismatch { found },
+            (Op::Cas { .. }, None) => Response::Swapped,
+            (_, Some(value)) => Response::Value(value),
+            (_, None) => Response::Done,
+        };
+        Ok(StoreResponse { outcome, responder: node, term: header.raft_term })
+    }
+
+    /// Sends an operation. Returns the header of the response, and what it has read unless it has written.
+    async fn send(&self, connection: &Connection, op: Op) -> io::Result<(ResponseHeader, Option<Vec<KeyValue>>)> {
+        let key = || op.key().to_string();
+        let put = |value: u64| PutRequest { key: key(), value: value.to_string(), lease: 0 };
+        let WriteResponse { header } = match op {
+            Op::Put { value, .. } => call(connection, "etcdserverpb.KV/Put", put(value)).await?,
+            Op::Delete { .. } => {
+                call(connection, "etcdserverpb.KV/DeleteRange", DeleteRangeRequest { key: key() }).await?
+            }
+            Op::Get { .. } => {
+                let request = RangeRequest { key: key(), serializable: self.local_reads };
+                let RangeResponse { header, kvs } = call(connection, "etcdserverpb.KV/Range", request).await?;
+                return Ok((header, Some(kvs)));
+            }
+            Op::Cas { expected, new, .. } => {
+                let compare = match expected.map(|value| value.to_string()) {
+                    None => is_absent(key()),
+                    value => Compare { target: TARGET_VALUE, key: key(), value, ..Compare::default() },
+                };
+                let success = RequestOp { put: Some(put(new)), ..RequestOp::default() };
+                let range = Some(RangeRequest { key: key(), serializable: false });
+                let failure = Some(RequestOp { range, ..RequestOp::default() });
+                let txn: TxnResponse = call(connection, TXN, TxnRequest { compare, success, failure }).await?;
+                return Ok((txn.header, (!txn.succeeded).then_some(txn.response.range.kvs)));
+            }
+        };
+        Ok((header, None))
     }
 
     async fn query_status(&self, node: HostId) -> io::Result<NodeStatus> {
-        let mut connection = self.take_connection(None, node, node).await?;
-        let response = post(&mut connection, "/v3/maintenance/status", &json!({})).await?;
+        let connection = self.take_connection(None, node, node).await?;
+        let status: StatusResponse = call(&connection, "etcdserverpb.Maintenance/Status", ()).await?;
         self.idle_connections.borrow_mut().insert((None, node), connection);
-        parse_status(&response).ok_or_else(|| io::Error::other("invalid status response from etcd"))
+        let role = Some(if status.header.member_id == status.leader { Role::Leader } else { Role::Follower });
+        Ok(NodeStatus { role, term: status.raft_term, is_ready: status.leader != 0 })
     }
 }
 
@@ -96,107 +185,33 @@ impl StoreClient for EtcdClient {
     }
 }
 
-/// Posts a JSON request and parses the response. Any non-success status is an error.
-async fn post(connection: &mut Connection, path: &str, body: &Json) -> io::Result<Json> {
-    let request = Request::post(path)
-        .header("host", "store")
-        .header("content-type", "application/json")
-        .body(body.to_string())
-        .map_err(io::Error::other)?;
-    let response = http_connection::send(connection, request).await?;
-    let (status, body) = (response.status(), response.into_body());
-    match status.is_success() {
-        true => Ok(serde_json::from_str(&body)?),
-        false => Err(io::Error::other(format!("{status}: {body}"))),
-    }
-}
-
-fn encode_base64(text: impl ToString) -> String {
-    STANDARD.encode(text.to_string())
-}
-
-/// Returns the path and the body of the request for an operation.
-fn build_request(op: &Op, local_reads: bool) -> (&'static str, Json) {
-    let key = |key: Key| encode_base64(key);
-    match *op {
-        Op::Get { key: at } => ("/v3/kv/range", json!({ "key": key(at), "serializable": local_reads })),
-        Op::Put { key: at, value } => ("/v3/kv/put", json!({ "key": key(at), "value": encode_base64(value) })),
-        Op::Delete { key: at } => ("/v3/kv/deleterange", json!({ "key": key(at) })),
-        Op::Cas { key: at, expected, new } => {
-            let compare = match expected {
-                Some(value) => {
-                    json!({ "key": key(at), "target": "VALUE", "result": "EQUAL", "value": encode_base64(value) })
-                }
-                // A key that is absent has never been created.
-                None => json!({ "key": key(at), "target": "CREATE", "result": "EQUAL", "create_revision": "0" }),
-            };
-            let body = json!({
-                "compare": [compare],
-                "success": [{ "request_put": { "key": key(at), "value": encode_base64(new) } }],
-                "failure": [{ "request_range": { "key": key(at) } }],
-            });
-            ("/v3/kv/txn", body)
-        }
-    }
-}
-
-/// Parses the result of an operation and the Raft term from a response.
-fn parse_outcome(op: &Op, response: &Json) -> Option<(Response, u64)> {
-    let term = parse_u64(&response.get("header")?["raft_term"])?;
-    let outcome = match op {
-        Op::Get { .. } => Response::Value(parse_range_value(response)?),
-        Op::Put { .. } | Op::Delete { .. } => Response::Done,
-        Op::Cas { .. } if response["succeeded"] == true => Response::Swapped,
-        Op::Cas { .. } => Response::Mismatch { found: parse_range_value(&response["responses"][0]["response_range"])? },
-    };
-    Some((outcome, term))
-}
-
-/// Parses the value in a range response. Returns `None` if the value is not one that the workload writes.
-fn parse_range_value(range: &Json) -> Option<Option<Value>> {
-    let Some(first) = range["kvs"].get(0) else { return Some(None) };
-    let bytes = STANDARD.decode(first["value"].as_str()?).ok()?;
-    parse_written_value(&bytes).map(Some)
-}
-
-/// Parses a 64-bit number. The gateway encodes these as strings and omits zeros.
-fn parse_u64(json: &Json) -> Option<u64> {
-    match json {
-        Json::Null => Some(0),
-        Json::String(text) => text.parse().ok(),
-        json => json.as_u64(),
-    }
-}
-
-fn parse_status(status: &Json) -> Option<NodeStatus> {
-    let (member_id, leader) = (parse_u64(&status["header"]["member_id"])?, parse_u64(&status["leader"])?);
-    let role = Some(if member_id == leader { Role::Leader } else { Role::Follower });
-    Some(NodeStatus { role, term: parse_u64(&status["raftTerm"])?, is_ready: leader != 0 })
+/// Returns the condition that `key` is absent, in which case it has no revision of creation.
+fn is_absent(key: String) -> Compare {
+    Compare { target: TARGET_CREATE, key, create_revision: Some(0), ..Compare::default() }
 }
 
 /// A lock session, implemented as an etcd lease. The lock is a key attached to its holder's lease.
 struct EtcdSession {
     connection: Connection,
-    id: Json,
+    id: i64,
     ttl: Duration,
 }
 
 impl EtcdSession {
     /// Requests a lease. Returns the session and its expiry time, measured from before the request.
-    async fn open(mut connection: Connection, ttl: Duration) -> io::Result<(EtcdSession, Instant)> {
+    async fn open(connection: Connection, ttl: Duration) -> io::Result<(EtcdSession, Instant)> {
         let requested_at = Instant::now();
-        let granted = post(&mut connection, "/v3/lease/grant", &json!({ "TTL": ttl.as_secs() })).await?;
-        let ttl = parse_u64(&granted["TTL"]).filter(|seconds| *seconds > 0).ok_or(io::ErrorKind::InvalidData)?;
-        let ttl = Duration::from_secs(ttl);
-        Ok((EtcdSession { connection, id: granted["ID"].clone(), ttl }, requested_at + ttl))
+        let request = LeaseGrantRequest { ttl_s: ttl.as_secs() as i64 };
+        let LeaseResponse { id, ttl_s } = call(&connection, "etcdserverpb.Lease/LeaseGrant", request).await?;
+        let ttl = Duration::from_secs(ttl_s.try_into().map_err(io::Error::other)?);
+        Ok((EtcdSession { connection, id, ttl }, requested_at + ttl))
     }
 
     /// Renews the lease and returns its expiry time, measured from before the request.
     async fn renew(&mut self) -> io::Result<Instant> {
         let requested_at = Instant::now();
-        let response = post(&mut self.connection, "/v3/lease/keepalive", &json!({ "ID": self.id })).await?;
-        match parse_u64(&response["result"]["TTL"]) {
-            Some(1..) => Ok(requested_at + self.ttl),
+        match call(&self.connection, "etcdserverpb.Lease/LeaseKeepAlive", LeaseRequest { id: self.id }).await? {
+            LeaseResponse { ttl_s: 1.., .. } => Ok(requested_at + self.ttl),
             _ => Err(io::Error::other("the lease has expired")),
         }
     }
@@ -205,27 +220,23 @@ impl EtcdSession {
 impl LockSession for EtcdSession {
     fn request(&mut self, request: LockRequest) -> LocalBoxFuture<'_, io::Result<LockResponse>> {
         Box::pin(async move {
-            let key = encode_base64("lock");
-            let is_granted = match request {
+            let (key, mut success) = (|| LOCK_KEY.to_owned(), RequestOp::default());
+            let compare = match request {
                 LockRequest::Renew => {
                     return Ok(LockResponse { is_granted: true, valid_until: Some(self.renew().await?) });
                 }
                 LockRequest::Acquire => {
-                    let is_free = json!({ "key": key, "target": "CREATE", "result": "EQUAL", "create_revision": "0" });
-                    let acquire =
-                        json!({ "request_put": { "key": key, "value": encode_base64(""), "lease": self.id } });
-                    let txn = json!({ "compare": [is_free], "success": [acquire] });
-                    post(&mut self.connection, "/v3/kv/txn", &txn).await?["succeeded"] == true
+                    success.put = Some(PutRequest { key: key(), value: String::new(), lease: self.id });
+                    is_absent(key())
                 }
                 // A release can arrive after the lease has expired and another contender has acquired the lock.
                 LockRequest::Release => {
-                    let is_held = json!({ "key": key, "target": "LEASE", "result": "EQUAL", "lease": self.id });
-                    let txn = json!({ "compare": [is_held], "success": [{ "request_delete_range": { "key": key } }] });
-                    post(&mut self.connection, "/v3/kv/txn", &txn).await?;
-                    true
+                    success.delete_range = Some(DeleteRangeRequest { key: key() });
+                    Compare { target: TARGET_LEASE, key: key(), lease: Some(self.id), ..Compare::default() }
                 }
             };
-            Ok(LockResponse { is_granted, valid_until: None })
+            let txn: TxnResponse = call(&self.connection, TXN, TxnRequest { compare, success, failure: None }).await?;
+            Ok(LockResponse { is_granted: txn.succeeded || request == LockRequest::Release, valid_until: None })
         })
     }
 }
@@ -235,30 +246,10 @@ mod tests {
     use super::*;
     use tokio::net::TcpStream;
 
-    const KEY: Key = Key(3);
-
-    #[test]
-    fn etcd_responses_are_parsed() {
-        let parse = |op: Op, response: &str| parse_outcome(&op, &serde_json::from_str(response).expect("valid JSON"));
-        let get = Op::Get { key: KEY };
-        let present =
-            r#"{"header":{"member_id":"17","raft_term":"4"},"kvs":[{"key":"azM=","value":"NDI="}],"count":"1"}"#;
-        assert_eq!(parse(get, present), Some((Response::Value(Some(42)), 4)));
-        assert_eq!(parse(get, r#"{"header":{"raft_term":"4"}}"#), Some((Response::Value(None), 4)));
-        assert_eq!(parse(Op::Put { key: KEY, value: 1 }, r#"{"header":{"raft_term":"4"}}"#), Some((Response::Done, 4)));
-        let cas = Op::Cas { key: KEY, expected: None, new: 9 };
-        assert_eq!(parse(cas, r#"{"header":{"raft_term":"4"},"succeeded":true}"#), Some((Response::Swapped, 4)));
-        let mismatch = r#"{"header":{"raft_term":"4"},"responses":[{"response_range":{"kvs":[{"value":"NDI="}]}}]}"#;
-        assert_eq!(parse(cas, mismatch), Some((Response::Mismatch { found: Some(42) }, 4)));
-        assert_eq!(parse(get, r#"{"error":"etcdserver: no leader","code":14}"#), None);
-        // A value that the workload cannot have written is rejected.
-        assert_eq!(parse(get, r#"{"header":{"raft_term":"4"},"kvs":[{"value":"aGk="}]}"#), None);
-    }
-
     /// Waits for the server at `address` and opens a session that outlasts the test.
     async fn open_session(address: &str) -> EtcdSession {
         let open = async || {
-            let (connection, driver) = http_connection::start(TcpStream::connect(address).await?).await?;
+            let (connection, driver) = grpc_connection::start(TcpStream::connect(address).await?).await?;
             tokio::task::spawn_local(driver);
             EtcdSession::open(connection, Duration::from_secs(600)).await
         };
@@ -288,7 +279,9 @@ mod tests {
             let (expired, holder) = (&mut open_session(&address).await, &mut open_session(&address).await);
             let waiter = &mut open_session(&address).await;
             assert!(send(expired, LockRequest::Acquire).await);
-            post(&mut expired.connection, "/v3/lease/revoke", &json!({ "ID": expired.id })).await.unwrap();
+            call::<()>(&expired.connection, "etcdserverpb.Lease/LeaseRevoke", LeaseRequest { id: expired.id })
+                .await
+                .unwrap();
             assert!(send(holder, LockRequest::Acquire).await);
             send(expired, LockRequest::Release).await;
             assert!(!send(waiter, LockRequest::Acquire).await, "the lock was granted twice");
@@ -298,19 +291,5 @@ mod tests {
         tokio::task::LocalSet::new().run_until(test).await;
         server.kill().unwrap();
         server.wait().unwrap();
-    }
-
-    #[test]
-    fn member_is_leader_if_it_reports_its_own_id() {
-        let parse =
-            |status: &str| parse_status(&serde_json::from_str(status).expect("valid JSON")).expect("valid status");
-        let leader = parse(r#"{"header":{"member_id":"7"},"leader":"7","raftTerm":"3"}"#);
-        assert_eq!(leader, NodeStatus { role: Some(Role::Leader), term: 3, is_ready: true });
-        let follower = parse(r#"{"header":{"member_id":"8"},"leader":"7","raftTerm":"3"}"#);
-        assert_eq!((follower.role, follower.is_ready), (Some(Role::Follower), true));
-        assert!(
-            !parse(r#"{"header":{"member_id":"8"},"raftTerm":"3"}"#).is_ready,
-            "a member without a leader is not ready"
-        );
     }
 }

@@ -1,6 +1,6 @@
 //! HTTP/1.1 connections of store clients.
 
-use super::{ByteStream, ClientHosts, LocalBoxFuture};
+use super::ClientHosts;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -13,16 +13,11 @@ pub(super) type Connection = SendRequest<Full<Bytes>>;
 
 /// Opens a connection from one host to another.
 pub(super) async fn connect(hosts: &dyn ClientHosts, from: HostId, to: HostId, port: u16) -> io::Result<Connection> {
-    let (connection, driver) = start(hosts.connect(from, to, port).await?).await?;
-    hosts.spawn(driver);
-    Ok(connection)
-}
-
-/// Returns a connection over `stream`, and the task that drives it until it closes.
-pub(super) async fn start(stream: impl ByteStream + 'static) -> io::Result<(Connection, LocalBoxFuture<'static, ()>)> {
-    let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    let stream = TokioIo::new(hosts.connect(from, to, port).await?);
+    let (connection, driver) = handshake(stream).await.map_err(io::Error::other)?;
     // The driver's errors can be ignored, because requests report them too.
-    Ok((connection, Box::pin(async { drop(driver.await) })))
+    hosts.spawn(Box::pin(async { drop(driver.await) }));
+    Ok(connection)
 }
 
 /// Sends a request and returns the complete response. Invalid UTF-8 in its body is replaced.

@@ -5,6 +5,7 @@
 
 pub mod adapter;
 mod etcd;
+mod grpc_connection;
 mod http;
 mod http_connection;
 mod lock_workload;
