@@ -35,6 +35,13 @@ pub struct Violation {
 }
 
 impl Violation {
+    /// Returns the name of the check, followed by [`Certificate::symptom`] if there is one. Violations with the same
+    /// symptom probably have the same cause.
+    pub fn symptom(&self) -> String {
+        let (check, symptom) = (self.check.name(), &self.certificate.symptom);
+        if symptom.is_empty() { check.to_owned() } else { format!("{check}: {symptom}") }
+    }
+
     /// Creates a violation that occurred at the time of `event`.
     fn from_event(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], explanation: String) -> Violation {
         let (nodes, terms, at_ns) = (nodes.to_vec(), terms.to_vec(), Some(event.t_ns));
@@ -47,6 +54,9 @@ impl Violation {
 pub struct Certificate {
     /// A one-sentence explanation of the violation.
     pub explanation: String,
+    /// The kind of violation, in words that do not depend on the run. Empty if the check does not distinguish kinds.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub symptom: String,
     /// The IDs of the operations involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<u32>,

@@ -108,6 +108,7 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
         check: if unserved.is_empty() && inactive == 0 { CheckName::Convergence } else { CheckName::Liveness },
         certificate: Certificate {
             explanation,
+            symptom: if unserved.is_empty() { "" } else { "clients are not served" }.into(),
             at_ns: Some(params.last_fault_end_ns + params.limit_ns),
             ..Certificate::default()
         },

@@ -7,11 +7,17 @@
 //! Connectivity", EuroSys 2023.
 //!
 //! The check measures how long clients waited between consecutive acknowledgements. It ignores periods without pending
-//! requests. It also ignores periods in which clients were redirected and contacted no node of the majority.
+//! requests. It also ignores periods in which clients were redirected and contacted no node of the majority. Reads and
+//! writes must each be served, so acknowledgements of one kind do not excuse requests of the other that keep failing.
 
 use super::{Certificate, CheckName, Violation, format_seconds};
 use crate::history::{History, Operation};
+use schism_trace::kv::Op;
 use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
+
+/// The number of requests of one kind that must fail after the time limit. Fewer may have used stale connections, or
+/// gone to a node outside the majority.
+const MIN_LATE_FAILURES: usize = 5;
 
 /// A majority of the voters that stayed fully connected during an interval.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,21 +52,44 @@ struct Outage {
     waited_ns: u64,
     /// The number of operations that were in flight.
     attempted: usize,
+    /// The number of unanswered operations that started after the time limit and ended within the interval.
+    late_failures: usize,
 }
 
 /// Returns a violation for the longest outage of a connected majority that exceeds the limit. Operations must be sorted
 /// by start time.
 pub fn check(history: &History, trace: &Trace, params: &ConnectedMajorityParams) -> Option<Violation> {
+    let kinds = [("operations", None), ("writes", Some(true)), ("reads", Some(false))];
+    kinds.into_iter().find_map(|kind| check_kind(history, trace, params, kind))
+}
+
+/// Checks the writes, the reads or, if `is_write` is `None`, all operations together. `name` is their plural.
+fn check_kind(
+    history: &History,
+    trace: &Trace,
+    params: &ConnectedMajorityParams,
+    (name, is_write): (&str, Option<bool>),
+) -> Option<Violation> {
+    // A cas that is rejected shows nothing about writes, unless there are no others, as for a lock.
+    let has_puts = history.operations.iter().any(|operation| matches!(operation.op, Op::Put { .. }));
+    let is_selected = |operation: &&Operation| match is_write {
+        Some(true) if has_puts && operation.outcome().is_some() => operation.is_acknowledged_write(),
+        Some(is_write) => operation.op.is_write() == is_write,
+        None => true,
+    };
     let outages = params.majorities.iter().flat_map(|majority| {
         let is_from_reachable_client = |operation: &&Operation| {
             let client_host = params.client_hosts.get(operation.client as usize);
             client_host.is_some_and(|client_host| majority.clients.contains(*client_host))
         };
-        let operations: Vec<&Operation> = history.operations.iter().filter(is_from_reachable_client).collect();
+        let operations = Vec::from_iter(history.operations.iter().filter(is_selected).filter(is_from_reachable_client));
         let outages = find_outages(&operations, majority, params.limit_ns);
         outages.into_iter().map(move |outage| (majority, outage))
     });
-    let candidates = outages.filter(|(_, outage)| outage.waited_ns > params.limit_ns).filter(|(majority, outage)| {
+    let is_excessive = |outage: &Outage| {
+        outage.late_failures >= MIN_LATE_FAILURES || is_write.is_none() && outage.waited_ns > params.limit_ns
+    };
+    let candidates = outages.filter(|(_, outage)| is_excessive(outage)).filter(|(majority, outage)| {
         received_request(trace, majority, outage.from_ns + params.limit_ns, outage.until_ns)
     });
     let (majority, outage) = candidates.max_by_key(|(_, outage)| outage.waited_ns)?;
@@ -70,13 +99,14 @@ pub fn check(history: &History, trace: &Trace, params: &ConnectedMajorityParams)
     let names = if others.is_empty() { last.clone() } else { format!("{} and {last}", others.join(", ")) };
     let (from, until) = (format_seconds(outage.from_ns), format_seconds(outage.until_ns));
     let explanation = format!(
-        "{names} formed a connected majority from {} to {until} but served none of the {} operations that their \
+        "{names} formed a connected majority from {} to {until} but served none of the {} {name} that their \
          clients attempted",
         from.trim_end_matches(" s"),
         outage.attempted
     );
     let (since_ns, at_ns) = (Some(outage.from_ns), Some(outage.until_ns));
-    let certificate = Certificate { explanation, nodes, since_ns, at_ns, ..Certificate::default() };
+    let symptom = format!("no {name} are served");
+    let certificate = Certificate { explanation, symptom, nodes, since_ns, at_ns, ..Certificate::default() };
     Some(Violation { check: CheckName::ConnectedMajority, certificate })
 }
 
@@ -97,6 +127,8 @@ fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit_n
             outage.waited_ns += until_ns.saturating_sub(operation.start_ns.max(counted_ns));
             counted_ns = counted_ns.max(until_ns);
             outage.attempted += 1;
+            let is_late = operation.start_ns > outage.from_ns + limit_ns && operation.end_ns < outage.until_ns;
+            outage.late_failures += usize::from(is_late);
         }
         outage
     };
@@ -185,6 +217,20 @@ mod tests {
             Some(Some(8_000_000_000)),
             "clients that cannot reach the majority are ignored"
         );
+    }
+
+    #[test]
+    fn reads_do_not_hide_an_outage_of_writes() {
+        let brief = |s: u32, is_acked| operation(0, f64::from(s) + 0.1, f64::from(s) + 0.2, is_acked);
+        let put = |s, is_acked| Operation { op: Op::Put { key: Key(1), value: s as u64 }, ..brief(s, is_acked) };
+        let symptom = |write: &dyn Fn(u32) -> Operation, is_read_acked| {
+            let operations = Vec::from_iter((8..28).flat_map(|s| [write(s), brief(s, is_read_acked)]));
+            run_check(&operations, HostId(3)).map(|certificate| certificate.symptom)
+        };
+        assert_eq!(symptom(&|s| put(s, false), true).unwrap(), "no writes are served");
+        assert_eq!(symptom(&|s| put(s, true), false).unwrap(), "no reads are served");
+        assert_eq!(symptom(&|s| put(s, false), false).unwrap(), "no operations are served");
+        assert_eq!(symptom(&|s| put(s, s == 18), true), None, "too few writes fail after the limit");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::exit_status::CliError;
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::ensure_no_overwrite;
-use super::seed_results::{SeedFailure, SeedResults};
+use super::seed_results::{SeedFailure, SeedResults, group_names};
 use super::terminal::Terminal;
 use crate::report::sweep_summary::verdict_lines;
 use crate::sweep_results::SweepSummary;
@@ -92,6 +92,11 @@ fn render_junit(results: &SeedResults) -> String {
         status.set_message(escape_control_chars(&report.reason)).set_description(replay.as_str());
         case(report.seed, status);
     }
+    if let Some(reason) = summary.tally.describe_missing_evidence().filter(|_| summary.tally.seeds > 0) {
+        let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        status.set_message(format!("inconclusive: {reason}"));
+        suite.add_test_case(TestCase::new("all seeds", status));
+    }
     for (check, statuses) in &summary.properties {
         let counts = statuses.iter().map(|(status, seeds)| format!("{status} in {}", pluralize(*seeds, "seed")));
         suite.add_property((check.name(), Vec::from_iter(counts).join(", ").as_str()));
@@ -102,11 +107,13 @@ fn render_junit(results: &SeedResults) -> String {
 }
 
 /// Groups the failed seeds by symptom. Each group is sorted by seed.
-fn group_failures(results: &SeedResults) -> Vec<Vec<&SeedFailure>> {
+fn group_failures(results: &SeedResults) -> BTreeMap<String, Vec<&SeedFailure>> {
     let mut groups: BTreeMap<_, Vec<&SeedFailure>> = BTreeMap::new();
-    results.untolerated().for_each(|failure| groups.entry(failure.report.symptom()).or_default().push(failure));
+    for failure in results.untolerated() {
+        group_names(&failure.report).into_iter().for_each(|name| groups.entry(name).or_default().push(failure));
+    }
     groups.values_mut().for_each(|group| group.sort_by_key(|failure| failure.report.seed));
-    groups.into_values().collect()
+    groups
 }
 
 fn render_markdown(results: &SeedResults) -> String {
@@ -114,7 +121,7 @@ fn render_markdown(results: &SeedResults) -> String {
     let mut text = format!("## {}: ", title(summary));
     let seeds = pluralize(summary.tally.seeds, "seed");
     let failures = results.untolerated().count() as u64;
-    let verdict = if summary.tally.seeds == 0 {
+    let verdict = if failures == 0 && summary.tally.describe_missing_evidence().is_some() {
         "**inconclusive**".into()
     } else if failures == 0 {
         "all as expected".into()
@@ -128,21 +135,18 @@ fn render_markdown(results: &SeedResults) -> String {
         let _ = writeln!(text, "{} did not run.\n", pluralize(summary.not_run, "seed"));
     }
     if failures > 0 {
-        text.push_str("| failure | seeds | command to reproduce the first seed |\n|---|---|---|\n");
+        text.push_str("| failure | seeds | command to reproduce the smallest |\n|---|---|---|\n");
     }
-    for group in group_failures(results) {
+    for (name, group) in group_failures(results) {
         let mut seeds: Vec<String> =
             group.iter().take(MAX_LISTED_SEEDS).map(|failure| failure.report.seed.to_string()).collect();
         if group.len() > MAX_LISTED_SEEDS {
             seeds.push(format!("and {} more", group.len() - MAX_LISTED_SEEDS));
         }
-        let _ = writeln!(
-            text,
-            "| {} | {} | `{}` |",
-            escape_table_cell(&group[0].report.reason),
-            seeds.join(", "),
-            escape_table_cell(&group[0].replay)
-        );
+        let first = (&group[0].report.reason, &group[0].replay);
+        let (label, replay) = summary.symptoms.get(&name).map_or(first, |symptom| (&name, &symptom.replay));
+        let _ =
+            writeln!(text, "| {} | {} | `{}` |", escape_table_cell(label), seeds.join(", "), escape_table_cell(replay));
     }
     text
 }
@@ -180,10 +184,10 @@ mod tests {
         let violations = vec![Violation { check: CheckName::LostWrite, certificate: Default::default() }];
         for (seed, violations) in [(1, &[][..]), (2, &[]), (7, &violations), (3, &violations)] {
             let outcome = RunOutcome { violations: violations.to_vec(), ..passing_outcome(seed) };
-            results.add(&SeedEntry::Outcome(Box::new(outcome)));
+            results.add(&SeedEntry::Outcome(Box::new(outcome)), || None);
         }
         let reason = "harness: <a|b> 100 %\nat \u{1b}[1m".into();
-        results.add(&SeedEntry::NoOutcome(AbortedSeed { seed: 4, cause: AbortReason::HarnessError, reason }));
+        results.add(&SeedEntry::NoOutcome(AbortedSeed { seed: 4, cause: AbortReason::HarnessError, reason }), || None);
         results
     }
 
@@ -214,7 +218,7 @@ mod tests {
         assert!(text.contains(&format!("| lost_write | 3, 7 | `{}` |\n", command(3))), "{text}");
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
         let mut clean = empty_results();
-        clean.add(&SeedEntry::Outcome(Box::new(passing_outcome(0))));
+        clean.add(&SeedEntry::Outcome(Box::new(passing_outcome(0))), || None);
         assert_eq!(
             render_markdown(&clean),
             "## split-brain under raft: 1 seed, all as expected\n\n* safety violations: 0\n* liveness violations: 0\n\

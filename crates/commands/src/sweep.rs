@@ -23,7 +23,7 @@ use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file;
 use schism_core::rng::seed_range::SeedRange;
 use schism_core::run::compare::find_tolerance;
-use schism_core::run::{RunOptions, System, adapt_scenario, run};
+use schism_core::run::{RunOptions, System, adapt_scenario, create_target, run};
 use schism_core::scenario::Scenario;
 use schism_core::scenario::recorded_inputs::hash_file;
 use schism_core::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
@@ -219,6 +219,8 @@ impl SweepArgs {
             system: system.name().into(),
             sim: scenario.simulator(),
             tolerate: find_tolerance(scenario, system).cloned(),
+            known_failures: create_target(scenario, system, 0).cluster.known_failures(),
+            profile: scenario.profile().cloned(),
             is_generated: scenario.is_generated(),
             random_sequences: self.faults.random_sequences,
             enumerate: scenario.schedule_bound().cloned(),
@@ -243,8 +245,13 @@ impl SweepState<'_> {
 
     fn show_progress(&self) {
         let SeedResults { summary, failure_count, .. } = &self.results;
-        let failures =
-            if *failure_count > 0 { format!(", {}", pluralize(*failure_count, "failure")) } else { "".into() };
+        let counts = [
+            (*failure_count, "failure"),
+            (summary.tally.known, "known failure"),
+            (summary.symptoms.len() as u64, "symptom"),
+        ];
+        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+        let failures = String::from_iter(counts.map(|(count, noun)| format!(", {}", pluralize(count, noun))));
         self.bar.set_position(summary.tally.requested_seeds());
         self.bar.set_message(format!("{} {}{failures}", summary.scenario, summary.system));
     }
@@ -289,16 +296,18 @@ impl SweepState<'_> {
         if let Some(failure) = determinism.and_then(|result| self.results.add_determinism_check(seed, result)) {
             self.bar.suspend(|| self.terminal.print_report(failure))?;
         }
-        let (system, mut control) = (self.results.summary.system.clone(), SweepControl::Continue);
-        if let Some(failure) = self.results.add(&entry) {
-            if let Some(text) = recording.filter(|_| failure.is_shown() && !self.has_recording_failed) {
-                let name = recording_file::file_name_from_parts((&self.scenario.name, &system, seed), "", &text);
-                let path = Path::new(RECORDINGS_DIR).join(name);
-                let written = write_atomic(&path, text).map_err(CliError::from);
-                match self.bar.suspend(|| self.write_errors.warn_on_error(written, UNWRITABLE_DIR_HINT))? {
-                    Some(()) => failure.replay = recording_files::format_replay_command(&path, &system),
-                    None => self.has_recording_failed = true,
-                }
+        let (system, mut control, mut error) = (self.results.summary.system.clone(), SweepControl::Continue, None);
+        let record = || {
+            let text = recording.filter(|_| !self.has_recording_failed)?;
+            let name = recording_file::file_name_from_parts((&self.scenario.name, &system, seed), "", &text);
+            let path = Path::new(RECORDINGS_DIR).join(name);
+            error = write_atomic(&path, text).err();
+            error.is_none().then(|| recording_files::format_replay_command(&path, &system))
+        };
+        if let Some(failure) = self.results.add(&entry, record) {
+            if let Some(error) = error {
+                self.bar.suspend(|| self.write_errors.warn_on_error::<()>(Err(error.into()), UNWRITABLE_DIR_HINT))?;
+                self.has_recording_failed = true;
             }
             self.bar.suspend(|| self.terminal.print_report(failure))?;
             control = failure.report.replaced_by.map_or(control, SweepControl::Replace);

@@ -63,7 +63,8 @@ pub(super) fn apply_behaviour(
     [nodes, clients]: [u32; 2],
     seed: u64,
 ) {
-    let ClientBehaviour { read_only, pinned, burst, quiet_ms, chained_cas, cold_keys } = workload.clients;
+    let ClientBehaviour { read_only, pinned, burst, spread_bursts, quiet_ms, chained_cas, cold_keys } =
+        workload.clients;
     let latest_start_us = script.last().map_or(0, |last| last.at_us).saturating_sub(quiet_ms * 1000);
     let is_quiet = |op: &ScriptedOp| {
         let from_us = rng::scale_below(rng::hash(seed, &[op.client.into()]), latest_start_us + 1);
@@ -82,10 +83,11 @@ pub(super) fn apply_behaviour(
             continue;
         }
         let compression = BURST_COMPRESSIONS[(number - 1) as usize % BURST_COMPRESSIONS.len()];
-        let (start_us, key) = (burst[0].at_us, burst[0].op.key());
-        let value = values.entry(key).or_default();
-        let expected = *value;
-        for op in burst {
+        let start_us = burst[0].at_us;
+        let keys = burst.iter().map(|op| if spread_bursts { op.op.key() } else { burst[0].op.key() });
+        let before = Vec::from_iter(keys.map(|key| (key, values.get(&key).copied().flatten())));
+        for (op, (key, expected)) in burst.iter_mut().zip(before) {
+            let value = values.entry(key).or_default();
             op.at_us = start_us + (op.at_us - start_us) / compression;
             op.node = (op.client < pinned).then_some(HostId((op.client % nodes) as u16 + 1));
             op.op = match op.op {
@@ -182,7 +184,15 @@ mod tests {
         put: 3,
         delete: 1,
         cas: 2,
-        clients: ClientBehaviour { read_only: 0, pinned: 0, burst: 0, quiet_ms: 0, chained_cas: false, cold_keys: 0 },
+        clients: ClientBehaviour {
+            read_only: 0,
+            pinned: 0,
+            burst: 0,
+            spread_bursts: false,
+            quiet_ms: 0,
+            chained_cas: false,
+            cold_keys: 0,
+        },
         script: Vec::new(),
         reads_at_leaders: false,
         sale: false,
@@ -247,8 +257,14 @@ mod tests {
     #[test]
     fn clients_behave_as_configured() {
         let mut script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
-        let clients =
-            ClientBehaviour { read_only: 2, pinned: 4, burst: 3, quiet_ms: 9000, chained_cas: true, cold_keys: 0 };
+        let clients = ClientBehaviour {
+            read_only: 2,
+            pinned: 4,
+            burst: 3,
+            quiet_ms: 9000,
+            chained_cas: true,
+            ..WORKLOAD.clients
+        };
         apply_behaviour(&mut script, &WorkloadConfig { clients, ..WORKLOAD }, [3, 6], 11);
         let (mut values, mut races) = (BTreeMap::new(), 0);
         for burst in script.chunk_by(|a, b| (a.id - 1) / 3 == (b.id - 1) / 3) {

@@ -16,10 +16,12 @@ mod coverage_points;
 mod display_names;
 mod enumerated_scenario;
 mod materialize;
+mod measurement_runs;
 pub mod name_suggestions;
 mod nemesis_overrides;
 mod parse;
 pub mod recorded_inputs;
+mod seed_configuration;
 mod serialize;
 pub mod shrink;
 pub mod size_limits;
@@ -32,12 +34,14 @@ mod validation;
 pub use coverage_points::CoveragePoint;
 pub use display_names::DisplayNames;
 pub use materialize::{MaterializedRun, materialize};
+pub use measurement_runs::MeasurementRun;
 pub use nemesis_overrides::override_nemesis;
 pub use parse::ScenarioError;
 pub use parse::TomlDocument;
 pub use schism_sim::fault::enumeration::ScheduleBound;
 pub use schism_sim::fault::nemesis::Nemesis;
 pub use schism_trace::FaultAssumptions;
+pub use seed_configuration::{Setting, SettingCoverage};
 pub use swarm_testing::SwarmConfig;
 pub use system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 pub use system_profile::SystemProfile;
@@ -123,6 +127,10 @@ pub struct Scenario {
     /// Whether the nodes of an external program must report their Raft state.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requires_raft_state: bool,
+    /// Whether the scenario is that of one seed of an adaptive scenario. The run then ends soon after it has failed, and
+    /// `faults` are a background that need not be exercised.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_sampled: bool,
     /// The coverage points that a run must hit. A run that misses one is inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coverage: Vec<CoveragePoint>,
@@ -225,6 +233,9 @@ pub struct TimingConfig {
     /// for recovery, but unlike the election timeouts it does not configure the system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover_ms: Option<u64>,
+    /// The time that the system takes to serve a request. If it is long, it scales the fault patterns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub response_ms: Option<u64>,
     /// The client timeout for a single attempt.
     pub attempt_timeout_ms: u64,
     /// The client timeout for an operation, including retries.
@@ -283,6 +294,8 @@ pub struct ClientBehaviour {
     pub pinned: u32,
     /// The number of operations that are scheduled on one key at about the same time, if more than one.
     pub burst: u32,
+    /// Whether the operations of a burst keep their own keys instead.
+    pub spread_bursts: bool,
     /// The duration of a period, at another time for each client, in which it sends nothing.
     pub quiet_ms: u64,
     /// Whether a CAS expects the value that the script gives its key before its burst, instead of the value that its
@@ -342,7 +355,7 @@ pub struct SystemExpectation {
 
 /// The percentage of a sweep's seeds that may hit a known limitation, rounded up to a whole number of seeds.
 ///
-/// Safety and liveness violations cannot be tolerated.
+/// Safety and liveness violations cannot be tolerated, unless they are a [`KnownFailure`] of the system.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SweepTolerance {
@@ -353,6 +366,16 @@ pub struct SweepTolerance {
     #[serde(default)]
     pub inconclusive_percent: u64,
     /// The reason, which the sweep prints.
+    pub because: String,
+}
+
+/// A failure that a system is known to have. A sweep or test counts it without failing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KnownFailure {
+    /// The symptom as a sweep prints it, such as `linearizability: inconsistent read`, or its beginning.
+    pub symptom: String,
+    /// The reason why the failure is accepted, which the sweep prints.
     pub because: String,
 }
 
@@ -449,6 +472,9 @@ pub struct RecordedVerdict {
     /// Names of the checks that failed.
     #[serde(default)]
     pub checks: Vec<String>,
+    /// The time at which the run ended because it had failed, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_early_ms: Option<u64>,
     /// The run's digest.
     pub digest: Digest,
 }
@@ -517,10 +543,35 @@ impl Scenario {
         self.timing.takeover_after_ms.unwrap_or(self.timing.election_max_ms)
     }
 
+    /// Returns the time within which a connected majority must serve its clients, in milliseconds. `election_ms` is the
+    /// system's own maximum election timeout, if it does not use the scenario's.
+    ///
+    /// The limit is the sum of:
+    /// * one lease period, to detect the loss of the leader;
+    /// * one randomized election timeout;
+    /// * three more election timeouts, for split votes and candidates with outdated logs;
+    /// * time for each client to time out once at every node.
+    pub fn majority_limit_ms(&self, election_ms: Option<u64>) -> u64 {
+        let timing = &self.timing;
+        let configured_ms = timing.election_max_ms.max(self.takeover_timeout_ms());
+        let lease_ms = configured_ms.max(election_ms.max(timing.failover_ms).unwrap_or(0));
+        5 * lease_ms + self.topology().node_count as u64 * timing.attempt_timeout_ms
+    }
+
     /// Returns the site index of each client, ordered by client number.
     pub fn client_sites(&self) -> Vec<usize> {
         let sites = self.sites.iter().enumerate();
         sites.flat_map(|(index, site)| std::iter::repeat_n(index, usize::from(site.clients))).collect()
+    }
+}
+
+impl TimingConfig {
+    /// The longest response time, in milliseconds, for which the fixed times of generators and patterns are meant.
+    const USUAL_RESPONSE_MS: u64 = 50;
+
+    /// Returns the factor by which `response_ms` lengthens those times, which is at least 1.
+    pub fn time_scale(&self) -> u64 {
+        (self.response_ms.unwrap_or(0) / TimingConfig::USUAL_RESPONSE_MS).max(1)
     }
 }
 
@@ -553,6 +604,7 @@ impl Default for TimingConfig {
             election_max_ms: 1200,
             takeover_after_ms: None,
             failover_ms: None,
+            response_ms: None,
             attempt_timeout_ms: 500,
             operation_timeout_ms: 2000,
             late_refusal_ms: None,

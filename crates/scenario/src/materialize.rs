@@ -1,6 +1,6 @@
 //! Generation of the fault schedule and client script before a run starts.
 
-use super::{ExplicitRun, RecordedVerdict, Scenario, ScriptedOp, adaptive_sampling, client_script};
+use super::{ExplicitRun, MeasurementRun, RecordedVerdict, Scenario, ScriptedOp, adaptive_sampling, client_script};
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::schedule::FaultSchedule;
 use schism_trace::digest;
@@ -52,6 +52,11 @@ impl Scenario {
     /// Returns the scenario unchanged if it has neither, or contains a recorded run.
     #[must_use]
     pub fn sample_for_seed(&self, seed: u64) -> Scenario {
+        if let Some(profile) = self.profile().filter(|_| self.explicit.is_none())
+            && let Some(measurement) = MeasurementRun::from_seed(seed, profile)
+        {
+            return measurement.scenario(self, profile);
+        }
         match (&self.enumerate, &self.swarm, &self.explicit) {
             (Some(bound), _, None) => self.fit_to_bound(bound),
             (_, Some(swarm), None) if swarm.adaptive => adaptive_sampling::sample(self, swarm, seed),
@@ -67,8 +72,8 @@ impl Scenario {
     pub fn to_explicit(&self, system: &str, seed: u64) -> Scenario {
         let sampled = self.sample_for_seed(seed);
         let MaterializedRun { schedule, script, message_faults } = materialize(&sampled, seed);
-        let verdict =
-            RecordedVerdict { verdict: "inconclusive".into(), checks: Vec::new(), digest: digest::compute("") };
+        let (checks, digest) = (Vec::new(), digest::compute(""));
+        let verdict = RecordedVerdict { verdict: "inconclusive".into(), checks, ended_early_ms: None, digest };
         let (system, schedule) = (system.to_owned(), schedule.faults);
         let (leaders, inputs) = Default::default();
         let explicit = Some(ExplicitRun { seed, system, schedule, script, message_faults, verdict, leaders, inputs });

@@ -41,7 +41,7 @@ pub struct SwarmConfig {
     pub max_stall_ms: u64,
     /// The maximum duration of a fault, including pauses, in milliseconds.
     pub max_fault_ms: u64,
-    /// Whether the system is measured first, and each seed but 0 also samples the workload, the timeouts and the fault
+    /// Whether the system is measured first, and the seeds also sample the workload, the timeouts and the fault
     /// patterns. The measurements and the system's assumptions then replace the four maxima above.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub adaptive: bool,

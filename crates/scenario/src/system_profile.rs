@@ -1,29 +1,81 @@
 //! What has been measured of a system.
 
+use schism_check_core::CheckName;
 use schism_trace::FaultAssumptions;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The behaviour of a system, as measured in a few short runs. Times are in milliseconds, and are `None` if the event
-/// did not occur.
+/// The behaviour of a system, as declared and as measured in a few short runs. Times are in milliseconds, and are `None`
+/// if the event did not occur.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SystemProfile {
-    /// The declared assumptions. Their `nodes` are narrowed to the sizes at which the cluster works without faults.
+    /// The declared assumptions. Their `nodes` are the sizes that the scenario permits too, with the usual one first.
     pub assumptions: FaultAssumptions,
-    /// The reason why each other size was left out.
-    pub skipped_sizes: Vec<String>,
-    /// The time in which three of four requests are served without faults.
+    /// The declared maximum election timeout, if the system does not use the scenario's.
+    pub election_ms: Option<u64>,
+    /// Whether the system promises to serve while a majority of its nodes is connected.
+    pub promises_failover: bool,
+    /// Each size at which the cluster does not work even without faults, with the reason.
+    pub skipped_sizes: Vec<(u16, String)>,
+    /// The seeds of the measurements that had a violation. A search runs them like its own seeds.
+    pub failed_measurements: Vec<u64>,
+    /// The median time to serve a read or a write without faults, whichever is longer.
     pub latency_ms: Option<u64>,
+    /// The longest time for which the leader was isolated.
+    pub isolation_ms: Option<u64>,
     /// The time from the isolation of the leader until another node acknowledges a write.
     pub failover_ms: Option<u64>,
     /// The time for which an isolated leader still serves reads.
     pub lease_ms: Option<u64>,
     /// The time from a restart of all nodes until a request is served.
     pub restart_ms: Option<u64>,
-    /// Whether the nodes sync their disks.
+    /// Whether the nodes sync their disks, or declare that they store data on them.
     pub syncs: bool,
     /// Whether the nodes record the events of a replicated log, for which triggered faults can wait.
     pub records_log: bool,
+}
+
+impl SystemProfile {
+    /// Returns the size of most clusters of a search.
+    ///
+    /// # Panics
+    /// Panics if no size is permitted.
+    pub fn usual_nodes(&self) -> u16 {
+        self.assumptions.nodes[0]
+    }
+
+    /// Returns the kinds of fault that take one node out of the cluster and that the system tolerates, best first.
+    pub(super) fn outage_kinds(&self) -> Vec<&'static str> {
+        ["isolate", "pause", "crash"].into_iter().filter(|kind| self.tolerates(kind)).collect()
+    }
+
+    pub(super) fn tolerates(&self, kind: &str) -> bool {
+        !self.assumptions.excluded_faults.iter().any(|excluded| excluded == kind)
+    }
+
+    /// Returns the promised property that only a long outage of a node exercises, if there is one.
+    pub fn property_of_long_outages(&self) -> Option<CheckName> {
+        let applies = self.promises_failover && self.usual_nodes() > 2 && !self.outage_kinds().is_empty();
+        applies.then_some(CheckName::ConnectedMajority)
+    }
+
+    /// Describes each size that was left out, each time that could not be measured, and each violation.
+    pub fn notes(&self) -> Vec<String> {
+        let sizes = self.skipped_sizes.iter().map(|(nodes, problem)| {
+            format!("a cluster of {nodes} is left out, because it does not work without faults: {problem}")
+        });
+        let declared = self.election_ms.map_or("the scenario's".to_owned(), |ms| format!("the declared {ms} ms as"));
+        let failover = self.isolation_ms.filter(|_| self.failover_ms.is_none()).map(|ms| {
+            format!("no node took over within {} s of an isolation; using {declared} election timeout", ms / 1000)
+        });
+        let latency = "no latency could be measured; using the scenario's timeouts".to_owned();
+        let failures = self.failed_measurements.iter().map(|seed| format!("a measurement failed; it is seed {seed}"));
+        sizes.chain(failover).chain(self.latency_ms.is_none().then_some(latency)).chain(failures).collect()
+    }
+
+    pub(super) fn works_with(&self, nodes: u16) -> bool {
+        self.skipped_sizes.iter().all(|(skipped, _)| *skipped != nodes)
+    }
 }
 
 impl fmt::Display for SystemProfile {
@@ -37,10 +89,9 @@ impl fmt::Display for SystemProfile {
         for (name, time) in times {
             time.map_or_else(|| Ok(()), |ms| write!(f, "{name} {ms} ms, "))?;
         }
-        match self.assumptions.nodes {
-            [1, 1] => write!(f, "1 node"),
-            [min, max] if min == max => write!(f, "{min} nodes"),
-            [min, max] => write!(f, "{min} to {max} nodes"),
-        }
+        let mut sizes = Vec::from_iter(self.assumptions.nodes.iter().filter(|nodes| self.works_with(**nodes)));
+        sizes.sort_unstable();
+        let sizes = Vec::from_iter(sizes.into_iter().map(u16::to_string)).join("/");
+        write!(f, "{sizes} {}", if sizes == "1" { "node" } else { "nodes" })
     }
 }

@@ -289,6 +289,7 @@ fn validate_timing(scenario: &Scenario) -> ValidationResult {
         ("election_max_ms", timing.election_max_ms),
         ("takeover_after_ms", timing.takeover_after_ms.unwrap_or(1)),
         ("failover_ms", timing.failover_ms.unwrap_or(1)),
+        ("response_ms", timing.response_ms.unwrap_or(1)),
         ("attempt_timeout_ms", timing.attempt_timeout_ms),
         ("operation_timeout_ms", timing.operation_timeout_ms),
         ("late_refusal_ms", timing.late_refusal_ms.unwrap_or(1)),

@@ -3,13 +3,14 @@
 use crate::SystemFileError;
 use crate::http_spec::{HttpSpec, RequestTemplate, with_operation};
 use crate::spec::{AdapterConfig, ClientProtocol, DataModel, SystemSpec};
+use schism::check::CheckName;
 use schism::fault::kinds::FaultKind;
 use schism::harness::{ClusterLayout, InitialLeader, PlaceholderDefinitions, Program};
 use schism::kv::{Key, Op};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::system_names::split_parameters;
-use schism::scenario::{FaultAssumptions, SystemExpectation, TomlDocument, find_built_in, size_limits};
+use schism::scenario::{FaultAssumptions, KnownFailure, SystemExpectation, TomlDocument, find_built_in, size_limits};
 use schism::trace::HostId;
 use schism_process::{DATA_DIR, Placeholders, TEMP_DIR, UnknownPlaceholder};
 use serde::Deserialize;
@@ -53,6 +54,8 @@ struct Fields {
     election_ms: Option<u64>,
     #[serde(default)]
     assumptions: FaultAssumptions,
+    #[serde(default)]
+    known_failures: Vec<KnownFailure>,
     #[serde(default)]
     initial_leader: InitialLeader,
     #[serde(default)]
@@ -132,9 +135,10 @@ impl SystemSpec {
             inputs: directory.map(|directory| parser.named_files(directory)).unwrap_or_default(),
             election_timeout: fields.election_ms.map(Duration::from_millis),
             assumptions: match fields.single_node {
-                true => FaultAssumptions { nodes: [1, 1], ..fields.assumptions },
+                true => FaultAssumptions { nodes: vec![1], ..fields.assumptions },
                 false => fields.assumptions,
             },
+            known_failures: fields.known_failures,
             install: fields.install,
             definitions: PlaceholderDefinitions {
                 parameters: fields.parameters.into_iter().map(|(name, value)| (name, to_text(value))).collect(),
@@ -216,6 +220,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         }
         self.check_range(self.root, "election_ms", 0, MAX_DURATION_MS)?;
         field(self.root, "assumptions").into_iter().try_for_each(|table| self.validate_assumptions(table))?;
+        elements(field(self.root, "known_failures")).iter().try_for_each(|table| self.validate_known_failure(table))?;
         let placeholders = self.validate_definitions(&spec.definitions)?;
         let processes = elements(field(self.root, "process"));
         if processes.is_empty() {
@@ -248,11 +253,23 @@ impl<'v, 'a> Parser<'v, 'a> {
         }
     }
 
-    /// Checks that the integer `name`, if `table` has it, is within the bounds.
+    fn validate_known_failure(&self, table: &Value<'_>) -> Checked {
+        let KnownFailure { symptom, because } = self.document.deserialize(table)?;
+        let check = symptom.split(':').next().unwrap_or_default();
+        if serde_json::from_value::<CheckName>(check.into()).is_err() {
+            let help = "copy the symptom from the summary of a sweep; it starts with the name of a check";
+            return self.error_at(table, "symptom", format!("unknown check `{check}`"), help);
+        }
+        match because.trim() {
+            "" => self.error_at(table, "because", "the reason is empty", "say why the failure is accepted"),
+            _ => Ok(()),
+        }
+    }
+
     fn validate_assumptions(&self, table: &Value<'_>) -> Checked {
-        let FaultAssumptions { nodes: [min, max], excluded_faults, .. } = self.document.deserialize(table)?;
-        if min == 0 || min > max || max > 15 {
-            return self.error_at(table, "nodes", "`nodes` is out of range", "allowed: [min, max], both from 1 to 15");
+        let FaultAssumptions { nodes, excluded_faults, .. } = self.document.deserialize(table)?;
+        if nodes.is_empty() || nodes.iter().any(|size| !(1..=15).contains(size)) {
+            return self.error_at(table, "nodes", "`nodes` is out of range", "list sizes from 1 to 15, such as [3, 5]");
         }
         if let Some(kind) = excluded_faults.iter().find(|kind| !FaultKind::NAMES.contains(&kind.as_str())) {
             let help = allowed_names_help(kind, FaultKind::NAMES.to_vec());
@@ -262,6 +279,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         self.check_range(table, "max_offset_ms", 0, MAX_DURATION_MS)
     }
 
+    /// Checks that the integer `name`, if `table` has it, is within the bounds.
     fn check_range(&self, table: &Value<'_>, name: &str, min: u64, max: u64) -> Checked {
         match field(table, name).map(|value| self.document.deserialize::<u64>(value)).transpose()? {
             Some(number) if number < min || number > max => {

@@ -12,7 +12,7 @@ use schism::run::system_registry::{ExternalProgram, SystemDescriptor, SystemInst
 use schism::run::{RunTarget, System, SystemError};
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::{Scenario, is_system_file};
-use schism::systems::{Deployment, FaultAssumptions, OperationText, SystemProperties};
+use schism::systems::{Deployment, FaultAssumptions, KnownFailure, OperationText, SystemProperties};
 use std::cell::OnceCell;
 use std::path::Path;
 use std::rc::Rc;
@@ -124,6 +124,10 @@ impl Service for SystemFile {
 
     fn assumptions(&self) -> FaultAssumptions {
         self.spec.assumptions.clone()
+    }
+
+    fn known_failures(&self) -> Vec<KnownFailure> {
+        self.spec.known_failures.clone()
     }
 
     /// Starts the programs of a node, and then monitors it.

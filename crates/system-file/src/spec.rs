@@ -2,7 +2,7 @@
 
 use crate::http_spec::HttpSpec;
 use schism::harness::{ClusterLayout, PlaceholderDefinitions, Program};
-use schism::scenario::{FaultAssumptions, Scenario, SystemExpectation};
+use schism::scenario::{FaultAssumptions, KnownFailure, Scenario, SystemExpectation};
 use schism::systems::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
@@ -36,6 +36,7 @@ pub struct SystemSpec {
     pub(crate) inputs: Vec<PathBuf>,
     pub(crate) election_timeout: Option<Duration>,
     pub(crate) assumptions: FaultAssumptions,
+    pub(crate) known_failures: Vec<KnownFailure>,
     pub(crate) install: Option<String>,
     pub(crate) definitions: PlaceholderDefinitions,
     pub(crate) programs: Vec<Program>,

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct FaultAssumptions {
-    /// The smallest and the largest number of nodes.
-    pub nodes: [u16; 2],
+    /// The permitted numbers of nodes, such as `[3, 5]`. The default permits 1 to 15.
+    pub nodes: Vec<u16>,
     /// The kinds of fault that the system does not tolerate, such as `power_loss`.
     pub excluded_faults: Vec<String>,
     /// Whether the cluster survives damage to a file on one node. Most systems assume that synced data stays intact.
@@ -21,7 +21,7 @@ pub struct FaultAssumptions {
 impl Default for FaultAssumptions {
     fn default() -> FaultAssumptions {
         FaultAssumptions {
-            nodes: [1, 15],
+            nodes: Vec::from_iter(1..=15),
             excluded_faults: Vec::new(),
             tolerates_corruption: false,
             max_drift_ppm: 500,

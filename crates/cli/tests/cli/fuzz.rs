@@ -25,13 +25,22 @@ fn search_starts_at_its_first_seed_and_stops_at_a_limit() {
 }
 
 #[test]
-fn only_the_first_seeds_with_a_symptom_are_shown_and_recorded() {
+fn first_seed_with_a_symptom_is_shown_and_the_smallest_is_recorded() {
     let dir = TestDir::new();
     let output = dir.run("fuzz brief.toml --system dual-primary --seeds 6 --jobs 1 --out log.jsonl");
-    let text = Vec::from_iter(output.out.split_whitespace()).join(" ");
-    let counts = ["schism replay ", "counted, but not shown", "safety violations: 6"].map(|s| text.matches(s).count());
-    assert_eq!(counts, [3, 1, 1], "{}", output.out);
-    assert_eq!(std::fs::read_dir(dir.path("target/schism")).unwrap().count(), 3);
+    let (progress, summary) = output.out.split_once("under dual-primary").unwrap();
+    assert!(
+        progress.matches("schism replay ").count() < 3 && summary.contains("split_brain (6 seeds)"),
+        "{}",
+        output.out
+    );
+    let outcomes =
+        dir.run("sweep merge log.jsonl --format json").lines().into_iter().filter(|line| line["kind"] == "outcome");
+    let size = |outcome: &Value| {
+        ["acked", "failed", "unknown"].iter().map(|count| outcome[count].as_u64()).sum::<Option<u64>>()
+    };
+    let smallest = &outcomes.min_by_key(size).unwrap()["seed"];
+    assert!(summary.contains(&format!("replay target/schism/brief-dual-primary-{smallest}-")), "{summary}");
     let is_failure = |line: &Value| line["kind"] == "failure";
     assert_eq!(dir.run("sweep merge log.jsonl --format json").lines().into_iter().filter(is_failure).count(), 6);
 }

@@ -130,12 +130,12 @@ fn declared_limitation_is_reported_and_does_not_fail_sweep() {
 }
 
 #[test]
-fn every_failure_prints_a_replay_command() {
+fn every_symptom_prints_a_replay_command() {
     let dir = TestDir::new();
     let output = dir.run("sweep brief.toml --seeds 2 --system dual-primary");
     assert_eq!(output.code, 1, "{}", output.out);
     let replays: Vec<&str> = output.out.lines().filter_map(|line| line.trim().strip_prefix("schism ")).collect();
-    assert_eq!(replays.len(), 2, "{}", output.out);
+    assert!(replays.len() >= 2, "{}", output.out);
     for replay in replays {
         let replayed = dir.run(replay);
         assert_eq!(replayed.code, 1, "{replay}: {}{}", replayed.out, replayed.err);
@@ -234,6 +234,8 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
         for field in ["resumed", "compared"] {
             summary.as_object_mut().unwrap().remove(field);
         }
+        // Only a seed that has just run has a recording.
+        summary["symptoms"].as_object_mut().unwrap().values_mut().for_each(|symptom| drop(symptom["replay"].take()));
         summary
     };
     assert!(resumed.last()["resumed"].as_u64() > Some(0));
@@ -324,7 +326,11 @@ fn sweep_and_merge_give_same_reports() {
     };
     assert_eq!(without_replays("a.md"), without_replays("b.md"));
     let first = dir.recorded("target/schism/brief-dual-primary-0");
-    assert!(dir.read("a.md").contains(&format!("| 0, 1, 2 | `schism replay {first}` |")));
+    assert!(
+        dir.read("a.md").contains(&format!("| split_brain | 0, 1, 2 | `schism replay {first}` |")),
+        "{}",
+        dir.read("a.md")
+    );
     for name in ["a.xml", "b.xml"] {
         assert!(dir.read(name).contains(r#"tests="3" skipped="0" errors="0" failures="3""#), "{}", dir.read(name));
     }

@@ -149,10 +149,9 @@ fn search_needs_no_scenario_and_its_failure_shrinks() {
     let found =
         assert_prints(&dir, &format!("fuzz --system {broken} --until-failure --seeds 1..21"), 1, "linearizability");
     let file = found.split(' ').find(|word| word.starts_with("target/schism/")).unwrap();
-    let shrunk =
-        assert_prints(&dir, &format!("shrink {file} --system {broken} --format json"), 0, r#""faults_after":1,"#);
-    let operations = shrunk.split(r#""operations_after":"#).nth(1).and_then(|rest| rest.split(',').next()).unwrap();
-    assert!(operations.parse::<u32>().unwrap() <= 20, "{shrunk}");
+    let shrunk = assert_prints(&dir, &format!("shrink {file} --system {broken} --format json"), 0, "power loss of n1");
+    let count = |field: &str| shrunk.split(&format!("\"{field}\":")).nth(1)?.split(',').next()?.parse::<u32>().ok();
+    assert!(count("faults_after").unwrap() <= 2 && count("operations_after").unwrap() <= 20, "{shrunk}");
 }
 
 #[test]

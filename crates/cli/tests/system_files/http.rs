@@ -131,7 +131,7 @@ fn fuzzer_stops_at_a_program_that_cannot_start() {
 }
 
 /// The example of the guide, from `cargo test`.
-#[schism::test(seeds = 1)]
+#[schism::test(seeds = 2)]
 fn replicated_python_store_is_linearizable() -> Result<SystemFile, SystemFileError> {
     SystemFile::load("../../examples/python-kv/system.toml")
 }

@@ -6,6 +6,7 @@ mod debugging;
 mod fake_store;
 mod http;
 mod replays;
+mod search;
 mod verdicts;
 mod wall_clock;
 

@@ -2,11 +2,15 @@
 
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use super::run_outcome::{format_fault_counters, format_message_counters};
-use crate::sweep_results::{EnumerationProgress, SweepSummary};
+use crate::sweep_results::{EnumerationProgress, SweepSummary, SymptomGroup};
 use schism_core::history::text_escaping::escape_control_chars;
+use schism_core::run::Verdict;
 use schism_core::scenario::SystemProfile;
-use schism_core::sweep::SeedClass;
+use schism_core::sweep::{SeedClass, describe_uncovered};
 use schism_viewer::terminal_style::{Highlight, pluralize};
+
+/// The column at which the values of the summary start.
+const VALUE_COLUMN: usize = 15;
 
 /// Returns one line per kind of result. Safety, liveness and availability are reported separately.
 pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<(String, Highlight)> {
@@ -38,6 +42,9 @@ pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<(String, Highlight)> 
     if let Some(tolerance) = tally.rule.tolerate.as_ref().filter(|_| is_limitation_seen) {
         lines.push((format!("known limitation: {}", escape_control_chars(&tolerance.because)), Highlight::Warn));
     }
+    lines.extend((tally.known > 0).then(|| line("seeds with only known failures", tally.known, true, "")));
+    let missing = tally.describe_missing_evidence().filter(|_| tally.verdict() == Verdict::Inconclusive);
+    lines.extend(missing.map(|reason| (format!("inconclusive: {reason}"), Highlight::Bad)));
     let mut errors = Vec::new();
     if summary.panics + summary.hangs > 0 {
         errors.push(format!("{}, {}", pluralize(summary.panics, "panic"), pluralize(summary.hangs, "hang")));
@@ -59,7 +66,7 @@ impl Report for SystemProfile {
 
     fn write_text(&self, text: &mut TextBuilder) {
         text.paragraph(None, format!("measured: {self}"));
-        self.skipped_sizes.iter().for_each(|reason| text.list_item(None, reason));
+        self.notes().iter().for_each(|note| text.list_item(None, note));
     }
 }
 
@@ -80,15 +87,12 @@ impl Report for SweepSummary {
         );
         self.enumeration.iter().for_each(|progress| write_enumeration(text, progress));
         verdict_lines(self).iter().for_each(|(line, highlight)| text.list_item(*highlight, line));
+        write_symptoms(text, self);
         let mut metric = |name: &str, value: String| {
             if !value.is_empty() {
-                text.row(15, &format!("  {name}"), value);
+                text.row(VALUE_COLUMN, &format!("  {name}"), value);
             }
         };
-        metric(
-            "failed",
-            format_list("", self.checks.iter().map(|(check, n)| format!("{} in {}", check.name(), seeds(*n)))),
-        );
         for (status, label) in [("not_checked", "not checked"), ("not_observable", "unobservable")] {
             let checks = self.properties.iter().filter_map(|(check, counts)| Some((check.name(), counts.get(status)?)));
             metric(label, format_list("", checks.map(|(check, n)| format!("{check} in {}", seeds(*n)))));
@@ -110,8 +114,9 @@ impl Report for SweepSummary {
         metric("not covered", format_list("", uncovered.iter().map(|(point, _)| point.name().into())));
         let unmet = self.sometimes.iter().filter(|(_, count)| **count == 0);
         unmet.for_each(|(message, _)| metric("never true", escape_control_chars(message).into_owned()));
-        let pairs = self.fault_pairs_not_covered.iter().map(|pair| pair.join(" + "));
-        metric("fault pairs", format_list("not covered: ", pairs));
+        let pairs = Vec::from_iter(self.fault_pairs_not_covered.iter().map(|pair| pair.join(" + ")));
+        metric("fault pairs", describe_uncovered(&pairs));
+        metric("settings", describe_uncovered(&self.settings_not_covered));
         if self.resumed > 0 {
             metric("resumed", format!("{} read from the log", seeds(self.resumed)));
         }
@@ -124,9 +129,6 @@ impl Report for SweepSummary {
             let compared = seeds(self.compared);
             metric("determinism", format!("{compared} gave the same digest when replayed in another process"));
         }
-        if self.tally.seeds == 0 {
-            metric("result", "inconclusive: no seed ran".into());
-        }
         // A merged log has no wall-clock time.
         if self.wall_s > 0.0 {
             let SweepSummary { wall_s, seeds_per_minute, jobs, nodes, hosts, profile, .. } = self;
@@ -137,6 +139,21 @@ impl Report for SweepSummary {
         if let Some(command) = &self.resume {
             text.line(format!("resume: {command}"));
         }
+    }
+}
+
+/// Lists the symptoms, each with its number of seeds, and after them the command that reproduces the smallest of these.
+fn write_symptoms(text: &mut TextBuilder, summary: &SweepSummary) {
+    let mut symptoms = Vec::from_iter(&summary.symptoms);
+    symptoms.sort_by_key(|(_, group)| group.smallest);
+    for with_same_run in symptoms.chunk_by(|(_, left), (_, right)| left.smallest == right.smallest) {
+        for (symptom, SymptomGroup { seeds, known, .. }) in with_same_run {
+            let (label, reason) =
+                known.as_ref().map_or(("  failed", String::new()), |why| ("  known", format!(": {why}")));
+            let value = format!("{symptom} ({}){reason}", pluralize(*seeds, "seed"));
+            text.row(VALUE_COLUMN, label, escape_control_chars(&value));
+        }
+        text.line(format!("    {}", with_same_run[0].1.replay));
     }
 }
 

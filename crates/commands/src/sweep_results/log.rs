@@ -9,7 +9,7 @@
 use schism_core::rng::seed_range::{SeedRange, SeedShard};
 use schism_core::run::{RunOutcome, SimulatorKind};
 use schism_core::scenario::recorded_inputs::{FileHashes, RecordedInputs};
-use schism_core::scenario::{ScheduleBound, SweepTolerance};
+use schism_core::scenario::{KnownFailure, ScheduleBound, SweepTolerance, SystemProfile};
 use schism_core::sweep::REPLACEMENT_OFFSET;
 use schism_core::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
@@ -41,6 +41,12 @@ pub(crate) struct LogHeader {
     /// The known limitations that the scenario declares for the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerate: Option<SweepTolerance>,
+    /// The failures that the system is known to have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub known_failures: Vec<KnownFailure>,
+    /// The measurements, if the scenario is adaptive. The log also holds the seeds of those that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profile: Option<SystemProfile>,
     /// Whether each seed generates its own faults, so that the log may also hold replacements of its seeds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_generated: bool,
@@ -221,7 +227,13 @@ impl LogLine {
     /// Returns `true` if the numbers are small enough to be summed over all lines, and any shard is valid.
     fn is_in_range(&self) -> bool {
         match self {
-            LogLine::Log(header) => header.shard_info.is_none_or(|info| info.shard.is_valid()),
+            LogLine::Log(header) => {
+                header.shard_info.is_none_or(|info| info.shard.is_valid())
+                    && header.profile.as_ref().is_none_or(|profile| {
+                        (1..=15).contains(&profile.assumptions.nodes.len())
+                            && profile.failed_measurements.is_sorted_by(|a, b| a < b)
+                    })
+            }
             LogLine::Outcome(outcome) => {
                 let RunOutcome { acked, failed, unknown, lost_acked_writes, conflicting_acks, leader_changes, .. } =
                     **outcome;
@@ -307,8 +319,11 @@ impl ParsedLog {
     /// the index of the file's first header.
     fn ensure_covered(&self, first_header: usize, seed: u64, line: u64) -> Result<(), LogError> {
         let replaced = seed.wrapping_sub(REPLACEMENT_OFFSET);
-        let is_covered =
-            self.headers[first_header..].iter().any(|header| header.contains(seed) || header.contains(replaced));
+        let is_covered = self.headers[first_header..].iter().any(|header| {
+            let is_measurement =
+                header.profile.as_ref().is_some_and(|profile| profile.failed_measurements.contains(&seed));
+            header.contains(seed) || header.contains(replaced) || is_measurement
+        });
         if is_covered { Ok(()) } else { Err(LogError::SeedWithoutHeader { line, seed }) }
     }
 
@@ -379,6 +394,8 @@ pub(crate) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
         system: "raft".into(),
         sim: SimulatorKind::Turmoil,
         tolerate: None,
+        known_failures: Vec::new(),
+        profile: None,
         is_generated: false,
         random_sequences: false,
         enumerate: None,

@@ -38,6 +38,8 @@ pub(crate) struct SweepSummary {
     pub liveness_failures: u64,
     /// The number of seeds in which each check failed.
     pub checks: BTreeMap<CheckName, u64>,
+    /// The failed seeds by symptom. A seed may have several symptoms.
+    pub symptoms: BTreeMap<String, SymptomGroup>,
     /// For each property, the number of seeds with each status.
     pub properties: BTreeMap<CheckName, BTreeMap<&'static str, u64>>,
     /// The number of seeds in which the harness panicked or returned an error.
@@ -82,6 +84,8 @@ pub(crate) struct SweepSummary {
     /// Pairs of fault kinds that both occurred in the sweep, but never in the same run. The sweep cannot have found a
     /// bug that requires both kinds.
     pub fault_pairs_not_covered: Vec<[String; 2]>,
+    /// The settings of an adaptive scenario, and the pairs of them, that no seed had.
+    pub settings_not_covered: Vec<String>,
     /// The number of leader changes.
     pub leader_changes: u64,
     /// The total number of operations.
@@ -116,6 +120,20 @@ pub(crate) struct SweepSummary {
     fault_kind_sets: BTreeSet<BTreeSet<String>>,
     #[serde(skip)]
     metric_values: BTreeMap<&'static str, Vec<u64>>,
+}
+
+/// The seeds that have one symptom.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub(crate) struct SymptomGroup {
+    /// The number of seeds.
+    pub seeds: u64,
+    /// The reason why the symptom is accepted, if it is a known failure.
+    pub known: Option<String>,
+    /// The command that reproduces the smallest of the runs.
+    pub replay: String,
+    /// The number of operations that this run sent, and its seed.
+    #[serde(skip)]
+    pub smallest: (u64, u64),
 }
 
 /// The schedules of a bound that have an outcome.
@@ -155,14 +173,15 @@ impl SeedDistribution {
 impl SweepSummary {
     /// Creates an empty summary for the sweep that `header` describes.
     pub(crate) fn new(header: &LogHeader, expects_violation: bool) -> SweepSummary {
-        let LogHeader { scenario, system, sim, tolerate, is_generated, enumerate, .. } = header.clone();
+        let LogHeader { scenario, system, sim, tolerate, is_generated, enumerate, known_failures, profile, .. } =
+            header.clone();
         let enumeration = enumerate.map(|bound| EnumerationProgress {
             schedules: bound.count(),
             bound,
             covered: 0,
             numbers: BTreeSet::new(),
         });
-        let tally = SeedTally::new(TallyRule { is_generated, expects_violation, tolerate });
+        let tally = SeedTally::new(TallyRule { is_generated, expects_violation, tolerate, known_failures, profile });
         SweepSummary {
             scenario,
             system,
@@ -225,6 +244,7 @@ impl SweepSummary {
         }
         self.tally.add(
             outcome.seed,
+            &outcome.properties,
             &FailedCheck::from_violations(&outcome.violations),
             &outcome.inconclusive_reasons(),
         )
@@ -268,6 +288,7 @@ impl SweepSummary {
         self.seeds_per_minute =
             if wall.is_zero() { 0.0 } else { (self.tally.seeds - self.resumed) as f64 * 60.0 / self.wall_s };
         self.fault_pairs_not_covered = uncovered_pairs(&self.fault_kind_sets);
+        self.settings_not_covered = self.tally.settings.uncovered();
         self.per_seed = self
             .metric_values
             .iter_mut()

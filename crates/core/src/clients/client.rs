@@ -17,7 +17,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// The delay before retrying after a refusal without a leader hint.
+/// The shortest delay before retrying after a refusal without a leader hint.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The number of unanswered attempts in the quiet period after which a client ignores hints that name the node. Under a
 /// partition that never ends, the followers of a deposed leader would otherwise keep it from reaching the majority.
@@ -192,10 +192,9 @@ impl Client {
 
     /// Retries a command until it is acknowledged or times out.
     async fn send_with_retries(&mut self, id: u32, command: Command) -> OperationResult {
-        let end_ns = self.host.now_ns() + self.shared.operation_timeout.as_nanos() as u64;
-        let mut is_definite = true;
-        let mut attempts = 0;
-        let mut hinted: Option<HostId> = None;
+        let start_ns = self.host.now_ns();
+        let end_ns = start_ns + self.shared.operation_timeout.as_nanos() as u64;
+        let (mut is_definite, mut attempts, mut hinted) = (true, 0, None);
         loop {
             let remaining = Duration::from_nanos(end_ns.saturating_sub(self.host.now_ns()));
             if remaining.is_zero() {
@@ -261,7 +260,8 @@ impl Client {
                 None => {
                     self.prefer_next_node();
                     hinted = None;
-                    self.host.sleep(RETRY_DELAY.min(remaining)).await;
+                    let delay = self.shared.back_off(RETRY_DELAY, self.host.now_ns() - start_ns);
+                    self.host.sleep(delay.min(remaining)).await;
                 }
             }
         }

@@ -12,7 +12,7 @@ use crate::kv::{Key, Op, Response, Value};
 use crate::trace::HostId;
 use std::time::Duration;
 
-/// The delay between two attempts of an unscripted operation.
+/// The shortest delay between two attempts of an unscripted operation.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The first value of unscripted writes. It is larger than any scripted value.
 const FIRST_VALUE: Value = 1 << 40;
@@ -63,12 +63,12 @@ impl Client {
         }
         shared.recovery.begin(&self.host, &shared.history());
         for node in self.final_read_nodes.clone() {
-            self.read_replica(node, shared.final_reads_from_ns + shared.recovery_ns).await;
+            self.read_replica(node, shared.final_reads_from_ns + shared.recovery_ns.get()).await;
         }
         shared.mark_ready();
         self.wait_until_all_ready().await;
         shared.record_progress(self.host.scenario_ns());
-        let deadline_ns = self.host.scenario_ns() + shared.recovery_ns;
+        let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
         self.probe_liveness(deadline_ns).await;
         // This read verifies the write. In a lock workload, it releases the lock for the next client.
         self.read(self.probe_key(), None, deadline_ns).await;
@@ -83,13 +83,13 @@ impl Client {
         for node in self.final_read_nodes.clone() {
             for EarlierWrite { example, do_all_nodes_acknowledge } in shared.recovery.earlier_writes() {
                 shared.record_progress(self.host.scenario_ns());
-                let deadline_ns = self.host.scenario_ns() + shared.recovery_ns;
+                let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
                 loop {
                     let (value, is_last_attempt) = (self.next_value(), self.host.scenario_ns() >= deadline_ns);
-                    let (op, name) = match example {
-                        Op::Delete { .. } => (Op::Delete { key }, "delete"),
-                        Op::Cas { .. } => (Op::Cas { key, expected: self.last_seen(key), new: value }, "cas"),
-                        _ => (Op::Put { key, value }, "put"),
+                    let op = match example {
+                        Op::Delete { .. } => Op::Delete { key },
+                        Op::Cas { .. } => Op::Cas { key, expected: self.last_seen(key), new: value },
+                        _ => Op::Put { key, value },
                     };
                     self.prefer(node);
                     let write = self.probe(op, None).await;
@@ -101,9 +101,10 @@ impl Client {
                         break;
                     }
                     if is_last_attempt {
+                        let name = shared.cluster.operation_name(&write);
                         return shared.recovery.record_failure(node, format!("no {name} that is sent to it succeeds"));
                     }
-                    self.host.sleep(RETRY_DELAY).await;
+                    self.back_off().await;
                 }
             }
         }
@@ -143,7 +144,7 @@ impl Client {
                 if self.shared.history().operations.iter().rev().any(is_grant) {
                     return;
                 }
-                self.host.sleep(RETRY_DELAY).await;
+                self.back_off().await;
             }
         }
     }
@@ -162,14 +163,16 @@ impl Client {
                 && shared.recovery.has_served(&shared.attempts)
             {
                 shared.record_progress(self.host.scenario_ns());
-                if let Some(key) = self.read_every_key(node, self.host.scenario_ns() + shared.recovery_ns).await {
-                    shared.recovery.record_failure(node, format!("no read of {key} that is sent to it succeeds"));
+                if let Some(key) = self.read_every_key(node, self.host.scenario_ns() + shared.recovery_ns.get()).await {
+                    let text = shared.cluster.describe_operation(u32::MAX, Op::Get { key }, None);
+                    let read = text.map_or_else(|| format!("read of {key}"), |text| text.request);
+                    shared.recovery.record_failure(node, format!("no {read} that is sent to it succeeds"));
                 }
                 return shared.record_progress(self.host.scenario_ns());
             }
             match problem.filter(|_| shared.all_faults_end) {
                 Some(problem) if is_last_pass => return shared.recovery.record_failure(node, problem),
-                Some(_) => self.host.sleep(RETRY_DELAY).await,
+                Some(_) => self.back_off().await,
                 None => return,
             }
         }
@@ -218,8 +221,13 @@ impl Client {
         replica.into_iter().for_each(|node| self.shared.cluster.record_final_read(id, node));
         let operation = self.perform(id, self.host.scenario_ns(), op).await;
         if operation.outcome().is_none() {
-            self.host.sleep(RETRY_DELAY).await;
+            self.back_off().await;
         }
         operation
+    }
+
+    async fn back_off(&self) {
+        let waited_ns = self.host.scenario_ns().saturating_sub(self.shared.final_reads_from_ns);
+        self.host.sleep(self.shared.back_off(RETRY_DELAY, waited_ns)).await;
     }
 }

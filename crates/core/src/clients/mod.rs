@@ -33,9 +33,9 @@ use crate::host::event_recorder::EventRecorder;
 use crate::host::sim_state::SimState;
 use crate::kv::{Key, Value};
 use crate::scenario::ScriptedOp;
-use crate::sim::{SimWorkload, SimulationSpec};
+use crate::sim::{SimProgress, SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
-use crate::trace::{Event, EventKind, HostId, Trace, digest};
+use crate::trace::{Event, EventKind, HostId, digest};
 use client::{Client, OperationSource};
 use serde::{Deserialize, Serialize};
 use shared_state::SharedClientState;
@@ -48,14 +48,16 @@ use ticket_sale::SaleDispatcher;
 
 /// The interval at which node states are compared after all clients have finished.
 const CONVERGENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The simulated time that a cluster may take to become ready.
-const WARM_UP_TIMEOUT: Duration = Duration::from_secs(60);
+/// The simulated time that a cluster may take to become ready, unless its own times are long.
+const MIN_WARM_UP_TIMEOUT: Duration = Duration::from_secs(60);
+/// That time as a multiple of the system's election timeout, and of the timeout of an attempt.
+const WARM_UP_TIMEOUT_FACTOR: u32 = 8;
 /// The first session of the warm-up. It is larger than those of the scripted clients.
 const WARM_UP_SESSION: u64 = 1 << 31;
-/// The minimum number of events between two evaluations of an [`EndCondition`].
-const END_CONDITION_EVENTS: usize = 2000;
-/// The longest time between two checks of whether an evaluation is due.
-const END_CONDITION_INTERVAL: Duration = Duration::from_millis(20);
+/// The number of events, and the nanoseconds, of which the first to pass leads to an evaluation of an [`EndCondition`].
+const END_CONDITION_STEP: (usize, u64) = (2000, 500_000_000);
+/// The interval between the instants at which an evaluation can take place, in nanoseconds.
+const END_CONDITION_INTERVAL_NS: u64 = 20_000_000;
 
 /// What the clients of a run have observed, apart from the history.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -68,10 +70,14 @@ pub struct ClientReport {
     pub is_scripted: bool,
     /// Whether an [`EndCondition`] ended the run.
     pub has_ended_early: bool,
+    /// The duration of the warm-up, in nanoseconds.
+    pub warm_up_ns: u64,
+    /// The time that the clients gave the system to recover, in nanoseconds. A long warm-up extends it.
+    pub recovery_ns: u64,
 }
 
-/// A condition that ends a run. It gets the trace, the history and the number of bytes sent between nodes so far.
-pub type EndCondition = Box<dyn Fn(&Trace, &History, u64) -> bool>;
+/// A condition that ends a run. It gets the simulation and the history so far.
+pub type EndCondition = Box<dyn Fn(&SimProgress<'_>, &History) -> bool>;
 
 /// A point at which a run stops so that its nodes can be inspected.
 pub struct Breakpoint {
@@ -99,8 +105,10 @@ pub struct ClusterSimulation {
     pub breakpoint: RefCell<Option<Breakpoint>>,
     /// The condition that ends the run early.
     pub end_condition: Option<EndCondition>,
-    /// The number of events at which that condition is evaluated next, or `None` once it has held.
-    next_evaluation: Cell<Option<usize>>,
+    /// The number of events and the time at which that condition is evaluated next, or `None` once it has held.
+    next_evaluation: Cell<Option<(usize, u64)>>,
+    /// The next instant at which that may happen.
+    next_instant_ns: Cell<u64>,
     /// The nodes that have started, if there is a breakpoint.
     nodes: RefCell<BTreeMap<HostId, Host>>,
 }
@@ -127,7 +135,8 @@ impl ClusterSimulation {
             describes_messages: false,
             breakpoint: RefCell::default(),
             end_condition: None,
-            next_evaluation: Cell::new(Some(END_CONDITION_EVENTS)),
+            next_evaluation: Cell::new(Some(END_CONDITION_STEP)),
+            next_instant_ns: Cell::new(0),
             nodes: RefCell::default(),
         }
     }
@@ -179,6 +188,7 @@ impl ClusterSimulation {
         let mut client = Client::new(0, host.clone(), shared.clone(), script, nodes.clone(), Vec::new());
         client.request_id.session = WARM_UP_SESSION;
         async move {
+            let started = tokio::time::Instant::now();
             let (result, cluster) = (tokio::time::timeout(timeout, client.warm_up()).await, &shared.cluster);
             // An invalid response or a panic is a violation, which the run must report.
             let has_panic = |events: &[Event]| events.iter().any(|event| event.kind == EventKind::Panic);
@@ -186,15 +196,18 @@ impl ClusterSimulation {
                 || cluster.invalid_response().is_some()
                 || sim_state.recorder().with_events_since(0, has_panic)
             {
+                shared.record_warm_up(result.map_or(0, |()| started.elapsed().as_nanos() as u64));
                 is_warmed_up.set(true);
                 return Ok(());
             }
             let unready = nodes.iter().find_map(|node| Some(format!("{node}: {}", cluster.describe_unready(*node)?)));
             let problem = unready.unwrap_or_else(|| "no write and read succeeded".to_owned());
             let (seconds, diagnosis) = (timeout.as_secs(), cluster.diagnose_warm_up());
-            Err(format!("the cluster did not become ready within {seconds} s: {problem}\n{diagnosis}")
-                .trim_end()
-                .into())
+            let timeout_ms = shared.attempt_timeout.as_millis();
+            Err(format!(
+                "the cluster did not become ready within {seconds} s: {problem}\n{diagnosis}if it is only slow, raise \
+                 `attempt_timeout_ms` from {timeout_ms} in the scenario, or `election_ms` in the system file"
+            ))
         }
     }
 
@@ -207,6 +220,8 @@ impl ClusterSimulation {
             invalid_response,
             is_scripted: false,
             has_ended_early: self.next_evaluation.get().is_none(),
+            warm_up_ns: self.shared.warm_up_ns.get(),
+            recovery_ns: self.shared.recovery_ns.get(),
         }
     }
 
@@ -242,6 +257,11 @@ impl ClusterSimulation {
     }
 }
 
+/// Returns the first instant after `now_ns` at which an [`EndCondition`] may be evaluated.
+fn next_instant_ns(now_ns: u64) -> u64 {
+    (now_ns + 1).next_multiple_of(END_CONDITION_INTERVAL_NS)
+}
+
 impl SimWorkload for ClusterSimulation {
     type Output = History;
 
@@ -274,7 +294,8 @@ impl SimWorkload for ClusterSimulation {
         let administrator = (self.administrator == Some(host.id()))
             .then(|| membership_admin::run_admin(host.clone(), self.shared.cluster.clone()));
         let warms_up = !self.is_warmed_up() && self.warm_up_host() == Some(host.id());
-        let warm_up = warms_up.then(|| self.warm_up(&host, WARM_UP_TIMEOUT));
+        let slowest = self.shared.attempt_timeout.max(self.shared.properties.election_timeout.unwrap_or_default());
+        let warm_up = warms_up.then(|| self.warm_up(&host, MIN_WARM_UP_TIMEOUT.max(slowest * WARM_UP_TIMEOUT_FACTOR)));
         let run = |mut client: Client| async move {
             client.run_script().await;
             client.finish().await;
@@ -313,7 +334,7 @@ impl SimWorkload for ClusterSimulation {
         }
         let sale =
             self.shared.sale.as_ref().and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
-        let evaluation = self.end_condition.as_ref().map(|_| now + END_CONDITION_INTERVAL);
+        let evaluation = self.end_condition.as_ref().map(|_| Duration::from_nanos(next_instant_ns(now_ns)));
         sale.into_iter().chain(evaluation).chain(self.check_breakpoint(now, sim_state)).min()
     }
 
@@ -328,16 +349,17 @@ impl SimWorkload for ClusterSimulation {
         states.all(|state| Some(state) == first) && self.shared.cluster.check_final_state(now_ns)
     }
 
-    fn ends_early(&self, sim_state: &SimState) -> bool {
-        let (Some(condition), recorder) = (&self.end_condition, sim_state.recorder()) else { return false };
-        let count = recorder.event_count();
-        if self.next_evaluation.get().is_some_and(|next| count >= next) {
-            let events = recorder.with_events_since(0, <[Event]>::to_vec);
-            let mut trace = Trace { nodes: self.topology.node_count, events, ..Trace::default() };
-            trace.sort();
-            let holds = condition(&trace, &self.shared.history(), sim_state.bytes_between_nodes());
-            // Each evaluation reads the whole trace, so growing intervals keep the total time linear.
-            self.next_evaluation.set((!holds).then_some(count + END_CONDITION_EVENTS.max(count / 4)));
+    fn ends_early(&self, progress: &SimProgress<'_>) -> bool {
+        let now_ns = progress.now_ns;
+        let Some(condition) = self.end_condition.as_ref().filter(|_| now_ns >= self.next_instant_ns.get()) else {
+            return false;
+        };
+        self.next_instant_ns.set(next_instant_ns(now_ns));
+        let (count, (step, step_ns)) = (progress.sim_state.recorder().event_count(), END_CONDITION_STEP);
+        if self.next_evaluation.get().is_some_and(|(next, next_ns)| count >= next || now_ns >= next_ns) {
+            // Each evaluation reads the whole run, so growing intervals keep the total time linear.
+            let next = (count + step.max(count / 4), now_ns + step_ns.max(now_ns / 8));
+            self.next_evaluation.set((!condition(progress, &self.shared.history())).then_some(next));
         }
         self.next_evaluation.get().is_none()
     }
@@ -345,8 +367,9 @@ impl SimWorkload for ClusterSimulation {
     fn drain_timeout(&self) -> Duration {
         let SharedClientState { properties, quiet_from_ns, recovery_ns, progress_ns, operation_timeout, .. } =
             &*self.shared;
+        let recovery_ns = recovery_ns.get();
         if properties.exposes_state {
-            return Duration::from_nanos(*recovery_ns);
+            return Duration::from_nanos(recovery_ns);
         }
         if self.shared.all_finished() {
             return Duration::from_nanos(self.shared.final_reads_from_ns + recovery_ns - quiet_from_ns);

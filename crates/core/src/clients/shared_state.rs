@@ -14,6 +14,10 @@ use std::time::Duration;
 
 /// The number of operation IDs and of values that are reserved for each client's unscripted operations.
 pub(super) const IDS_PER_CLIENT: u32 = 10_000;
+/// A client waits for at most this fraction of a failover, and of the time that it has already waited, before it retries.
+const BACK_OFF_DIVISOR: u64 = 8;
+/// The shortest time to recover, as a multiple of the duration of the warm-up. A restart may take as long as the start.
+const RECOVERY_WARM_UPS: u64 = 3;
 
 pub(crate) struct SharedClientState {
     pub cluster: Arc<dyn Cluster>,
@@ -38,7 +42,11 @@ pub(crate) struct SharedClientState {
     /// The time at which the final reads start.
     pub final_reads_from_ns: u64,
     /// The time that the system may take to recover, in nanoseconds.
-    pub recovery_ns: u64,
+    pub recovery_ns: Cell<u64>,
+    /// The duration of the warm-up, in nanoseconds.
+    pub warm_up_ns: Cell<u64>,
+    /// The time that the system takes to replace its leader, in nanoseconds, or 0 if it is unknown.
+    pub failover_ns: u64,
     /// The time at which the final requests last made progress.
     pub progress_ns: Cell<u64>,
     /// The timeout for a single attempt.
@@ -86,7 +94,12 @@ impl SharedClientState {
             all_faults_end,
             compares_final_reads: convergence_ns.is_some(),
             final_reads_from_ns,
-            recovery_ns,
+            recovery_ns: Cell::new(recovery_ns),
+            warm_up_ns: Cell::new(0),
+            failover_ns: match load.failover_ms {
+                0 => properties.election_timeout.unwrap_or_default().as_nanos() as u64,
+                ms => ms * 1_000_000,
+            },
             progress_ns: Cell::new(final_reads_from_ns + recovery_ns),
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
             operation_timeout: Duration::from_millis(load.operation_timeout_ms),
@@ -105,6 +118,18 @@ impl SharedClientState {
         let is_used_up = own.get() + 1 == self.first_free_id + (client + 1) * IDS_PER_CLIENT;
         let next = if is_used_up { shared } else { own };
         next.replace(next.get() + 1)
+    }
+
+    /// Records the duration of the warm-up, and gives a system that starts slowly more time to recover.
+    pub(crate) fn record_warm_up(&self, duration_ns: u64) {
+        self.warm_up_ns.set(duration_ns);
+        self.recovery_ns.set(self.recovery_ns.get().max(RECOVERY_WARM_UPS * duration_ns));
+        self.record_progress(self.final_reads_from_ns + self.recovery_ns.get());
+    }
+
+    /// Returns the delay, of at least `min`, before a retry by a client that has been trying for `waited_ns`.
+    pub(crate) fn back_off(&self, min: Duration, waited_ns: u64) -> Duration {
+        Duration::from_millis(waited_ns.min(self.failover_ns) / BACK_OFF_DIVISOR / 1_000_000).max(min)
     }
 
     /// Extends the time that the final requests may take.

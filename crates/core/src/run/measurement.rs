@@ -1,86 +1,87 @@
-//! Measures a system in a few short runs, so that an adaptive scenario can scale its faults and timeouts to it.
-//!
-//! One run isolates the leader and then restarts all nodes. Two more try the smallest and the largest cluster without
-//! faults. The runs have a fixed seed, so all seeds of a scenario share one profile.
+//! Measures a system in a few short [runs](MeasurementRun), so that an adaptive scenario can scale its faults and timeouts
+//! to it. The runs have fixed seeds, so all seeds of a scenario share one profile.
 
-use super::inconclusive::UnmetRequirement;
 use super::outcome::CompletedRun;
-use crate::fault::kinds::{Crash, Isolate};
-use crate::fault::sampler::FaultParameterSampler;
-use crate::fault::schedule::{Fault, FaultKind};
+use crate::fault::kinds::FaultKind;
 use crate::history::Operation;
-use crate::scenario::{ClientBehaviour, Scenario, SiteConfig, SystemProfile, TimingConfig, WorkloadConfig};
-use crate::systems::{Cluster, PromisedAvailability};
-use crate::trace::EventKind;
+use crate::scenario::{MeasurementRun, Scenario, SwarmConfig, SystemProfile};
+use crate::systems::{Cluster, FaultAssumptions, PromisedAvailability};
+use crate::trace::{EventKind, Role};
 use serde::{Deserialize, Serialize};
-
-/// The seed of the runs.
-pub const SEED: u64 = 1;
-/// The time without faults at the start of each run, in milliseconds. Systems without a warm-up elect a leader in it.
-const CALM_MS: u64 = 2000;
-/// The durations for which the leader is isolated, in milliseconds. The second is tried if it is not replaced in the first.
-const ISOLATIONS_MS: [u64; 2] = [4000, 16_000];
-/// The downtime of the nodes, in milliseconds.
-const RESTART_MS: u64 = 100;
-/// The interval between operations, in milliseconds.
-const OPERATION_INTERVAL_MS: u64 = 60;
 
 /// What one run has shown.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Measurement {
     /// The times and features that the run had.
     pub profile: SystemProfile,
-    /// The first violation, or the reason why too few requests were served.
-    pub problem: Option<String>,
+    /// Whether a write was acknowledged.
+    pub has_served: bool,
+    /// The explanation of the first violation.
+    pub violation: Option<String>,
+    /// Whether any violation concerns safety.
+    pub is_unsafe: bool,
 }
 
 /// Returns `scenario` with the profile of a system, if it is adaptive and has none yet.
 ///
-/// `cluster` is an instance of the system, and `run` runs a new one with [`SEED`]. Nothing is run if `only_seed` is a
-/// seed that does not depend on the measurements.
+/// `cluster` is an instance of the system, and `run` runs a new one with a scenario and a seed. If only one seed will be
+/// run, pass it as `only_seed`, so that only its size of cluster is tried.
 ///
 /// # Errors
 /// Returns the error of a run at the usual size of the cluster. An error at another size only excludes that size.
-/// Returns the error that `to_error` creates if the scenario enumerates a size that the system does not support.
+/// Returns the error that `to_error` creates if the system permits no size, or not the one that the scenario enumerates.
 pub fn with_profile<E: ToString>(
     scenario: &Scenario,
     cluster: &dyn Cluster,
     only_seed: Option<u64>,
-    run: &dyn Fn(&Scenario) -> Result<Measurement, E>,
+    run: &dyn Fn(&Scenario, u64) -> Result<Measurement, E>,
     to_error: fn(String) -> E,
 ) -> Result<Scenario, E> {
-    let mut adapted = scenario.clone();
-    let Some(swarm) = adapted.swarm.as_mut().filter(|_| needs_profile(scenario)) else { return Ok(adapted) };
-    let mut assumptions = cluster.assumptions();
-    let [min, max] = assumptions.nodes;
-    if let Some(nodes) = scenario.schedule_bound().map(|bound| bound.nodes as u16).filter(|n| !(min..=max).contains(n))
-    {
-        let problem = format!("cannot enumerate {nodes} nodes: the system declares `nodes = [{min}, {max}]`");
-        return Err(to_error(problem + "; choose a size in that range, or omit the enumeration"));
+    let Some(swarm) = scenario.swarm.as_ref().filter(|_| needs_profile(scenario)) else { return Ok(scenario.clone()) };
+    let mut profile = declared_profile(scenario, swarm, cluster).map_err(to_error)?;
+    let measure = |profile: &SystemProfile, kind: MeasurementRun| {
+        run(&scenario.clone().with_profile(Some(profile.clone())).sample_for_seed(kind.seed()), kind.seed())
+    };
+    let first = measure(&profile, MeasurementRun::Latency)?;
+    let SystemProfile { latency_ms, syncs, records_log, .. } = first.profile;
+    // A program may sync too rarely for a short run to show it.
+    profile =
+        SystemProfile { latency_ms, syncs: syncs || cluster.properties().capabilities.disks, records_log, ..profile };
+    profile.failed_measurements.extend(first.violation.map(|_| MeasurementRun::Latency.seed()));
+    if !first.has_served {
+        return Ok(scenario.clone().with_profile(Some(profile)));
     }
-    let [min, max] = swarm.nodes.map(|nodes| nodes.clamp(min, max));
-    let (usual, mut profile) = ((scenario.topology().node_count as u16).clamp(min, max), SystemProfile::default());
-    assumptions.nodes = [min, max];
-    if !only_seed.is_some_and(|seed| scenario.is_run_as_written(seed, [min, max])) {
-        let fails_over = usual > 2 && cluster.properties().availability != PromisedAvailability::AfterFaults;
-        for isolation_ms in ISOLATIONS_MS.map(|ms| if usual > 2 { ms } else { 0 }) {
-            profile = run(&probe(scenario, usual, Some(isolation_ms)))?.profile;
-            if profile.failover_ms.is_some() || !fails_over {
-                break;
-            }
-        }
-        for nodes in assumptions.nodes.iter_mut().filter(|nodes| **nodes != usual) {
-            let problem =
-                run(&probe(scenario, *nodes, None)).map_or_else(|error| Some(error.to_string()), |run| run.problem);
-            if let Some(problem) = problem {
-                let problem = problem.lines().next().unwrap_or_default();
-                profile.skipped_sizes.push(format!("a cluster of {nodes} fails without faults: {problem}"));
-                *nodes = usual;
-            }
+    for (number, kind) in MeasurementRun::FAILOVERS.into_iter().enumerate() {
+        let isolation_ms = kind.isolation_ms(&profile);
+        if number == 0 || isolation_ms.is_some() && profile.failover_ms.is_none() {
+            let Measurement { profile: measured, violation, .. } = measure(&profile, kind)?;
+            let SystemProfile { failover_ms, lease_ms, restart_ms, .. } = measured;
+            profile = SystemProfile { isolation_ms, failover_ms, lease_ms, restart_ms, ..profile };
+            profile.syncs |= measured.syncs;
+            profile.failed_measurements.extend(violation.map(|_| kind.seed()));
         }
     }
-    swarm.profile = Some(SystemProfile { assumptions, ..profile });
-    Ok(adapted)
+    let mut sizes = profile.assumptions.nodes[1..].to_vec();
+    sizes.retain(|nodes| {
+        scenario.enumerate.is_none() && only_seed.is_none_or(|seed| profile.nodes_of_seed(seed) == *nodes)
+    });
+    // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
+    let has_own_sizes = cluster.assumptions().nodes != FaultAssumptions::default().nodes;
+    for nodes in sizes {
+        let problem = match measure(&profile, MeasurementRun::Size(nodes)) {
+            Ok(Measurement { has_served: true, violation, is_unsafe, .. })
+                if violation.is_none() || is_unsafe || has_own_sizes =>
+            {
+                profile.failed_measurements.extend(violation.map(|_| MeasurementRun::Size(nodes).seed()));
+                continue;
+            }
+            Ok(Measurement { violation, .. }) => violation.unwrap_or_else(|| "no write was acknowledged".into()),
+            Err(error) => error.to_string(),
+        };
+        profile.skipped_sizes.push((nodes, problem.lines().next().unwrap_or_default().to_owned()));
+    }
+    profile.failed_measurements.sort_unstable();
+    Ok(scenario.clone().with_profile(Some(profile)))
 }
 
 /// Returns whether [`with_profile`] would change `scenario`.
@@ -89,35 +90,25 @@ pub fn needs_profile(scenario: &Scenario) -> bool {
         && scenario.swarm.as_ref().is_some_and(|swarm| swarm.adaptive && swarm.profile.is_none())
 }
 
-/// Returns a scenario that isolates the leader for `isolation_ms` and then restarts all nodes, or has no faults.
-fn probe(base: &Scenario, nodes: u16, isolation_ms: Option<u64>) -> Scenario {
-    let restart_at_ms = CALM_MS + isolation_ms.unwrap_or(0);
-    let fault = |at_ms, for_ms, kind: FaultKind| Fault { at_ms, for_ms: Some(for_ms), when: None, kind };
-    let isolate = Isolate { target: FaultParameterSampler::leader_target(), from_clients: false };
-    let isolation = isolation_ms.filter(|ms| *ms > 0).map(|ms| fault(CALM_MS, ms, isolate.into()));
-    let crash = |node| fault(restart_at_ms, RESTART_MS, Crash { target: format!("n{node}").as_str().into() }.into());
-    let (duration_ms, clients) = (restart_at_ms + RESTART_MS, 2 * nodes.max(2));
-    Scenario {
-        sites: vec![SiteConfig { nodes, clients, witness: false, standby: false, ..base.sites[0].clone() }],
-        latency: crate::scenario::LatencyConfig { between: Vec::new(), ..base.latency.clone() },
-        timing: TimingConfig { duration_ms, failover_ms: Some(CALM_MS), ..base.timing.clone() },
-        workload: WorkloadConfig {
-            operations: (duration_ms / OPERATION_INTERVAL_MS) as u32,
-            start_ms: 0,
-            keys: 3,
-            clients: ClientBehaviour { pinned: clients.into(), ..ClientBehaviour::default() },
-            script: Vec::new(),
-            ..base.workload.clone()
-        },
-        faults: isolation.into_iter().chain((1..=nodes).map(crash).filter(|_| isolation_ms.is_some())).collect(),
-        names: Default::default(),
-        nemesis: None,
-        swarm: None,
-        enumerate: None,
-        coverage: Vec::new(),
-        expect: Default::default(),
-        ..base.clone()
+/// Returns the part of the profile that the system declares, or the reason why the scenario does not suit it.
+fn declared_profile(scenario: &Scenario, swarm: &SwarmConfig, cluster: &dyn Cluster) -> Result<SystemProfile, String> {
+    let (mut assumptions, properties) = (cluster.assumptions(), cluster.properties());
+    let sizes = &mut assumptions.nodes;
+    if let Some(nodes) = scenario.schedule_bound().map(|bound| bound.nodes as u16).filter(|n| !sizes.contains(n)) {
+        let problem = format!("cannot enumerate {nodes} nodes: the system declares `nodes = {sizes:?}`");
+        return Err(problem + "; choose one of these sizes, or omit the enumeration");
     }
+    let written = scenario.topology().node_count as u16;
+    sizes.sort_by_key(|nodes| (nodes.abs_diff(written), *nodes));
+    sizes.dedup();
+    let usual = *sizes.first().filter(|_| !sizes.contains(&0)).ok_or("`nodes` must list sizes of at least 1")?;
+    sizes.retain(|nodes| *nodes == usual || (swarm.nodes[0]..=swarm.nodes[1]).contains(nodes));
+    Ok(SystemProfile {
+        assumptions,
+        election_ms: properties.election_timeout.map(|timeout| timeout.as_millis() as u64),
+        promises_failover: properties.availability == PromisedAvailability::WithMajority,
+        ..SystemProfile::default()
+    })
 }
 
 impl From<&CompletedRun> for Measurement {
@@ -125,29 +116,45 @@ impl From<&CompletedRun> for Measurement {
         let served = || run.history.operations.iter().filter(|operation| operation.outcome().is_some());
         let has_event = |is_wanted: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| is_wanted(&event.kind));
         let to_ms = |ns: u64| ns.div_ceil(1_000_000);
-        let (calm_ns, restart_ns) = (CALM_MS * 1_000_000, run.scenario.timing.duration_ms * 1_000_000);
-        let calm = served().filter(|operation| operation.attempts == 1 && operation.end_ns < calm_ns);
-        let mut latencies: Vec<u64> = calm.map(|operation| operation.end_ns - operation.start_ns).collect();
-        latencies.sort_unstable();
-        let isolated = run.trace.events.iter().find_map(|event| match event.kind {
-            EventKind::FaultStart { resolved, .. } => resolved,
+        let median_ms = |is_write: bool| {
+            // The operations of a warm-up take no scenario time.
+            let timed = served().filter(|operation| operation.attempts == 1 && operation.end_ns > 0);
+            let timed = timed.filter(|operation| operation.op.is_write() == is_write);
+            let mut latencies = Vec::from_iter(timed.map(|operation| to_ms(operation.end_ns - operation.start_ns)));
+            latencies.sort_unstable();
+            latencies.get(latencies.len() / 2).map(|ms| (*ms).max(1))
+        };
+        let isolation = run.trace.events.iter().find_map(|event| match event.kind {
+            EventKind::FaultStart { resolved, .. } => Some((resolved?, event.t_ns)),
             _ => None,
         });
-        let during = || served().filter(|operation| operation.start_ns > calm_ns && operation.end_ns < restart_ns);
+        let (isolated, isolated_ns) = isolation.map_or((None, u64::MAX), |(node, t_ns)| (Some(node), t_ns));
+        let healed_ns = run.plan.faults().first().and_then(|fault| fault.end_ms()).unwrap_or(0) * 1_000_000;
+        let during = || served().filter(|operation| operation.start_ns > isolated_ns && operation.end_ns < healed_ns);
         let is_by_isolated = |operation: &&Operation| operation.acknowledger().map(|by| by.node) == isolated;
-        let since_isolation = |operation: &Operation| to_ms(operation.end_ns - calm_ns);
+        let since_isolation = |operation: &Operation| to_ms(operation.end_ns - isolated_ns);
         let other_writes = during().filter(|operation| operation.op.is_write() && !is_by_isolated(operation));
+        // Clients that the old leader still serves may never turn to the new one.
+        let elections = run.trace.events.iter().filter(|event| {
+            let is_during = (isolated_ns..healed_ns).contains(&event.t_ns) && Some(event.host) != isolated;
+            is_during && matches!(event.kind, EventKind::Role { role: Role::Leader, .. })
+        });
+        let election_ms = elections.map(|event| to_ms(event.t_ns - isolated_ns)).min();
+        let failover_ms = other_writes.map(since_isolation).min().or(election_ms);
+        let own_reads = during().filter(is_by_isolated).filter(|read| !read.op.is_write());
+        let restart = run.plan.faults().last().filter(|fault| matches!(fault.kind, FaultKind::Crash(_)));
+        let restart_ns = restart.and_then(|fault| fault.end_ms()).map(|ms| ms * 1_000_000);
         let profile = SystemProfile {
-            latency_ms: latencies.get(latencies.len() * 3 / 4).copied().map(to_ms),
-            failover_ms: isolated.and(other_writes.map(since_isolation).min()),
-            lease_ms: during().filter(is_by_isolated).filter(|read| !read.op.is_write()).map(since_isolation).max(),
-            restart_ms: served().filter_map(|operation| operation.end_ns.checked_sub(restart_ns)).min().map(to_ms),
+            latency_ms: median_ms(true).max(median_ms(false)),
+            failover_ms,
+            lease_ms: failover_ms.and(own_reads.map(since_isolation).max()),
+            restart_ms: served().filter_map(|operation| operation.end_ns.checked_sub(restart_ns?)).min().map(to_ms),
             syncs: has_event(|kind| matches!(kind, EventKind::Sync { .. })),
             records_log: has_event(|kind| matches!(kind, EventKind::ApplyEntry { .. })),
             ..SystemProfile::default()
         };
-        let violation = run.outcome.violations.first().map(|violation| &violation.certificate.explanation);
-        let unserved = run.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
-        Measurement { profile, problem: violation.or(unserved.map(|reason| &reason.message)).cloned() }
+        let violation = run.outcome.violations.first().map(|violation| violation.certificate.explanation.clone());
+        let is_unsafe = run.outcome.safety_violations().next().is_some();
+        Measurement { profile, has_served: served().any(|operation| operation.op.is_write()), violation, is_unsafe }
     }
 }

@@ -4,6 +4,7 @@
 // * `plan`: the faults and operations generated for a seed.
 // * `measurement`: measures a system for an adaptive scenario.
 // * `verdict_checks`: runs all checks and determines the verdict.
+// * `failure_detection`: ends a run that has failed.
 // * `process_failures`: checks of panics and of nodes that cannot start.
 // * `promised_properties`, `property_table`: the evidence for each property, and the verdict that follows.
 // * `inconclusive`: determines whether a run is inconclusive.
@@ -22,6 +23,7 @@ pub mod compare;
 mod connected_majorities;
 mod coverage_counts;
 pub mod determinism_check;
+mod failure_detection;
 pub(crate) mod fault_spans;
 mod history_coverage_points;
 pub mod inconclusive;
@@ -190,24 +192,25 @@ struct Interaction {
 /// # Errors
 /// Returns an error if the system cannot be run.
 pub fn adapt_scenario(scenario: &Scenario, system: System, only_seed: Option<u64>) -> Result<Scenario, RunError> {
-    static ADAPTED: Mutex<BTreeMap<(System, String), Scenario>> = Mutex::new(BTreeMap::new());
+    /// The results by system and by the text of a measurement's scenario.
+    static MEASURED: Mutex<BTreeMap<(System, String), Result<Measurement, String>>> = Mutex::new(BTreeMap::new());
     if !measurement::needs_profile(scenario) {
         return Ok(scenario.clone());
     }
-    // Other threads wait for the measurement instead of repeating it.
-    let (mut known, key) = (lock(&ADAPTED), (system, scenario.to_toml()));
-    if let Some(adapted) = known.get(&key) {
-        return Ok(adapted.clone());
-    }
-    let measure = |probe: &Scenario| {
-        run(probe, system, measurement::SEED, &RunOptions::default()).map(|run| Measurement::from(&run))
+    let measure = |probe: &Scenario, seed| {
+        // Other threads wait for the measurement instead of repeating it.
+        let (mut known, key) = (lock(&MEASURED), (system, probe.to_toml()));
+        if !known.contains_key(&key) {
+            let result = match run(probe, system, seed, &RunOptions::default()) {
+                Err(error) if !error.is_external() => return Err(error),
+                result => result.map(|run| Measurement::from(&run)).map_err(|error| error.to_string()),
+            };
+            known.insert(key.clone(), result);
+        }
+        known[&key].clone().map_err(RunError::ExternalFailure)
     };
     let cluster = create_target(scenario, system, 0).cluster;
-    let adapted = measurement::with_profile(scenario, &*cluster, only_seed, &measure, RunError::ExternalFailure)?;
-    if only_seed != Some(0) {
-        known.insert(key, adapted.clone());
-    }
-    Ok(adapted)
+    measurement::with_profile(scenario, &*cluster, only_seed, &measure, RunError::ExternalFailure)
 }
 
 fn run_system(
@@ -269,7 +272,8 @@ fn run_plan(
     let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, target.cluster.clone(), customers);
     clients.describes_messages = options.describes_messages;
     clients.breakpoint = breakpoint.into();
-    clients.end_condition = end_condition;
+    clients.end_condition =
+        end_condition.or_else(|| scenario.is_sampled.then(|| failure_detection::has_failed(&plan, target)));
     let clients = Rc::new(clients);
     let cluster = &target.cluster;
     let keep_running = || should_continue() && cluster.external_failure().is_none();

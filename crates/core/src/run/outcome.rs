@@ -227,6 +227,9 @@ pub struct RunOutcome {
     /// processes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overloaded: bool,
+    /// Whether the run ended at `simulated_s` because it had already failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ended_early: bool,
     /// The exits of nodes that were intended or that a fault explains.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exits: Vec<String>,
@@ -351,7 +354,9 @@ impl RunOutcome {
 
     /// Returns the result as a recording stores it.
     pub fn to_recorded_verdict(&self) -> RecordedVerdict {
-        RecordedVerdict { verdict: self.verdict.name().to_owned(), checks: self.failed_checks(), digest: self.digest }
+        let (verdict, checks) = (self.verdict.name().to_owned(), self.failed_checks());
+        let ended_early_ms = self.ended_early.then(|| (self.simulated_s * 1000.0).round() as u64);
+        RecordedVerdict { verdict, checks, ended_early_ms, digest: self.digest }
     }
 
     /// Returns `true` if `check` failed.

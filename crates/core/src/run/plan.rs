@@ -34,8 +34,8 @@ impl RunPlan {
 
     /// Extends the recovery deadline if the system's own `election_timeout` is longer than the scenario's.
     pub fn extend_recovery(&mut self, election_timeout: Option<Duration>) {
-        let recovery_ms = RECOVERY_ELECTION_TIMEOUTS * election_timeout.unwrap_or_default().as_millis() as u64;
-        self.load.recovery_ms = self.load.recovery_ms.max(recovery_ms);
+        let election_ms = election_timeout.unwrap_or_default().as_millis() as u64;
+        self.load.recovery_ms = self.load.recovery_ms.max(RECOVERY_ELECTION_TIMEOUTS * election_ms);
     }
 }
 
@@ -55,6 +55,7 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         operation_timeout_ms: timing.operation_timeout_ms,
         late_refusal_ms: timing.late_refusal_ms,
         leader_read_interval_ms: scenario.workload.reads_at_leaders.then_some(timing.heartbeat_ms),
+        failover_ms: timing.failover_ms.unwrap_or(0),
         recovery_ms: RECOVERY_ELECTION_TIMEOUTS * election_ms + attempts_ms,
     };
     // An explicit run lists the faults that its patterns injected.
@@ -76,13 +77,17 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         ranges: nemesis.ranges.clone(),
         excluded_kinds: nemesis.excluded_kinds.clone(),
         failover_ms: timing.failover_ms.unwrap_or(timing.election_max_ms),
-        restart_wait_ms: timing.attempt_timeout_ms.max(2 * timing.failover_ms.unwrap_or(0)),
+        time_scale: timing.time_scale(),
+        restart_wait_ms: timing
+            .attempt_timeout_ms
+            .max(PATTERN_WAIT_ELECTION_TIMEOUTS * timing.failover_ms.unwrap_or(0)),
         start_ms: nemesis.start_ms,
         until_ms: nemesis.until_ms,
-        max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * election_ms,
+        max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * timing.failover_ms.unwrap_or(timing.election_max_ms),
         attempt_timeout_ms: timing.attempt_timeout_ms,
         // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
         max_failures: load.script.len() as u64 / 4,
+        min_acks: scenario.is_sampled.then_some(load.script.len() as u64 / 8),
         may_affect_disks,
     });
     let spec = SimulationSpec {

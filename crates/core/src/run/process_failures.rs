@@ -6,6 +6,7 @@ use crate::executor::process_table::{NodeExit, NodePanic, RefusedCall};
 use crate::fault::effect::TargetResolver;
 use crate::fault::kinds::FaultKind;
 use crate::history::History;
+use crate::host::program_output::wording;
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
@@ -60,8 +61,14 @@ pub(super) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
         true => format!("{subject} panicked at {}{more}: {message}", format_seconds(*t_ns)),
         false => format!("{subject} panicked at {}: {message}{more}{remedy}", format_seconds(*t_ns)),
     };
-    let certificate = Certificate { explanation, nodes: vec![*host], at_ns: Some(*t_ns), ..Certificate::default() };
-    Some(Violation { check: CheckName::Panic, certificate })
+    Some(process_violation(*host, *t_ns, explanation, message))
+}
+
+/// Returns a violation of `panic`. Its symptom is the wording of the last line of `cause`, which ends with any output.
+fn process_violation(node: HostId, t_ns: u64, explanation: String, cause: &str) -> Violation {
+    let (symptom, nodes) = (wording(cause.lines().last().unwrap_or_default()), vec![node]);
+    let certificate = Certificate { explanation, symptom, nodes, at_ns: Some(t_ns), ..Certificate::default() };
+    Violation { check: CheckName::Panic, certificate }
 }
 
 /// Returns `true` if the system intended `exit`, or if a disk fault explains it: the process had an injected error, or
@@ -103,8 +110,7 @@ pub(super) fn check_exits(output: &SimOutput, spec: &SimulationSpec) -> Option<V
         "{host} exited at {}, and no fault explains it ({more}list intended exit codes in `expected_exits`): {reason}",
         format_seconds(*t_ns)
     );
-    let certificate = Certificate { explanation, nodes: vec![*host], at_ns: Some(*t_ns), ..Certificate::default() };
-    Some(Violation { check: CheckName::Panic, certificate })
+    Some(process_violation(*host, *t_ns, explanation, reason))
 }
 
 /// Counts the processes that a panic or an exit ended, at most `tick_ns` later.
@@ -181,8 +187,8 @@ pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) 
         }
         let (count, time) = (failures.len(), format_seconds(exit.t_ns));
         let explanation = format!("{node} cannot start: {} ({count} attempts, the last at {time})", exit.reason);
-        let at_ns = Some(exit.t_ns);
-        let certificate = Certificate { explanation, nodes: vec![node], at_ns, ..Certificate::default() };
+        let (symptom, at_ns) = ("a node cannot start".into(), Some(exit.t_ns));
+        let certificate = Certificate { explanation, symptom, nodes: vec![node], at_ns, ..Certificate::default() };
         Some(Violation { check: CheckName::Liveness, certificate })
     })
 }

@@ -26,6 +26,11 @@ pub trait ModelChecker {
 
     /// Returns the property that this checker decides.
     fn property(&self) -> CheckName;
+
+    /// Returns `true` if the check is sound for a run that ended before its final reads.
+    fn accepts_prefix(&self) -> bool {
+        false
+    }
 }
 
 /// The result of a [`ModelChecker`].

@@ -2,17 +2,19 @@
 
 use super::connected_majorities::SearchLimitReached;
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
-use super::outcome::{CompletedRun, LivenessResult, RunCounters, RunOutcome};
+use super::outcome::{CompletedRun, LivenessResult, RunOutcome};
 use super::plan::RunPlan;
 use super::promised_properties::{self, RecoveryEvidence};
 use super::property_table::{PropertyTable, Verdict};
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
 use super::{RunError, connected_majorities, coverage_counts, metrics, process_failures, write_outages};
+use crate::check::linearizability::WitnessReason;
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
 use crate::clients::ClientReport;
 use crate::executor::process_table::NodePanic;
 use crate::fault::kinds::FaultKind;
 use crate::history::{History, OperationStatus};
+use crate::host::program_output::wording;
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
 use crate::systems::PromisedAvailability;
@@ -26,10 +28,11 @@ use std::collections::BTreeMap;
 pub fn check_run(
     scenario: &Scenario,
     target: &RunTarget,
-    plan: RunPlan,
+    mut plan: RunPlan,
     (output, history, clients): (SimOutput, History, ClientReport),
     options: &RunOptions,
 ) -> Result<CompletedRun, RunError> {
+    plan.load.recovery_ms = plan.load.recovery_ms.max(clients.recovery_ns / 1_000_000);
     let input = CheckInput {
         scenario,
         target,
@@ -39,13 +42,14 @@ pub fn check_run(
         history: &history,
         clients: &clients,
     };
-    let mut results = input.run_checks(options)?;
+    let results = input.run_checks(options)?;
     let coverage = input.count_coverage_points();
     let mut reasons = if clients.has_ended_early {
-        results.violations.retain(|violation| violation.check.is_safety());
-        results.liveness = LivenessResult::NotRequired;
-        let message = "recovery was not checked, because the run ended early".to_owned();
-        vec![InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Liveness), message)]
+        let ended = check::format_seconds(output.ended_ns);
+        let message = format!("recovery was not checked, because the run ended early, at {ended}");
+        let model = (!results.is_model_checked).then(|| input.model_property());
+        let unchecked = model.into_iter().chain([CheckName::Liveness]).map(UnmetRequirement::Evidence);
+        unchecked.map(|requirement| InconclusiveReason::new(requirement, message.clone())).collect()
     } else {
         inconclusive::find_reasons(&input, results.is_model_checked, &coverage)
     };
@@ -100,6 +104,7 @@ impl CheckInput<'_> {
     fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
         let (history, trace) = (self.history, &self.output.trace);
         let ModelCheckResult { linearizable, mut violations } = match &self.target.checker {
+            Some(checker) if self.clients.has_ended_early && !checker.accepts_prefix() => ModelCheckResult::default(),
             Some(checker) => checker.check(history, options.budget).map_err(RunError::InvalidWitness)?,
             None => {
                 let report = linearizability::check(history, options.budget);
@@ -129,7 +134,9 @@ impl CheckInput<'_> {
         violations.extend(process_failures::check_panics(self.output, &node_panics));
         violations.extend(process_failures::check_exits(self.output, &self.plan.spec));
         let invalid = self.clients.invalid_response.iter().map(|invalid| assertion_violation(invalid, history));
-        violations.splice(0..0, invalid.map(|violation| Violation { check: CheckName::ValidResponse, ..violation }));
+        // The message quotes the response, which differs from run to run.
+        let invalid = invalid.map(|violation| Certificate { symptom: String::new(), ..violation.certificate });
+        violations.splice(0..0, invalid.map(|certificate| Violation { check: CheckName::ValidResponse, certificate }));
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
         violations
@@ -139,6 +146,9 @@ impl CheckInput<'_> {
             let is_consequence = node_panics.iter().any(|node_panic| node_panic.t_ns <= panic.t_ns);
             violations.insert(if is_consequence { violations.len() } else { 0 }, assertion_violation(&panic, history));
         }
+        if self.clients.has_ended_early {
+            return Ok(self.results_of_prefix(linearizable, violations));
+        }
         let catch_up = self.catch_up_params();
         violations.extend(check::follower_catch_up::check(history, trace, &catch_up));
         let majorities = self.check_connected_majority(&mut violations);
@@ -146,6 +156,10 @@ impl CheckInput<'_> {
         let is_majority_checked = majorities.is_ok() && requirement.is_ok();
         let (liveness, served_clients, recovered_ms) =
             self.check_liveness(requirement.unwrap_or(None), &mut violations);
+        if self.clients.invalid_response.is_some() {
+            // Clients discard an invalid response, so the system would seem to have given none.
+            violations.retain(|violation| violation.check.is_safety());
+        }
         let evidence = RecoveryEvidence {
             served_clients,
             majorities: majorities.unwrap_or(0),
@@ -155,6 +169,19 @@ impl CheckInput<'_> {
         };
         let is_model_checked = linearizable.is_some();
         Ok(CheckResults { is_model_checked, is_majority_checked, evidence, violations, liveness, recovered_ms })
+    }
+
+    /// Returns the results of a run that ended early, which shows nothing about recovery.
+    fn results_of_prefix(&self, linearizable: Option<bool>, mut violations: Vec<Violation>) -> CheckResults {
+        // Without the final reads, a write may only seem to be lost.
+        let has_final_reads = self.output.ended_ns > self.plan.spec.quiet_period_start_ns();
+        violations
+            .retain(|Violation { check, .. }| check.is_safety() && (has_final_reads || *check != CheckName::LostWrite));
+        let served_clients = Err("the run ended early");
+        let evidence =
+            RecoveryEvidence { served_clients, majorities: 0, has_idle_period: false, conforms_to_model: false };
+        let (is_model_checked, liveness) = (linearizable.is_some(), LivenessResult::NotRequired);
+        CheckResults { is_model_checked, is_majority_checked: true, evidence, violations, liveness, recovered_ms: None }
     }
 
     /// Counts the coverage points that can be observed for the system.
@@ -206,29 +233,24 @@ impl CheckInput<'_> {
     }
 
     /// Checks that a connected majority makes progress, and returns the number of such majorities.
-    ///
-    /// The time limit is the sum of:
-    /// * one lease period, to detect the loss of the leader;
-    /// * one randomized election timeout;
-    /// * three more election timeouts, for split votes and candidates with outdated logs;
-    /// * time for each client to time out once at every node.
     fn check_connected_majority(&self, violations: &mut Vec<Violation>) -> Result<usize, SearchLimitReached> {
         if self.properties.availability != PromisedAvailability::WithMajority {
             return Ok(0);
         }
-        let (timing, topology) = (&self.scenario.timing, &self.plan.spec.topology);
-        let own_ms =
-            self.properties.election_timeout.filter(|_| !self.properties.exposes_state).unwrap_or_default().as_millis()
-                as u64;
-        let lease_ms = timing
-            .election_max_ms
-            .max(self.scenario.takeover_timeout_ms())
-            .max(own_ms)
-            .max(timing.failover_ms.unwrap_or(0));
-        let limit_ns = (5 * lease_ms + topology.node_count as u64 * timing.attempt_timeout_ms) * 1_000_000;
-        let slack_ns = self.negligible_delay_ns();
-        let majorities =
-            connected_majorities::find_connected_majorities(&self.plan.spec, &self.output.trace, limit_ns, slack_ns)?;
+        let election_ms = self.properties.election_timeout.map(|timeout| timeout.as_millis() as u64);
+        let limit_ns = self.scenario.majority_limit_ms(election_ms) * 1_000_000;
+        let (slack_ns, trace) = (self.negligible_delay_ns(), &self.output.trace);
+        let mut majorities =
+            connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit_ns, slack_ns)?;
+        // A node that has just restarted may need as long as at its first start.
+        majorities.retain_mut(|majority| {
+            let restarts = trace.events.iter().filter(|event| event.kind == EventKind::Start && event.t_ns > 0);
+            let restarts =
+                restarts.filter(|event| majority.nodes.contains(event.host) && event.t_ns <= majority.from_ns);
+            majority.from_ns =
+                restarts.map(|event| event.t_ns + self.clients.warm_up_ns).fold(majority.from_ns, u64::max);
+            majority.until_ns > majority.from_ns + limit_ns
+        });
         let params = check::majority_availability::ConnectedMajorityParams {
             majorities: &majorities,
             client_hosts: &self.client_hosts(),
@@ -295,7 +317,8 @@ impl CheckInput<'_> {
                         load.recovery_ms as f64 / 1e3
                     );
                     let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
-                    let certificate = Certificate { explanation, nodes: vec![*node], at_ns, ..Certificate::default() };
+                    let (symptom, nodes) = ("a node does not serve".into(), vec![*node]);
+                    let certificate = Certificate { explanation, symptom, nodes, at_ns, ..Certificate::default() };
                     Violation { check: CheckName::Liveness, certificate }
                 },
             );
@@ -329,7 +352,8 @@ impl CheckInput<'_> {
         let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
         let CheckResults { violations, liveness, recovered_ms, .. } = results;
         let explained = self.output.exits.iter().filter(|exit| process_failures::is_explained(self.output, spec, exit));
-        let counters = metrics::count_events(trace, &spec.schedule);
+        let mut counters = metrics::count_events(trace, &spec.schedule);
+        counters.crashes = counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]);
         let scripted = self.scripted_history();
         let count = |predicate: fn(&OperationStatus) -> bool| {
             scripted.operations.iter().filter(|operation| predicate(&operation.status)).count() as u64
@@ -350,6 +374,7 @@ impl CheckInput<'_> {
             properties,
             model: self.model_property(),
             overloaded: false,
+            ended_early: self.clients.has_ended_early,
             exits: explained
                 .map(|exit| format!("{} at {}: {}", exit.host, check::format_seconds(exit.t_ns), exit.reason))
                 .collect(),
@@ -387,10 +412,7 @@ impl CheckInput<'_> {
             tick_ms: spec.tick_ms,
             nodes: spec.topology.node_count,
             hosts: spec.topology.host_count() - 1,
-            counters: RunCounters {
-                crashes: counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]),
-                ..counters
-            },
+            counters,
             fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.name().to_owned()).collect(),
             coverage,
             sometimes: self.output.assertions.coverage.clone(),
@@ -432,6 +454,7 @@ fn client_visible_violations(
         check: CheckName::Linearizability,
         certificate: Certificate {
             explanation: witness.explanation.clone(),
+            symptom: describe_symptom(&witness.reason, history).into(),
             operations: witness.operations.clone(),
             at_ns: Some(witness.at_ns),
             ..Certificate::default()
@@ -440,6 +463,18 @@ fn client_visible_violations(
     let is_lost = |violation: &Violation| has_two_writers || !check::lost_write::may_be_stale_read(violation, history);
     violations.extend(check::lost_write::check(history).into_iter().filter(is_lost));
     violations
+}
+
+/// Returns the kind of a violation of linearizability.
+fn describe_symptom(reason: &WitnessReason, history: &History) -> &'static str {
+    let essential = reason.essential_operations();
+    let mut reads = history.operations.iter().filter(|operation| !operation.op.is_write());
+    match reason {
+        WitnessReason::NeverWritten { .. } => "a value that no write explains",
+        WitnessReason::Fork { .. } => "two cas operations replace one value",
+        _ if reads.any(|read| essential.contains(&read.id)) => "inconsistent read",
+        _ => "inconsistent writes",
+    }
 }
 
 /// Renames the puts and gets in an explanation to the requests that an external program receives.
@@ -454,7 +489,9 @@ fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
     let earlier = history.operations.iter().rev().filter(|operation| operation.start_ns <= panic.t_ns + 1);
     let operations = earlier.take(2).map(|operation| operation.id).collect();
     let explanation = format!("{}: {}", check::format_seconds(panic.t_ns), panic.message);
-    let certificate = Certificate { explanation, operations, at_ns: Some(panic.t_ns), ..Certificate::default() };
+    let symptom = wording(panic.message.lines().next().unwrap_or_default());
+    let certificate =
+        Certificate { explanation, symptom, operations, at_ns: Some(panic.t_ns), ..Certificate::default() };
     Violation { check: CheckName::Assertion, certificate }
 }
 

@@ -15,7 +15,7 @@ mod tally;
 pub mod worker_pool;
 pub mod worker_process;
 
-pub use seed_report::{SeedClass, SeedReport, Symptom};
+pub use seed_report::{SeedClass, SeedReport};
 pub use tally::{REPLACEMENT_OFFSET, SeedTally, TallyRule};
 
 use crate::host::lock;
@@ -250,6 +250,13 @@ fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>, slot: &Mutex<Worker
         }
         let _ = handled.recv();
     }
+}
+
+/// Lists the first few of the things that no seed has covered, and counts the rest. Returns an empty string for none.
+pub fn describe_uncovered(names: &[String]) -> String {
+    let (shown, rest) = names.split_at(names.len().min(6));
+    let rest = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    if shown.is_empty() { String::new() } else { format!("not covered: {}{rest}", shown.join(", ")) }
 }
 
 /// Extracts the message from a panic payload.

@@ -1,17 +1,18 @@
 //! The rule that turns the results of many seeds into one verdict.
 //!
-//! 1. One unexpected result is a violation, except for unavailability that the scenario tolerates.
+//! 1. One unexpected result is a violation, except for known failures, and unavailability that the scenario tolerates.
 //! 2. If the scenario generates its faults, a seed that is inconclusive by chance is counted, and replaced once by the
 //!    seed that is [`REPLACEMENT_OFFSET`] higher. This may apply to up to [`CHANCE_PERCENT`] of the seeds.
 //! 3. Other inconclusive seeds are allowed only as far as the scenario tolerates them.
+//! 4. The measurements of an adaptive scenario count like its seeds, and some seed must exercise each promised property.
 //!
 //! Percentages refer to all seeds that ran, and are rounded up. At least one seed must be conclusive. The verdict
 //! depends only on the set of results, so it is the same for any number of jobs, shards or interruptions.
 
 use super::seed_report::{SeedClass, SeedReport};
 use crate::check::CheckName;
-use crate::run::{InconclusiveReason, UnmetRequirement, Verdict};
-use crate::scenario::SweepTolerance;
+use crate::run::{InconclusiveReason, PropertyTable, UnmetRequirement, Verdict};
+use crate::scenario::{KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
 use schism_scenario::shrink::{FailedCheck, join_check_names};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -33,6 +34,24 @@ pub struct TallyRule {
     pub expects_violation: bool,
     /// The known limitations that the scenario declares for the system.
     pub tolerate: Option<SweepTolerance>,
+    /// The failures that the system is known to have.
+    #[serde(skip)]
+    pub known_failures: Vec<KnownFailure>,
+    /// The measurements, if the scenario is adaptive.
+    #[serde(skip)]
+    pub profile: Option<SystemProfile>,
+}
+
+impl TallyRule {
+    /// Returns the known failure that has `symptom`, if there is one.
+    pub fn find_known(&self, symptom: &str) -> Option<&KnownFailure> {
+        self.known_failures.iter().find(|known| symptom.starts_with(&known.symptom))
+    }
+
+    /// Returns the seeds that must run in addition to the requested ones, because they failed as measurements.
+    pub fn failed_measurements(&self) -> &[u64] {
+        self.profile.as_ref().map_or(&[], |profile| &profile.failed_measurements)
+    }
 }
 
 /// The counts of seeds from which the verdict follows. Field names are those of a `sweep` in the JSON output.
@@ -47,9 +66,16 @@ pub struct SeedTally {
     pub inconclusive: u64,
     /// The number of inconclusive seeds that have a replacement.
     pub replaced: u64,
-    /// The replacements that have not run yet.
+    /// The number of seeds that have only known failures.
+    pub known: u64,
+    /// The promised property that no seed has exercised yet, if any.
+    pub unexercised: Option<CheckName>,
+    /// The replacements and failed measurements that have not run yet.
     #[serde(skip)]
     pub pending: BTreeSet<u64>,
+    /// The settings of an adaptive scenario that the seeds have had.
+    #[serde(skip)]
+    pub settings: SettingCoverage,
     #[serde(skip)]
     not_by_chance: u64,
     #[serde(skip)]
@@ -74,13 +100,33 @@ fn is_chance(requirement: UnmetRequirement) -> bool {
 impl SeedTally {
     /// Creates an empty tally.
     pub fn new(rule: TallyRule) -> SeedTally {
-        SeedTally { rule, ..SeedTally::default() }
+        let search = rule.profile.as_ref().filter(|_| rule.is_generated);
+        SeedTally {
+            unexercised: search.and_then(SystemProfile::property_of_long_outages),
+            settings: search.map(SettingCoverage::new).unwrap_or_default(),
+            pending: rule.failed_measurements().iter().copied().collect(),
+            rule,
+            ..SeedTally::default()
+        }
     }
 
     /// Adds a run in which the checks `failed` failed, or that is inconclusive for `reasons`, or that passed if both
     /// are empty. A replacement must be added after the seed that it replaces.
-    pub fn add(&mut self, seed: u64, failed: &[FailedCheck], reasons: &[InconclusiveReason]) -> SeedReport {
+    pub fn add(
+        &mut self,
+        seed: u64,
+        properties: &PropertyTable,
+        failed: &[FailedCheck],
+        reasons: &[InconclusiveReason],
+    ) -> SeedReport {
         let (class, reason) = self.classify(failed, reasons);
+        if let Some(profile) = &self.rule.profile {
+            self.settings.add(profile, seed);
+            // Without a long outage, the property may hold merely because all nodes were up.
+            self.unexercised.take_if(|check| {
+                properties.has_held(*check).is_some_and(|held| !held || profile.has_long_outage(seed))
+            });
+        }
         let is_replacement = self.pending.remove(&seed);
         let is_replaced = class == SeedClass::InconclusiveByChance && !is_replacement;
         let replaced_by = is_replaced.then(|| seed.wrapping_add(REPLACEMENT_OFFSET));
@@ -89,11 +135,13 @@ impl SeedTally {
         self.replaced += u64::from(is_replaced);
         self.inconclusive += u64::from(matches!(class, SeedClass::Inconclusive | SeedClass::InconclusiveByChance));
         self.not_by_chance += u64::from(class == SeedClass::Inconclusive);
+        self.known += u64::from(class == SeedClass::Known);
         self.unavailable += u64::from(class == SeedClass::Unavailable);
         self.unexpected += u64::from(class == SeedClass::Unexpected);
         let checks = failed.iter().map(|failed| failed.check.clone()).collect();
         let explanation = failed.first().map(|failed| failed.explanation.clone()).unwrap_or_default();
-        SeedReport { seed, class, reason, checks, explanation, replaced_by }
+        let symptoms = failed.iter().flat_map(|failed| failed.symptoms.clone()).collect();
+        SeedReport { seed, class, reason, checks, symptoms, explanation, replaced_by }
     }
 
     /// Adds a seed that ended without a verdict. The caller must report an error instead of the tally's verdict.
@@ -103,19 +151,23 @@ impl SeedTally {
     }
 
     fn classify(&self, failed: &[FailedCheck], reasons: &[InconclusiveReason]) -> (SeedClass, String) {
-        let TallyRule { is_generated, expects_violation, tolerate } = &self.rule;
+        let TallyRule { is_generated, expects_violation, tolerate, .. } = &self.rule;
         if failed.is_empty() && !reasons.is_empty() {
             let is_by_chance = *is_generated && reasons.iter().all(|reason| is_chance(reason.requirement));
             let class = if is_by_chance { SeedClass::InconclusiveByChance } else { SeedClass::Inconclusive };
             let messages = Vec::from_iter(reasons.iter().map(|reason| reason.message.as_str()));
             return (class, format!("inconclusive: {}", messages.join("; ")));
         }
-        let is_known = tolerate.as_ref().is_some_and(|tolerance| tolerance.unavailable_percent > 0)
+        let is_known = |symptom: &String| self.rule.find_known(symptom).is_some();
+        let is_tolerated = tolerate.as_ref().is_some_and(|tolerance| tolerance.unavailable_percent > 0)
             && failed.iter().all(|failed| failed.check == CheckName::ConnectedMajority.name());
         match (!failed.is_empty(), expects_violation) {
             (true, true) | (false, false) => (SeedClass::Expected, String::new()),
             (false, true) => (SeedClass::Unexpected, "no violation".into()),
-            (true, false) if is_known => {
+            (true, false) if failed.iter().flat_map(|failed| &failed.symptoms).all(is_known) => {
+                (SeedClass::Known, format!("{} (known failure)", join_check_names(failed)))
+            }
+            (true, false) if is_tolerated => {
                 (SeedClass::Unavailable, "unavailable despite a connected majority (known limitation)".into())
             }
             (true, false) => (SeedClass::Unexpected, join_check_names(failed)),
@@ -126,18 +178,30 @@ impl SeedTally {
     pub fn verdict(&self) -> Verdict {
         if !self.tolerates(SeedClass::Unexpected) || !self.tolerates(SeedClass::Unavailable) {
             Verdict::Violation
-        } else if self.seeds == 0 || !self.pending.is_empty() || !self.tolerates(SeedClass::Inconclusive) {
+        } else if !self.pending.is_empty()
+            || !self.tolerates(SeedClass::Inconclusive)
+            || self.describe_missing_evidence().is_some()
+        {
             Verdict::Inconclusive
         } else {
             Verdict::Pass
         }
     }
 
+    /// Explains why the seeds do not amount to a pass even if none of them is a problem, or returns `None` if they do.
+    pub fn describe_missing_evidence(&self) -> Option<String> {
+        if self.seeds == 0 || self.known > 0 && self.seeds == self.known + self.inconclusive {
+            return Some(if self.seeds == 0 { "no seed ran" } else { "no seed passed" }.into());
+        }
+        let check = self.unexercised.filter(|_| !self.rule.expects_violation)?.name();
+        Some(format!("no seed exercised {check}, which needs the long outage of a seed that ends in 1"))
+    }
+
     /// Returns `true` if the seeds of `class` are few enough for a pass.
     pub fn tolerates(&self, class: SeedClass) -> bool {
         let has_few_inconclusive = self.inconclusive <= self.max_inconclusive();
         match class {
-            SeedClass::Expected => true,
+            SeedClass::Expected | SeedClass::Known => true,
             SeedClass::Unexpected => self.unexpected == 0,
             SeedClass::Unavailable => self.unavailable <= self.max_unavailable(),
             SeedClass::Inconclusive => has_few_inconclusive && self.not_by_chance <= self.declared_inconclusive(),
@@ -165,9 +229,9 @@ impl SeedTally {
         self.seeds.saturating_mul(percent).div_ceil(100)
     }
 
-    /// Returns the number of seeds that ran, not counting replacements.
+    /// Returns the number of seeds that ran, not counting replacements and measurements.
     pub fn requested_seeds(&self) -> u64 {
-        self.seeds + self.pending.len() as u64 - self.replaced
+        self.seeds + self.pending.len() as u64 - self.replaced - self.rule.failed_measurements().len() as u64
     }
 
     /// Explains how the inconclusive seeds count, as a suffix such as `" (2 replaced; at most 6 allowed)"`. Returns an
@@ -202,7 +266,7 @@ mod tests {
     fn rule(is_generated: bool, percent: u64) -> TallyRule {
         let tolerance =
             SweepTolerance { unavailable_percent: percent, inconclusive_percent: percent, because: "".into() };
-        TallyRule { is_generated, expects_violation: false, tolerate: Some(tolerance) }
+        TallyRule { is_generated, tolerate: Some(tolerance), ..TallyRule::default() }
     }
 
     /// Returns the verdict on `seeds` seeds. The first have the results `first`, every replacement has the result
@@ -210,11 +274,13 @@ mod tests {
     fn verdict(rule: TallyRule, seeds: u64, first: &[Run], replacement: Option<Run>) -> Verdict {
         let mut tally = SeedTally::new(rule);
         let mut add = |seed, run| match run {
-            None => tally.add(seed, &[], &[]),
-            Some(Run::Violates(check)) => tally.add(seed, &[FailedCheck::new(check.name(), "")], &[]),
+            None => tally.add(seed, &PropertyTable::default(), &[], &[]),
+            Some(Run::Violates(check)) => {
+                tally.add(seed, &PropertyTable::default(), &[FailedCheck::new(check.name(), "")], &[])
+            }
             Some(Run::Misses(unmet)) => {
                 let reasons = unmet.iter().map(|unmet| InconclusiveReason::new(*unmet, String::new()));
-                tally.add(seed, &[], &Vec::from_iter(reasons))
+                tally.add(seed, &PropertyTable::default(), &[], &Vec::from_iter(reasons))
             }
         };
         for seed in 0..seeds {
@@ -251,10 +317,10 @@ mod tests {
         let violation = Some(Run::Violates(CheckName::LostWrite));
         assert_eq!(verdict(rule(true, 0), 100, &[BY_CHANCE], violation), Verdict::Violation);
         let mut tally = SeedTally::new(rule(true, 0));
-        tally.add(0, &[], &[]);
-        tally.add(u64::MAX, &[], &[InconclusiveReason::new(SecondLeader, String::new())]);
+        tally.add(0, &PropertyTable::default(), &[], &[]);
+        tally.add(u64::MAX, &PropertyTable::default(), &[], &[InconclusiveReason::new(SecondLeader, String::new())]);
         assert_eq!(tally.verdict(), Verdict::Inconclusive);
-        tally.add(REPLACEMENT_OFFSET - 1, &[], &[]);
+        tally.add(REPLACEMENT_OFFSET - 1, &PropertyTable::default(), &[], &[]);
         assert_eq!(tally.verdict(), Verdict::Pass);
     }
 
@@ -268,6 +334,23 @@ mod tests {
         assert_eq!(verdict(rule(false, 5), 40, &[BY_CHANCE; 3], None), Verdict::Inconclusive);
         let without_evidence = verdict(rule(false, 100), 2, &[BY_CHANCE; 2], None);
         assert_eq!(without_evidence, Verdict::Inconclusive, "at least one seed must be conclusive");
+    }
+
+    #[test]
+    fn known_failure_excuses_only_its_own_symptom() {
+        let known_failures = vec![KnownFailure { symptom: "panic: torn".into(), because: "Reported.".into() }];
+        let verdict = |seeds: &[&[&str]]| {
+            let mut tally = SeedTally::new(TallyRule { known_failures: known_failures.clone(), ..rule(true, 0) });
+            for (seed, symptoms) in (0..).zip(seeds) {
+                let failed = Vec::from_iter(symptoms.iter().map(|symptom| FailedCheck::new(symptom, "")));
+                tally.add(seed, &PropertyTable::default(), &failed, &[]);
+            }
+            tally.verdict()
+        };
+        assert_eq!(verdict(&[&["panic: torn record"], &[]]), Verdict::Pass);
+        assert_eq!(verdict(&[&["panic: torn record"]]), Verdict::Inconclusive);
+        assert_eq!(verdict(&[&["panic: no file"], &[]]), Verdict::Violation);
+        assert_eq!(verdict(&[&["panic: torn record", "lost_write"], &[]]), Verdict::Violation);
     }
 
     #[test]

@@ -12,6 +12,7 @@ pub mod typed_rows;
 pub mod wire_codec;
 
 use crate::executor::process_table::NodePanic;
+use crate::history::Operation;
 use crate::host::Host;
 use crate::kv::{Command, Key, Op, Response, Value};
 use crate::network::rpc_transport::RpcError;
@@ -27,6 +28,7 @@ use client_protocol::{ClientReply, ClientRequest};
 pub use properties::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
+pub use schism_scenario::KnownFailure;
 pub use schism_trace::FaultAssumptions;
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
@@ -39,6 +41,11 @@ pub trait Cluster {
     /// Returns the conditions under which the system keeps its promises.
     fn assumptions(&self) -> FaultAssumptions {
         FaultAssumptions::default()
+    }
+
+    /// Returns the failures that a sweep or test of the system counts without failing.
+    fn known_failures(&self) -> Vec<KnownFailure> {
+        Vec::new()
     }
 
     /// Returns the process of one node. Called again after each restart.
@@ -122,6 +129,15 @@ pub trait Cluster {
     /// Makes one attempt to change the set of voters. Returns `None` if the membership is fixed.
     fn reconfigure<'a>(&'a self, _request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         None
+    }
+}
+
+impl dyn Cluster {
+    /// Returns the kind of an operation in the system's own terms, such as `put` or `acquire`.
+    pub(crate) fn operation_name(&self, operation: &Operation) -> String {
+        let text = self.describe_operation(operation.id, operation.op, None);
+        let request = text.map_or_else(|| operation.op.to_string(), |text| text.request);
+        request.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
     }
 }
 

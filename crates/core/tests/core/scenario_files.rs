@@ -158,7 +158,12 @@ fn large_recording_is_readable_and_round_trips() {
         schedule: run.schedule.faults.clone(),
         script: run.script.clone(),
         message_faults: None,
-        verdict: RecordedVerdict { verdict: "pass".into(), checks: Vec::new(), digest: Digest(1) },
+        verdict: RecordedVerdict {
+            verdict: "pass".into(),
+            checks: Vec::new(),
+            ended_early_ms: None,
+            digest: Digest(1),
+        },
         leaders: Vec::new(),
         inputs: Default::default(),
     });
@@ -292,7 +297,7 @@ prop_compose! {
         digest in any::<u128>(),
         checks in prop::collection::vec("[a-z_]{1,12}", 0..3),
     ) -> ExplicitRun {
-        let verdict = RecordedVerdict { verdict: "violation".into(), checks, digest: Digest(digest) };
+        let verdict = RecordedVerdict { verdict: "violation".into(), checks, ended_early_ms: None, digest: Digest(digest) };
         let programs = (0..seed % 3).map(|index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest))).collect();
         let test_executable = (seed % 2 == 0).then_some(Digest(digest));
         let inputs = RecordedInputs { test_executable, programs, ..RecordedInputs::default() };
@@ -369,7 +374,8 @@ prop_compose! {
             enumerate: None,
             disk_bytes: None,
             crash_model: None,
-requires_raft_state: false,
+            requires_raft_state: false,
+            is_sampled: false,
             version: 1,
             name,
             title,
@@ -438,10 +444,10 @@ fn fault_reference_documents_every_field() {
     let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
     let defaults =
         Scenario::parse("docs/reference/faults.md", &file.lines().take(9).collect::<Vec<_>>().join("\n")).unwrap();
-    let TimingConfig { takeover_after_ms, failover_ms, late_refusal_ms, .. } = shown.timing;
+    let TimingConfig { takeover_after_ms, failover_ms, response_ms, late_refusal_ms, .. } = shown.timing;
     assert_eq!(
         shown.timing,
-        TimingConfig { takeover_after_ms, failover_ms, late_refusal_ms, ..defaults.timing },
+        TimingConfig { takeover_after_ms, failover_ms, response_ms, late_refusal_ms, ..defaults.timing },
         "the documented values should be the defaults"
     );
     assert_eq!((shown.workload, shown.messages), (defaults.workload, defaults.messages));

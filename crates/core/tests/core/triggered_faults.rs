@@ -127,7 +127,7 @@ fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
     let adapted = schism_core::run::adapt_scenario(&scenario, RAFT, None).unwrap();
     let profile = adapted.swarm.unwrap().profile.unwrap();
     assert!(
-        profile.failover_ms > Some(4000) && profile.records_log && profile.assumptions.nodes == [1, 5],
+        profile.failover_ms > Some(4000) && profile.records_log && profile.assumptions.nodes == [3, 2, 4, 1, 5],
         "{profile}"
     );
     for seed in 1..=8 {

@@ -11,8 +11,8 @@ use schism::host::lock;
 use schism::rng;
 use schism::run::{CompletedRun, RunError, RunOptions, System, run_until};
 use schism::scenario::Scenario;
-use schism::trace::Trace;
 use schism_core::report::html::render_html_report;
+use schism_core::sim::SimProgress;
 use schism_node_protocol::NodeService;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -160,8 +160,9 @@ impl TrialRunner<'_> {
         let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());
         let (limits, is_store, is_required) =
             (self.limits.clone(), self.service == NodeService::LinKv, scenario.requires_raft_state);
-        let has_failed = move |trace: &Trace, history: &History, bytes| {
-            limits.find_excess(trace, bytes).is_some()
+        let has_failed = move |progress: &SimProgress<'_>, history: &History| {
+            let trace = &progress.trace();
+            limits.find_excess(trace, progress.sim_state.bytes_between_nodes()).is_some()
                 || check_reported(trace, is_store.then_some(history), is_required).is_some()
         };
         let result = run_until(scenario, self.system, seed, &options, &should_continue, Box::new(has_failed));

@@ -3,6 +3,7 @@
 use crate::Scenario;
 use schism_check_core::Violation;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// A runner of shrink candidates. Called from multiple threads concurrently.
 pub trait ShrinkOracle: Sync {
@@ -49,25 +50,30 @@ pub struct FailedCheck {
     pub explanation: String,
     /// The operation IDs in each certificate for this check.
     pub operations: Vec<Vec<u32>>,
+    /// The [symptom](Violation::symptom) of each violation of this check.
+    pub symptoms: BTreeSet<String>,
 }
 
 impl FailedCheck {
     /// Groups `violations` by check.
     pub fn from_violations(violations: &[Violation]) -> Vec<FailedCheck> {
         let mut failed = Vec::<FailedCheck>::new();
-        for Violation { check, certificate } in violations {
+        for violation @ Violation { check, certificate } in violations {
             let index = failed.iter().position(|known| known.check == check.name()).unwrap_or_else(|| {
-                failed.push(FailedCheck::new(check.name(), certificate.explanation.clone()));
+                let first = FailedCheck::new(check.name(), certificate.explanation.clone());
+                failed.push(FailedCheck { symptoms: BTreeSet::new(), ..first });
                 failed.len() - 1
             });
             failed[index].operations.push(certificate.operations.clone());
+            failed[index].symptoms.insert(violation.symptom());
         }
         failed
     }
 
     /// Creates a failure without a certificate.
     pub fn new(check: &str, explanation: impl Into<String>) -> FailedCheck {
-        FailedCheck { check: check.to_owned(), explanation: explanation.into(), operations: Vec::new() }
+        let symptoms = [check.to_owned()].into();
+        FailedCheck { check: check.to_owned(), explanation: explanation.into(), operations: Vec::new(), symptoms }
     }
 }
 

@@ -49,7 +49,12 @@ fn recorded(seed: u64) -> Scenario {
         schedule: materialized.schedule.faults,
         script: materialized.script,
         message_faults: Some((0..30).map(message_fault).collect()),
-        verdict: RecordedVerdict { verdict: "violation".into(), checks: vec!["broken".into()], digest: Digest(0) },
+        verdict: RecordedVerdict {
+            verdict: "violation".into(),
+            checks: vec!["broken".into()],
+            ended_early_ms: None,
+            digest: Digest(0),
+        },
         leaders: Vec::new(),
         inputs: Default::default(),
     });

@@ -27,11 +27,6 @@ pub(super) fn fail(test: &TestSettings, failure: &TestFailure) {
     std::panic::resume_unwind(Box::new("test failed; see the report on stderr"));
 }
 
-/// Prints a note about a passing test.
-pub(super) fn print_note(test: &TestSettings, text: &str) {
-    eprintln!("{} passed, but {text}", test.libtest_name());
-}
-
 fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
     let name = test.libtest_name();
     match failure {
@@ -42,6 +37,7 @@ fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
         TestFailure::Harness(reason) => wrap_lines(&format!("{name} could not be run: {reason}"), MAX_LINES, 0),
         TestFailure::Inconclusive { summary, example } => {
             let mut lines = vec![format!("{name} is inconclusive: no failures, but {summary}")];
+            let Some(example) = example else { return lines };
             lines.extend(wrap_lines(&example.to_string(), MAX_EVIDENCE_LINES, 2));
             lines.push(format!("reproduce: {}", repro_command(test, SEED_ENV_VAR, &example.seed.to_string())));
             lines.push(

@@ -16,8 +16,10 @@ use crate::check::{CheckName, SearchBudget};
 use crate::host::lock;
 use crate::rng::seed_range::SEED_ENV_VAR;
 use crate::run::measurement::{self, Measurement};
-use crate::run::{CompletedRun, InconclusiveReason, RunError, RunOptions, RunTarget, Verdict, run_target};
-use crate::scenario::{CoveragePoint, Scenario, SweepTolerance, SystemProfile};
+use crate::run::{
+    CompletedRun, InconclusiveReason, PropertyTable, RunError, RunOptions, RunTarget, Verdict, run_target,
+};
+use crate::scenario::{CoveragePoint, KnownFailure, Scenario, SweepTolerance, SystemProfile};
 use crate::shrink::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 use crate::trace::digest::Digest;
 use schism_core::clock::interpose;
@@ -63,6 +65,8 @@ pub(super) struct RunResult {
     pub at_ns: Option<u64>,
     /// The reasons why the run is inconclusive, if nothing failed.
     pub reasons: Vec<InconclusiveReason>,
+    /// The status of each property, if the run completed.
+    pub properties: PropertyTable,
     /// The hit count of each coverage point.
     pub coverage: BTreeMap<CoveragePoint, u64>,
     /// The hit counts of the service's own assertions and fault points.
@@ -90,6 +94,8 @@ pub(super) struct RunResult {
     pub measurement: Option<Measurement>,
     /// The known limitations that are declared for the system, if it is a named one.
     pub tolerate: Option<SweepTolerance>,
+    /// The failures that the system is known to have.
+    pub known_failures: Vec<KnownFailure>,
 }
 
 impl RunResult {
@@ -104,6 +110,7 @@ impl RunResult {
         let until_ns = first_certificate.and_then(|certificate| certificate.at_ns).unwrap_or(u64::MAX);
         let partial = RunResult {
             reasons: run.outcome.inconclusive_reasons(),
+            properties: run.outcome.properties.clone(),
             coverage: run.outcome.coverage.clone(),
             sites: SiteCoverage::take(&run.outcome.sometimes),
             table: attempt_report::format_table(&run.history, attempts, implicated, until_ns),
@@ -197,21 +204,20 @@ pub(super) struct IsolatedRunner {
 }
 
 impl IsolatedRunner {
-    /// Measures the service if the scenario is adaptive. If only one seed will be run, pass it as `only_seed`.
-    pub(super) fn measure(self: &Arc<Self>, only_seed: Option<u64>) -> Result<(), String> {
+    /// Measures the service if the scenario is adaptive.
+    pub(super) fn measure(self: &Arc<Self>) -> Result<(), String> {
         if !measurement::needs_profile(&self.scenario) {
             return Ok(());
         }
         let instance = (self.factory)(&self.scenario, 0).map_err(|error| error.to_string())?;
-        let run = |probe: &Scenario| {
+        let run = |probe: &Scenario, seed| {
             let capture = CaptureOptions { skips_diagnosis: true, measures: true, ..CaptureOptions::default() };
-            let probe = probe.to_explicit(&self.settings.qualified_name(), measurement::SEED);
+            let probe = probe.to_explicit(&self.settings.qualified_name(), seed);
             let RunResult { measurement, failed, .. } = self.run(RunInput::Explicit(&probe), capture)?;
-            let problem = failed.into_iter().next().map(|failed| failed.explanation);
-            Ok::<_, String>(measurement.unwrap_or(Measurement { problem, ..Measurement::default() }))
+            let violation = failed.into_iter().next().map(|failed| failed.explanation);
+            Ok::<_, String>(measurement.unwrap_or(Measurement { violation, ..Measurement::default() }))
         };
-        let adapted =
-            measurement::with_profile(&self.scenario, &*instance.target.cluster, only_seed, &run, String::from)?;
+        let adapted = measurement::with_profile(&self.scenario, &*instance.target.cluster, None, &run, String::from)?;
         *lock(&self.profile) = adapted.profile().cloned();
         Ok(())
     }
@@ -316,6 +322,7 @@ impl IsolatedRunner {
                     Ok(RunResult {
                         html_report: html.flatten(),
                         tolerate,
+                        known_failures: target.cluster.known_failures(),
                         ..RunResult::from_run(run, &attempts, duplicate.flatten(), capture)
                     })
                 }

@@ -29,6 +29,10 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
         CheckName::Linearizability
     }
 
+    fn accepts_prefix(&self) -> bool {
+        true
+    }
+
     fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, String> {
         let call_log = lock(&self.calls);
         let (mut operations, mut calls) = (Vec::new(), Vec::new());

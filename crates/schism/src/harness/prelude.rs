@@ -18,6 +18,6 @@ pub use crate::host::stream::Stream;
 pub use crate::host::stream_listener::StreamListener;
 pub use crate::kv::{self, Op, RequestId, Response};
 pub use crate::run::System;
-pub use crate::systems::FaultAssumptions;
+pub use crate::systems::{FaultAssumptions, KnownFailure};
 pub use crate::trace::{KeyScope, Role};
 pub use crate::{buggify, sometimes};

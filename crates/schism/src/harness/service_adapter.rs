@@ -14,8 +14,8 @@ use crate::run::{CompletedRun, ModelChecker, RunError, RunOptions, RunTarget, Sy
 use crate::scenario::{Scenario, SweepTolerance};
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{
-    AttemptFuture, AttemptResult, Cluster, FaultAssumptions, OperationAttempt, OperationText, ProcessFuture,
-    SystemProperties,
+    AttemptFuture, AttemptResult, Cluster, FaultAssumptions, KnownFailure, OperationAttempt, OperationText,
+    ProcessFuture, SystemProperties,
 };
 use crate::trace::HostId;
 use schism_core::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
@@ -192,6 +192,10 @@ impl<S: Service> Cluster for ServiceCluster<S> {
 
     fn assumptions(&self) -> FaultAssumptions {
         self.service.assumptions()
+    }
+
+    fn known_failures(&self) -> Vec<KnownFailure> {
+        self.service.known_failures()
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {

@@ -5,8 +5,8 @@ use crate::check::linearizability::sequential_model::Model;
 use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
 use crate::systems::{
-    ExecutorRequirement, FaultAssumptions, Observability, OperationText, PromisedAvailability, SystemCapabilities,
-    SystemProperties,
+    ExecutorRequirement, FaultAssumptions, KnownFailure, Observability, OperationText, PromisedAvailability,
+    SystemCapabilities, SystemProperties,
 };
 use std::fmt::Debug;
 use std::future::Future;
@@ -96,6 +96,11 @@ pub trait Service: 'static {
     /// clock drift. The default scenario generates no others.
     fn assumptions(&self) -> FaultAssumptions {
         FaultAssumptions::default()
+    }
+
+    /// Returns the failures that a test counts without failing, so that it goes on to find others.
+    fn known_failures(&self) -> Vec<KnownFailure> {
+        Vec::new()
     }
 
     /// Returns `true` if the scenario should begin only once a write and a read have succeeded. Return `true` if the nodes

@@ -1,7 +1,6 @@
 //! Drives a test: replays regressions, runs the seeds, and minimizes the first failure.
 
 use super::coverage_summary::CoverageSummary;
-use super::failure_report;
 use super::isolated_runner::{CaptureOptions, HANG_CHECK, HarnessOracle, IsolatedRunner, RunInput, RunResult};
 use super::progress_line::ProgressLine;
 use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
@@ -9,13 +8,13 @@ use super::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR
 use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use crate::run::{OtherSchedules, UnmetRequirement, Verdict};
 use crate::scenario::recorded_inputs::hash_executable;
-use crate::scenario::{self, ExplicitRun, Scenario, SweepTolerance};
+use crate::scenario::{self, ExplicitRun, KnownFailure, Scenario, SweepTolerance, SystemProfile};
 use crate::shrink::{SLOW_BUDGET_RUNS, ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file::{self, file_name_with_hash};
 use schism_core::sweep::{
     REPLACEMENT_OFFSET, SeedClass, SeedReport, SeedResult, SeedTally, SweepConfig, SweepControl, TallyRule,
-    sweep_unordered,
+    describe_uncovered, sweep_unordered,
 };
 use schism_viewer::event_format::describe_digest_mismatch;
 use std::collections::BTreeMap;
@@ -68,22 +67,27 @@ impl TestDriver {
         let jobs = jobs_from_env().map_err(TestFailure::Harness)?;
         shrink_budget_ms(0, false).map_err(TestFailure::Harness)?;
         let first_seed = seeds.iter().start;
-        self.runner.measure((seeds.count() == 1).then_some(first_seed)).map_err(TestFailure::Harness)?;
-        let rule = self.tally_rule(self.check_determinism(first_seed)?.tolerate, is_single_seed);
+        self.runner.measure().map_err(TestFailure::Harness)?;
+        let rule = self.tally_rule(self.check_determinism(first_seed)?, is_single_seed);
         let capture = CaptureOptions { echo: is_single_seed, ..CaptureOptions::default() };
         self.decide(self.run_seeds(seeds, jobs, rule, capture), seeds, jobs)
     }
 
     /// Returns the rule for the verdict. Limitations that are declared for the test take precedence over those of the
-    /// system. A seed that the user has requested alone is not replaced.
-    fn tally_rule(&self, of_system: Option<SweepTolerance>, is_single_seed: bool) -> TallyRule {
+    /// system, which `first` has. A seed that the user has requested alone is judged alone, and no failure is excused.
+    fn tally_rule(&self, first: RunResult, is_single_seed: bool) -> TallyRule {
+        let RunResult { tolerate: of_system, known_failures, .. } = first;
         let scenario = &self.runner.scenario;
         let of_test = scenario.expect.get(&self.settings().qualified_name());
         let mut tolerate = of_test.and_then(|expectation| expectation.tolerate.clone()).or(of_system);
         if let Some(percent) = self.settings().inconclusive_percent {
             tolerate.get_or_insert_with(SweepTolerance::default).inconclusive_percent = percent;
         }
-        TallyRule { is_generated: scenario.is_generated() && !is_single_seed, expects_violation: false, tolerate }
+        if is_single_seed {
+            return TallyRule { tolerate, ..TallyRule::default() };
+        }
+        let profile = self.runner.adapted_scenario().profile().cloned();
+        TallyRule { is_generated: scenario.is_generated(), expects_violation: false, tolerate, known_failures, profile }
     }
 
     /// Runs the seeds until one fails.
@@ -92,36 +96,39 @@ impl TestDriver {
         let runner = self.runner.clone();
         // The runner has its own watchdog, because a hang is a failure of the service.
         let (config, mut problems) = (SweepConfig { jobs, seed_timeout: Duration::MAX }, BTreeMap::new());
-        let job = move |seed| {
-            // The measurement for a single seed may have been skipped, but its replacement needs it.
-            if seeds.count() == 1 && seed != seeds.iter().start {
-                runner.measure(None)?;
-            }
-            runner.run(RunInput::Seed(seed), capture)
-        };
-        sweep_unordered(seeds.iter(), &config, job, &|| SweepControl::Continue, |seed, result| {
-            let is_replacement = tally.pending.contains(&seed);
-            let requested = if is_replacement { seed.wrapping_sub(REPLACEMENT_OFFSET) } else { seed };
-            let (report, result) = match result {
-                SeedResult::Completed(Ok(result)) => (tally.add(seed, &result.failed, &result.reasons), result),
-                SeedResult::Completed(Err(reason)) | SeedResult::Panicked(reason) => {
-                    (SeedReport::new(seed, SeedClass::HarnessError, reason), RunResult::default())
+        let job = move |seed| runner.run(RunInput::Seed(seed), capture);
+        let measurements = tally.pending.clone();
+        sweep_unordered(
+            seeds.iter().chain(measurements.clone()),
+            &config,
+            job,
+            &|| SweepControl::Continue,
+            |seed, result| {
+                let is_replacement = tally.pending.contains(&seed) && !measurements.contains(&seed);
+                let requested = if is_replacement { seed.wrapping_sub(REPLACEMENT_OFFSET) } else { seed };
+                let (report, result) = match result {
+                    SeedResult::Completed(Ok(result)) => {
+                        (tally.add(seed, &result.properties, &result.failed, &result.reasons), result)
+                    }
+                    SeedResult::Completed(Err(reason)) | SeedResult::Panicked(reason) => {
+                        (SeedReport::new(seed, SeedClass::HarnessError, reason), RunResult::default())
+                    }
+                    SeedResult::Hung => unreachable!("the sweep has no timeout"),
+                };
+                let name = self.settings().libtest_name();
+                self.progress.show(&format!("{name}: {} of {} seeds", tally.requested_seeds(), seeds.count()));
+                let control = match report.class {
+                    SeedClass::Unexpected | SeedClass::HarnessError => SweepControl::Finish,
+                    _ => report.replaced_by.map_or(SweepControl::Continue, SweepControl::Replace),
+                };
+                if report.class == SeedClass::Expected {
+                    coverage.add_run(result);
+                } else {
+                    problems.insert((requested.wrapping_sub(seeds.iter().start), is_replacement), (report, result));
                 }
-                SeedResult::Hung => unreachable!("the sweep has no timeout"),
-            };
-            let name = self.settings().libtest_name();
-            self.progress.show(&format!("{name}: {} of {} seeds", tally.requested_seeds(), seeds.count()));
-            let control = match report.class {
-                SeedClass::Unexpected | SeedClass::HarnessError => SweepControl::Finish,
-                _ => report.replaced_by.map_or(SweepControl::Continue, SweepControl::Replace),
-            };
-            if report.class == SeedClass::Expected {
-                coverage.add_run(result);
-            } else {
-                problems.insert((requested - seeds.iter().start, is_replacement), (report, result));
-            }
-            control
-        });
+                control
+            },
+        );
         SeedResults { tally, coverage, problems }
     }
 
@@ -140,7 +147,11 @@ impl TestDriver {
             if result.inputs.has_processes() && report.seed != seeds.iter().start {
                 self.check_determinism(report.seed)?;
             }
-            let origin = RunOrigin::Seed { seed: report.seed, count: offset + 1, seeds: seeds.count() };
+            let origin = RunOrigin::Seed {
+                seed: report.seed,
+                count: offset.saturating_add(1).min(seeds.count()),
+                seeds: seeds.count(),
+            };
             return Err(TestFailure::Violation(Box::new(self.process_failure(
                 origin,
                 report.seed,
@@ -154,14 +165,24 @@ impl TestDriver {
             let is_allowed = self.settings().allows_inconclusive();
             let limit = if is_allowed { String::new() } else { tally.explain_inconclusive() };
             let summary = format!("{} of {} seeds were inconclusive{limit}", tally.inconclusive, tally.seeds);
-            if tally.verdict() == Verdict::Inconclusive && !is_allowed {
-                return Err(TestFailure::Inconclusive { summary, example: Box::new(example.clone()) });
+            if !tally.tolerates(SeedClass::Inconclusive) && !is_allowed {
+                return Err(TestFailure::Inconclusive { summary, example: Some(Box::new(example.clone())) });
             }
             notes.push(format!("{summary}; {example}"));
         }
-        for reason in self.runner.adapted_scenario().profile().iter().flat_map(|profile| &profile.skipped_sizes) {
-            failure_report::print_note(self.settings(), &format!("one size was not tested, because {reason}"));
+        if let Some(summary) = tally.describe_missing_evidence().filter(|_| !self.settings().allows_inconclusive()) {
+            return Err(TestFailure::Inconclusive { summary, example: None });
         }
+        for KnownFailure { symptom, because } in &tally.rule.known_failures {
+            let has_symptom = |report: &&SeedReport| report.symptoms.iter().any(|own| own.starts_with(symptom));
+            let count = problems.values().map(|(report, _)| report).filter(has_symptom).count();
+            notes.push(format!("Known failure `{symptom}` in {count} of {} seeds: {because}", tally.seeds));
+        }
+        notes.extend(
+            tally.rule.profile.iter().flat_map(SystemProfile::notes).map(|note| format!("Measurement: {note}")),
+        );
+        let uncovered = describe_uncovered(&tally.settings.uncovered());
+        notes.extend((!uncovered.is_empty()).then(|| format!("Settings {uncovered}")));
         coverage.print_summary(self.settings(), &notes);
         Ok(())
     }

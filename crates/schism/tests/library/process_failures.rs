@@ -108,7 +108,8 @@ fn node_that_stops_on_a_disk_error_is_restarted_and_passes() {
     for reaction in [Reaction::Panic, Reaction::Exit] {
         let run = run(reaction, r#"fault = "disk_errors""#);
         assert_eq!(run.outcome.violations, []);
-        assert_eq!(count(&run, |kind| *kind == EventKind::Start), 4);
+        // Without the back-off, there would be one more start.
+        assert_eq!(count(&run, |kind| *kind == EventKind::Start), 3);
     }
 }
 

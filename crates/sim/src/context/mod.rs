@@ -118,8 +118,8 @@ impl RunContext {
         lock(&self.lost_data).push((self.recorder.scenario_ns(), host, description));
     }
 
-    /// Takes the recorded disk failures, as (time in nanoseconds, host).
-    pub(crate) fn take_disk_failures(&self) -> Vec<(u64, HostId)> {
-        std::mem::take(&mut lock(&self.disk_failures))
+    /// Returns the recorded disk failures, as (time in nanoseconds, host).
+    pub(crate) fn disk_failures(&self) -> Vec<(u64, HostId)> {
+        lock(&self.disk_failures).clone()
     }
 }

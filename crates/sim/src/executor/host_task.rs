@@ -18,7 +18,8 @@ use tokio::task::JoinHandle;
 /// The main future of a simulated process, which runs until the process crashes.
 pub type ProcessFuture = Pin<Box<dyn Future<Output = ()>>>;
 
-/// The delay before a supervisor restarts a process that exited or panicked.
+/// The delay before a supervisor restarts a process that exited or panicked. It doubles while the process keeps
+/// ending at once, until a fault ends.
 pub const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 tokio::task_local! {

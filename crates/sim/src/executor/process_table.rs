@@ -156,9 +156,9 @@ impl ProcessTable {
         }
     }
 
-    /// Takes the recorded exits, in order.
-    pub(crate) fn take_exits(&self) -> Vec<NodeExit> {
-        std::mem::take(&mut lock(&self.exits))
+    /// Returns the recorded exits, in order.
+    pub(crate) fn exits(&self) -> Vec<NodeExit> {
+        lock(&self.exits).clone()
     }
 
     /// Sets the runtime on which a host's process runs.

@@ -80,6 +80,11 @@ impl FaultPattern {
             _ => 3,
         }
     }
+
+    /// Returns `true` if the pattern tests nothing but the election of a new leader.
+    pub fn needs_election(self) -> bool {
+        matches!(self, FaultPattern::VoterRestart | FaultPattern::DelayedVotes | FaultPattern::LeaderChurn)
+    }
 }
 
 /// The patterns of a run. They run one at a time, in an order that the seed determines, for as long as time remains.
@@ -97,6 +102,8 @@ pub struct PatternSchedule {
     pub excluded_kinds: Vec<String>,
     /// The time that the cluster takes to replace its leader or to restart, in milliseconds.
     pub failover_ms: u64,
+    /// The factor by which a pattern lengthens the steps that wait for requests, because the system responds slowly.
+    pub time_scale: u64,
     /// The time for which a pattern waits for nodes that never communicate, in milliseconds.
     pub restart_wait_ms: u64,
     /// The earliest start time of a fault, in milliseconds.
@@ -110,6 +117,9 @@ pub struct PatternSchedule {
     /// The number of unacknowledged operations beyond which the patterns stop, so that the run stays conclusive even if
     /// the service recovers slowly.
     pub max_failures: u64,
+    /// If set, the patterns also stop in the second half of their time unless this many operations, and more than have
+    /// failed, have been acknowledged. Clients that are blocked fail few operations.
+    pub min_acks: Option<u64>,
     /// Whether the scenario has patterns or triggers that may start a disk fault. This also holds in a replay, even if
     /// they started none, so that it gets the same kind of data directory.
     pub may_affect_disks: bool,

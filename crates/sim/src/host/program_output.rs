@@ -42,11 +42,19 @@ pub struct ProgramOutput {
     shapes: BTreeSet<u64>,
 }
 
-/// Returns the hash of the first words of `line` that contain no digit, and so are not times, counts or identifiers.
-pub fn line_shape(line: &str) -> u64 {
+/// Returns the first words of `line` that contain no digit, and so are not times, counts or identifiers.
+fn constant_words(line: &str) -> impl Iterator<Item = &str> {
     let words = line.split(|c: char| !c.is_ascii_alphanumeric());
-    let words = words.filter(|word| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_alphabetic()));
-    words.take(SHAPE_WORDS).fold(0, |hash, word| rng::hash_bytes(hash, word.as_bytes()))
+    words.filter(|word| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_alphabetic())).take(SHAPE_WORDS)
+}
+
+/// Returns the words that `line` has in common with other instances of the same message.
+pub fn wording(line: &str) -> String {
+    Vec::from_iter(constant_words(line)).join(" ")
+}
+
+fn line_shape(line: &str) -> u64 {
+    constant_words(line).fold(0, |hash, word| rng::hash_bytes(hash, word.as_bytes()))
 }
 
 impl ProgramOutput {

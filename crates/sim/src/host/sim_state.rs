@@ -287,8 +287,8 @@ impl SimState {
         result.unwrap_or_else(|reason| self.abort(reason));
     }
 
-    pub(crate) fn take_assertions(&self) -> SdkAssertions {
-        std::mem::take(&mut lock(&self.assertions))
+    pub(crate) fn assertions(&self) -> SdkAssertions {
+        lock(&self.assertions).clone()
     }
 
     /// Returns the number of payload bytes sent between nodes.

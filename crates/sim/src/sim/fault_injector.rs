@@ -12,6 +12,7 @@ use crate::executor::process_table::NodePanic;
 use crate::fault::active_faults::{ActiveFaults, FaultTimeline, FaultTransition, ProcessState};
 use crate::fault::executed_schedule;
 use crate::fault::schedule::FaultSchedule;
+use crate::fault::timeline::TransitionKind;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
 use schism_trace::{EventKind, HostId, HostSet, Trace};
@@ -32,9 +33,11 @@ pub(crate) struct FaultInjector {
     sim_state: Arc<SimState>,
     pub hosts: Vec<Host>,
     /// The panics so far.
-    panics: Vec<NodePanic>,
+    pub(super) panics: Vec<NodePanic>,
     /// The restart time of each process that has panicked or exited.
     restart_times: BTreeMap<HostId, Duration>,
+    /// The time and the delay of the last such restart of each node since a fault has ended.
+    last_restarts: BTreeMap<HostId, (Duration, Duration)>,
 }
 
 impl FaultInjector {
@@ -54,6 +57,7 @@ impl FaultInjector {
             hosts,
             panics: Vec::new(),
             restart_times: BTreeMap::new(),
+            last_restarts: BTreeMap::new(),
         }
     }
 
@@ -84,19 +88,26 @@ impl FaultInjector {
             let elapsed_ns = (now - start).as_nanos() as u64;
             while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= elapsed_ns) {
                 self.apply(processes, &transition);
+                // The fault may be why a process could not run, and the system must not be blamed for the back-off.
+                if transition.kind == TransitionKind::End {
+                    self.last_restarts.clear();
+                    self.restart_times.values_mut().for_each(|at| *at = (*at).min(now + RESTART_DELAY));
+                }
             }
         }
         for panic in self.sim_state.processes().take_panics() {
-            self.update_faults(processes, |_, panicked| panicked.extend([(panic.host, now + RESTART_DELAY)]));
+            let restart = self.next_restart(panic.host, now);
+            self.update_faults(processes, |_, panicked| panicked.extend([(panic.host, restart)]));
             self.sim_state.processes().pause_gate(panic.host).resume();
             self.panics.push(panic);
         }
         for id in (0..self.hosts.len() as u16).map(HostId) {
             let has_exited = self.sim_state.processes().is_halted(id) && !self.sim_state.is_down(id);
             if has_exited && !self.restart_times.contains_key(&id) {
+                let restart = self.next_restart(id, now);
                 self.update_faults(processes, |active, restarts| {
                     let is_stopping = active.process_state(id) == ProcessState::Stopping;
-                    restarts.insert(id, if is_stopping { now } else { now + RESTART_DELAY });
+                    restarts.insert(id, if is_stopping { now } else { restart });
                 });
             }
         }
@@ -111,6 +122,20 @@ impl FaultInjector {
         {
             self.update_faults(processes, |active, restarts| restarts.retain(|host, at| !is_due(active, *host, *at)));
         }
+    }
+
+    /// Returns the time at which to restart a process that has ended at `now`. The delay doubles for as long as the
+    /// processes of a node run for less time than they waited.
+    fn next_restart(&mut self, host: HostId, now: Duration) -> Duration {
+        let failed_start = self.last_restarts.get(&host).filter(|(at, delay)| (*at..*at + *delay).contains(&now));
+        let delay = failed_start.map_or(RESTART_DELAY, |(_, delay)| 2 * *delay);
+        self.last_restarts.insert(host, (now + delay, delay));
+        now + delay
+    }
+
+    /// Ends the patterns of a run that has ended at scenario time `now`.
+    pub(crate) fn stop_patterns(&mut self, now: Duration) {
+        self.patterns.stop(now);
     }
 
     /// Returns the time of the next scheduled change.

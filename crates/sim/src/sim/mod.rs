@@ -53,6 +53,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The results of a simulation.
+#[derive(Default)]
 pub struct SimOutput {
     /// The simulator that was used. `None` if the run used real processes, or tested a user's service on the per-host
     /// executor.
@@ -83,6 +84,38 @@ pub struct SimOutput {
     pub program_output: ProgramOutput,
     /// The assertions that they made.
     pub assertions: SdkAssertions,
+}
+
+/// A simulation that is still running.
+pub struct SimProgress<'a> {
+    /// The state of the simulation.
+    pub sim_state: &'a SimState,
+    /// The scenario time, in nanoseconds.
+    pub now_ns: u64,
+    panics: &'a [NodePanic],
+}
+
+impl SimProgress<'_> {
+    /// Returns the panics, exits, assertions and disk failures so far, and the faults as the trace numbers them.
+    pub fn process_output(&self) -> SimOutput {
+        SimOutput {
+            schedule: self.sim_state.with_active_faults(|active| active.schedule().clone()),
+            disk_failures: self.sim_state.context().disk_failures(),
+            panics: self.panics.to_vec(),
+            exits: self.sim_state.processes().exits(),
+            assertions: self.sim_state.assertions(),
+            ..SimOutput::default()
+        }
+    }
+
+    /// Returns a copy of the trace so far.
+    pub fn trace(&self) -> Trace {
+        let nodes = self.sim_state.with_active_faults(|active| active.topology().node_count);
+        let events = self.sim_state.recorder().with_events_since(0, <[_]>::to_vec);
+        let mut trace = Trace { nodes, events, ..Trace::default() };
+        trace.sort();
+        trace
+    }
 }
 
 /// Runs a workload in a simulation, and returns the simulation's output and the workload's record.
@@ -177,7 +210,8 @@ fn finish<W: SimWorkload>(
     workload: &Rc<W>,
     simulator: Option<SimulatorKind>,
 ) -> (SimOutput, W::Output) {
-    let RunController { sim_state, injector, ended_at, .. } = controller;
+    let RunController { sim_state, mut injector, ended_at, .. } = controller;
+    injector.stop_patterns(ended_at);
     sim_state.network().links.drop_undelivered(DELIVERY_GRACE_PERIOD);
     let record = workload.finish(sim_state.recorder());
     let (mut trace, message_faults) = (sim_state.recorder().take_trace(), sim_state.take_message_faults());
@@ -188,15 +222,15 @@ fn finish<W: SimWorkload>(
         schedule,
         message_faults,
         ineffective: sim_state.ineffective_faults(),
-        disk_failures: sim_state.context().take_disk_failures(),
+        disk_failures: sim_state.context().disk_failures(),
         panics: injector.into_panics(),
-        exits: sim_state.processes().take_exits(),
+        exits: sim_state.processes().exits(),
         limits: sim_state.with_limits(std::mem::take),
         ended_ns: ended_at.as_nanos() as u64,
         bytes_between_nodes: sim_state.bytes_between_nodes(),
         inputs: sim_state.with_inputs(std::mem::take),
         program_output: sim_state.take_output(),
-        assertions: sim_state.take_assertions(),
+        assertions: sim_state.assertions(),
     };
     (output, record)
 }

@@ -22,6 +22,7 @@ struct Activity {
     events: usize,
     /// The number of operations that ended without an acknowledgement.
     failures: u64,
+    acks: u64,
     has_roles: bool,
     has_peer_messages: bool,
 }
@@ -120,7 +121,11 @@ impl PatternContext {
 
     /// Returns whether the patterns have used up their time or their allowance of failed operations.
     pub(super) fn is_over(&self) -> bool {
-        self.now_ms.get() >= self.schedule.until_ms || self.activity().failures > self.schedule.max_failures
+        let (PatternSchedule { start_ms, until_ms, max_failures, min_acks, .. }, now_ms) =
+            (&self.schedule, self.now_ms.get());
+        let Activity { failures, acks, .. } = self.activity();
+        let is_behind = now_ms > start_ms.midpoint(*until_ms) && min_acks.is_some_and(|min| acks < min.max(failures));
+        now_ms >= *until_ms || failures > *max_failures || is_behind
     }
 
     fn activity(&self) -> Activity {
@@ -130,6 +135,7 @@ impl PatternContext {
             for event in events {
                 match event.kind {
                     EventKind::Fail { .. } | EventKind::Info { .. } => activity.failures += 1,
+                    EventKind::Ok { .. } => activity.acks += u64::from(event.t_ns > 0),
                     EventKind::Role { .. } => activity.has_roles = true,
                     EventKind::Send { to, .. } => {
                         activity.has_peer_messages |= self.sim_state.is_node(event.host) && self.sim_state.is_node(to)

@@ -46,6 +46,12 @@ impl PatternRunner {
         }
         self.context.transitions.take()
     }
+
+    /// Ends the faults of the current pattern just after `now`, so that the schedule of a run that ends early is finite.
+    pub(super) fn stop(&mut self, now: Duration) {
+        self.context.now_ms.set(now.as_millis() as u64 + 1);
+        self.future = None;
+    }
 }
 
 /// Runs the patterns in repeated shuffles, so that all occur about equally often, or else the phases.
@@ -61,9 +67,11 @@ async fn run_patterns(context: Rc<PatternContext>) {
         sampler.shuffle(&mut patterns);
         for pattern in &patterns {
             context.write_ack(None).await;
-            context.sleep(sampler.uniform_in(GAP_MS)).await;
+            context.sleep(sampler.uniform_in(GAP_MS) * context.schedule.time_scale).await;
             let any_node = HostId(sampler.uniform_between(1, context.topology.node_count as u64) as u16);
-            let leader = context.sim_state.recorder().leader().unwrap_or(any_node);
+            // A system that reports no roles may have no leader, so the other nodes are targets too.
+            let leader = context.sim_state.recorder().leader().filter(|_| context.has_roles() || !sampler.one_in(4));
+            let leader = leader.unwrap_or(any_node);
             pattern_steps::run(*pattern, &context, leader, &mut sampler).await;
         }
     }

@@ -77,7 +77,7 @@ impl Steps<'_, '_> {
         self.context.sleep(ROUND_TRIPS_MS[1]).await;
         let _isolation = self.isolate(self.leader);
         self.context.write_ack(Some(self.leader)).await;
-        self.sleep([0, OBSERVATION_MS[0]]).await;
+        self.sleep_scaled([0, OBSERVATION_MS[0]]).await;
         drop(pause);
         self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
         Some(())
@@ -103,11 +103,11 @@ impl Steps<'_, '_> {
         // If the old leader connected to a voter without power, TCP would retry only after its first campaign.
         drop((restarts, crash));
         let successor = self.context.write_ack(Some(winner)).await?;
-        self.sleep(OBSERVATION_MS).await;
+        self.sleep_scaled(OBSERVATION_MS).await;
         // If the winner still counts as leader, let clients see its state.
         let _isolation = self.isolate(successor);
         drop(hold);
-        self.sleep(OBSERVATION_MS).await;
+        self.sleep_scaled(OBSERVATION_MS).await;
         Some(())
     }
 
@@ -138,11 +138,11 @@ impl Steps<'_, '_> {
                 // The longer log must replace several acknowledged writes, because the first are retries of its own.
                 _ if std::mem::take(&mut has_longer_log) => {
                     self.context.write_ack(Some(old)).await;
-                    self.sleep([ROUND_TRIPS_MS[1], OBSERVATION_MS[1] / 2]).await;
+                    self.sleep_scaled([ROUND_TRIPS_MS[1], OBSERVATION_MS[1] / 2]).await;
                 }
                 1 => {}
                 2 | 3 if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
-                _ => self.sleep(ROUND_TRIPS_MS).await,
+                _ => self.sleep_scaled(ROUND_TRIPS_MS).await,
             }
             _isolation = self.isolate(leader);
         }
@@ -154,7 +154,7 @@ impl Steps<'_, '_> {
         let mut followers = self.context.peers(self.leader);
         self.sampler.shuffle(&mut followers);
         let lag = if self.sampler.one_in(2) { self.isolate(followers[0]) } else { self.crash(followers[0]) };
-        self.sleep(OBSERVATION_MS).await;
+        self.sleep_scaled(OBSERVATION_MS).await;
         self.context.write_ack(None).await;
         let _isolation = self.isolate(self.leader);
         drop(lag);
@@ -194,7 +194,7 @@ impl Steps<'_, '_> {
         self.sleep([reorder_ms, reorder_ms + OBSERVATION_MS[1]]).await;
         self.context.write_ack(None).await;
         let _crash = self.crash(self.leader);
-        self.sleep(OBSERVATION_MS).await;
+        self.sleep_scaled(OBSERVATION_MS).await;
         Some(())
     }
 
@@ -236,7 +236,7 @@ impl Steps<'_, '_> {
         // As many nodes as the cluster can spare miss a write, and so cannot be elected.
         let others = context.peers(leader).into_iter().filter(|node| *node != follower);
         let lags: Vec<_> = others.take((context.topology.node_count - 1) / 2).map(|node| self.isolate(node)).collect();
-        self.sleep(OBSERVATION_MS).await;
+        self.sleep_scaled(OBSERVATION_MS).await;
         context.write_ack(None).await;
         let _isolation = self.isolate(leader);
         drop(lags);
@@ -258,7 +258,7 @@ impl Steps<'_, '_> {
     async fn crash_during_request(&mut self) -> Option<()> {
         self.context.request(self.leader).await;
         if self.sampler.one_in(3) {
-            self.sleep(ROUND_TRIPS_MS).await;
+            self.sleep_scaled(ROUND_TRIPS_MS).await;
         }
         let _crash = self.crash(self.leader);
         self.sleep(RESTART_MS).await;
@@ -304,7 +304,7 @@ impl Steps<'_, '_> {
         let losses = nodes.into_iter().map(|node| self.power_off(node, Some(operation))).collect();
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
         self.context.event(timeout_ms, |event| matches!(event.kind, EventKind::PowerOff { .. }).then_some(())).await?;
-        self.sleep([ROUND_TRIPS_MS[1] / 2, ROUND_TRIPS_MS[1]]).await;
+        self.sleep_scaled([ROUND_TRIPS_MS[1] / 2, ROUND_TRIPS_MS[1]]).await;
         self.power_cycle(losses).await
     }
 }
@@ -338,6 +338,11 @@ impl<'a> Steps<'a, '_> {
 
     async fn sleep(&mut self, range_ms: [u64; 2]) {
         self.context.sleep(self.sampler.uniform_in(range_ms)).await;
+    }
+
+    /// Like [`Self::sleep`], for a range that suits a system whose responses take a few round trips.
+    async fn sleep_scaled(&mut self, range_ms: [u64; 2]) {
+        self.context.sleep(self.sampler.uniform_in(range_ms) * self.context.schedule.time_scale).await;
     }
 
     fn any_node(&mut self) -> HostId {

@@ -1,6 +1,7 @@
 //! The controller of a run, which acts from outside the hosts: it applies faults and external input, and decides when
 //! the run ends.
 
+use super::SimProgress;
 use super::fault_injector::FaultInjector;
 use super::process_control::ProcessControl;
 use super::simulation_spec::SimulationSpec;
@@ -67,22 +68,22 @@ impl<W: SimWorkload> RunController<W> {
             recorder.end_warm_up();
         }
         let elapsed = recorder.scenario_start().map(|start| now - start);
-        if let Some(elapsed) = elapsed.filter(|_| self.workload.ends_early(&self.sim_state)) {
-            self.ended_at = elapsed;
-            return true;
-        }
         self.workload_deadline = elapsed.and_then(|elapsed| self.workload.begin_instant(elapsed, &self.sim_state));
         self.injector.apply_due(processes, now, have_hosts_run);
         self.last_poll = now;
-        if let Some(elapsed) = elapsed.filter(|elapsed| *elapsed >= self.quiet_from)
-            && (elapsed >= self.quiet_from + self.workload.drain_timeout()
-                || self.workload.is_done(elapsed.as_nanos() as u64))
-        {
+        if let Some(elapsed) = elapsed.filter(|elapsed| self.has_ended(*elapsed)) {
             self.ended_at = elapsed;
             return true;
         }
         recorder.start_step();
         false
+    }
+
+    fn has_ended(&self, elapsed: Duration) -> bool {
+        let (workload, now_ns) = (&self.workload, elapsed.as_nanos() as u64);
+        let is_over = || elapsed >= self.quiet_from + workload.drain_timeout() || workload.is_done(now_ns);
+        elapsed >= self.quiet_from && is_over()
+            || workload.ends_early(&SimProgress { sim_state: &self.sim_state, now_ns, panics: &self.injector.panics })
     }
 
     /// Returns the next time at which the controller must run.

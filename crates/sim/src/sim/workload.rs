@@ -1,5 +1,6 @@
 //! The processes that run on the simulated hosts.
 
+use super::SimProgress;
 use crate::context::event_recorder::EventRecorder;
 use crate::executor::host_task::ProcessFuture;
 use crate::host::Host;
@@ -56,8 +57,9 @@ pub trait SimWorkload {
         true
     }
 
-    /// Returns `true` if the simulation must end now, whether or not the faults have ended.
-    fn ends_early(&self, _sim_state: &SimState) -> bool {
+    /// Returns `true` if the simulation must end now, whether or not the faults have ended. A replay has other
+    /// instants than its run, so this may depend only on those that [`SimWorkload::begin_instant`] has requested.
+    fn ends_early(&self, _progress: &SimProgress<'_>) -> bool {
         false
     }
 

@@ -122,10 +122,13 @@ pub(super) fn is_excused(
             || [Reset::DESCRIPTOR.name, LeadershipTransfer::DESCRIPTOR.name].into_iter().any(is_same_kind));
     let is_unsupported = match reason.requirement {
         UnmetRequirement::RoleReported => !capabilities.leader,
+        // A system that declares disks may use them too rarely for one run to show it.
+        _ if scenario.is_sampled && family == Some(FaultFamily::Disk) => true,
         _ => is_idle || family.is_some_and(|family| !supports_family(capabilities, family)),
     };
     let can_act =
         |fault: &Fault| can_affect(capabilities, &fault.kind) && !(is_idle && is_same_kind(fault.kind.name()));
-    let is_named = scenario.faults.iter().any(|fault| is_same_kind(fault.kind.name()) && !can_act(fault));
+    let is_named =
+        !scenario.is_sampled && scenario.faults.iter().any(|fault| is_same_kind(fault.kind.name()) && !can_act(fault));
     is_unsupported && scenario.nemesis.is_some() && !is_named && faults.iter().any(can_act)
 }

@@ -24,7 +24,7 @@ use crate::clients::ClientReport;
 use crate::history::{History, Operation};
 use crate::scenario::{CoveragePoint, Scenario, ScriptedOp};
 use crate::sim::SimOutput;
-use crate::systems::{Observability, PromisedConsistency, SystemProperties};
+use crate::systems::{Observability, PromisedAvailability, PromisedConsistency, SystemProperties};
 use crate::trace::EventKind;
 use std::collections::BTreeMap;
 
@@ -56,6 +56,14 @@ impl CheckInput<'_> {
         &script[..script.partition_point(|op| first.is_none_or(|fault| op.at_us < fault.at_ms * 1000))]
     }
 
+    /// Returns `true` if the run is conclusive only with a change of leader. A search that has seeds with a long outage
+    /// does not need one in each seed, and two nodes cannot replace their leader.
+    fn must_fail_over(&self) -> bool {
+        let (scenario, SystemProperties { must_fail_over, availability, .. }) = (self.scenario, self.properties);
+        let has_long_outages = scenario.is_sampled && availability == PromisedAvailability::WithMajority;
+        must_fail_over && scenario.nemesis.is_some() && self.output.trace.nodes > 2 && !has_long_outages
+    }
+
     /// Returns `true` if the nodes are external programs that use the node protocol.
     pub(super) fn uses_node_protocol(&self) -> bool {
         self.properties.observability == Observability::NodeProtocol
@@ -81,7 +89,7 @@ pub(super) fn find_reasons(
         planned: script.len(),
         last_planned: script.last().map_or(u32::MAX, |op| op.id),
         last_fault_end_ns: plan.spec.timeline().last_end_ns().unwrap_or(0),
-        needs_two_leaders: scenario.nemesis.is_some() && properties.must_fail_over && output.trace.nodes > 1,
+        needs_two_leaders: input.must_fail_over(),
     };
     reasons.extend(too_few_acks::check(history, &params));
     if properties.consistency != PromisedConsistency::Linearizable && !plan.spec.schedule.all_faults_end() {
@@ -91,7 +99,9 @@ pub(super) fn find_reasons(
     let mut untested = target.cluster.find_untested();
     // An external program reports these itself, under the names of its requests.
     if !input.uses_node_protocol() {
-        untested.extend(too_few_acks::find_unacknowledged_kinds(history));
+        untested.extend(too_few_acks::find_unacknowledged_kinds(history, &|operation| {
+            target.cluster.operation_name(operation)
+        }));
     }
     let untested = untested.into_iter().filter(|_| !is_replay);
     reasons.extend(untested.map(|message| InconclusiveReason::new(UnmetRequirement::Acknowledgements, message)));

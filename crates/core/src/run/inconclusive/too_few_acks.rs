@@ -2,8 +2,9 @@
 
 use super::reason::{InconclusiveReason, UnmetRequirement};
 use crate::history::{History, Operation};
-use crate::kv::{Key, Op};
+use crate::kv::Key;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 
 /// At least one in this many scheduled operations must be acknowledged. The threshold is low because long faults block
 /// clients, so many operations may never be sent.
@@ -82,31 +83,30 @@ pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<Inconclu
 
 /// Describes each kind of operation that was sent but never acknowledged. The checkers see only acknowledged results,
 /// so a system that refuses or ignores one kind would otherwise pass.
-pub(super) fn find_unacknowledged_kinds(history: &History) -> Vec<String> {
-    let mut counts: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
+pub(super) fn find_unacknowledged_kinds(history: &History, name: &dyn Fn(&Operation) -> String) -> Vec<String> {
+    // The first operation of each kind, their number, and whether any was acknowledged.
+    let mut kinds: Vec<(&Operation, usize, bool)> = Vec::new();
     for operation in &history.operations {
-        let kind = match operation.op {
-            Op::Get { .. } => "get",
-            Op::Put { .. } => "put",
-            Op::Delete { .. } => "delete",
-            Op::Cas { .. } => "cas",
-        };
-        let (sent, is_acked) = counts.entry(kind).or_default();
-        *sent += 1;
-        *is_acked |= operation.outcome().is_some();
+        let is_acked = operation.outcome().is_some();
+        match kinds.iter_mut().find(|(first, ..)| discriminant(&first.op) == discriminant(&operation.op)) {
+            Some((_, sent, is_any_acked)) => (*sent, *is_any_acked) = (*sent + 1, *is_any_acked || is_acked),
+            None => kinds.push((operation, 1, is_acked)),
+        }
     }
     // `check` already reports a run without any acknowledgement.
-    let has_acks = counts.values().any(|(_, is_acked)| *is_acked);
-    counts.retain(|kind, (sent, is_acked)| has_acks && !*is_acked && (*kind == "get" || *sent > MAX_UNACKED_UPDATES));
-    let describe = |(kind, (sent, _))| format!("no `{kind}` of the workload was acknowledged ({sent} sent)");
-    counts.into_iter().map(describe).collect()
+    let has_acks = kinds.iter().any(|(.., is_acked)| *is_acked);
+    kinds.retain(|(first, sent, is_acked)| {
+        has_acks && !is_acked && (!first.op.is_write() || *sent > MAX_UNACKED_UPDATES)
+    });
+    let describe = |(first, sent, _)| format!("no `{}` of the workload was acknowledged ({sent} sent)", name(first));
+    kinds.into_iter().map(describe).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::history::{Acknowledger, OperationStatus};
-    use crate::kv::Response;
+    use crate::kv::{Op, Response};
     use crate::trace::HostId;
 
     fn get(key: u32, start_ns: u64, by: Option<(u16, u64)>) -> Operation {
@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn each_kind_of_operation_must_be_acknowledged() {
-        let find = |parts: &[&[Operation]]| find_unacknowledged_kinds(&History { operations: parts.concat() });
+        let name = |operation: &Operation| operation.op.to_string()[..3].to_owned();
+        let find = |parts: &[&[Operation]]| find_unacknowledged_kinds(&History { operations: parts.concat() }, &name);
         let (acked, failed) = (get(1, 0, Some((1, 1))), get(1, 0, None));
         let put = Operation { op: Op::Put { key: Key(1), value: 1 }, ..acked };
         let cas = |operation| Operation { op: Op::Cas { key: Key(1), expected: None, new: 2 }, ..operation };

@@ -76,7 +76,9 @@ pub(super) fn check(
         fault_kind: Some(fault.kind.name().to_owned()),
     };
     let (mut reasons, mut generated) = (Vec::new(), Vec::new());
-    for (index, fault) in faults.iter().enumerate() {
+    let is_background = |fault: &Fault| scenario.is_sampled && scenario.faults.contains(fault);
+    let relevant = Vec::from_iter(faults.iter().enumerate().filter(|(_, fault)| !is_background(fault)));
+    for (index, fault) in relevant.iter().copied() {
         let message = not_fired
             .get(&index)
             .map(|message| format!("{message}: {fault}"))
@@ -84,7 +86,7 @@ pub(super) fn check(
         let list = if scenario.faults.contains(fault) { &mut reasons } else { &mut generated };
         list.extend(message.map(|message| reason(fault, message)));
     }
-    if reasons.len() + generated.len() == faults.len() {
+    if reasons.len() + generated.len() == relevant.len() {
         reasons.extend(generated.into_iter().next());
     }
     // Without a nemesis, a fault is missing from the schedule only if its trigger event never occurred.

@@ -523,8 +523,8 @@ fn passing_test_prints_coverage_summary() {
     let stderr = stderr_with(&[("SCHISM_SEEDS", "2")]);
     let summary = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(summary.contains(": 2 seeds passed. Covered: ") && summary.contains(" leader change ("), "{stderr}");
-    // Other tests in this executable have `sometimes!` and `buggify!` sites.
-    let line_count = stderr.lines().filter(|line| !line.contains("! never reached: ")).count();
+    assert!(summary.contains("a cluster of 1 is left out") && summary.contains("Settings not covered: "), "{stderr}");
+    let line_count = stderr.lines().take_while(|line| !line.contains("Measurement: ")).count();
     assert!(
         line_count <= 4 && summary.contains(" Not covered: two concurrent leaders (use host.record_role)"),
         "{stderr}"

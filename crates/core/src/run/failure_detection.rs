@@ -1,0 +1,60 @@
+//! Decides whether a run has failed before it is over. Restarting a broken system, and waiting for it to recover, would
+//! otherwise take most of the time of a search.
+
+use super::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
+use super::process_failures;
+use super::target_and_checker::RunTarget;
+use crate::check::{SearchBudget, linearizability, lost_write};
+use crate::clients::EndCondition;
+use crate::history::History;
+use crate::sim::{SimOutput, SimProgress, SimulationSpec};
+
+/// The search steps of one evaluation. The final check decides a history that needs more.
+const MAX_STEPS: u64 = 10_000;
+/// The share of the recovery deadline after which the final reads of a failed run are abandoned, as a divisor.
+const RECOVERY_DIVISOR: u64 = 4;
+
+/// Returns the condition that a process, an assertion or a response has failed, or that the history of a key-value store
+/// is not linearizable. The checks of the trace and of other models run only at the end.
+pub(super) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
+    let (spec, cluster, is_key_value) = (plan.spec.clone(), target.cluster.clone(), target.checker.is_none());
+    let quiet_from_ns = spec.quiet_period_start_ns();
+    let reads_until_ns = quiet_from_ns + plan.load.recovery_ms * 1_000_000 / RECOVERY_DIVISOR;
+    let settle_ns = plan.load.recovery_ms * 1_000_000 / RECOVERY_ELECTION_TIMEOUTS;
+    Box::new(move |progress, history| {
+        let is_history_final = || {
+            progress.now_ns >= reads_until_ns
+                || !may_have_lost_write(history, progress.now_ns.saturating_sub(settle_ns))
+        };
+        cluster.invalid_response().is_some()
+            // An assertion on the final state may still come to hold.
+            || progress.now_ns < quiet_from_ns && cluster.failed_assertion().is_some()
+            || has_failed_process(progress, &spec)
+            || is_key_value && !is_linearizable(history) && is_history_final()
+    })
+}
+
+fn has_failed_process(progress: &SimProgress<'_>, spec: &SimulationSpec) -> bool {
+    let output = progress.process_output();
+    if output.panics.is_empty() && output.exits.is_empty() {
+        return output.assertions.failure.is_some();
+    }
+    let spec = SimulationSpec { schedule: output.schedule.clone(), ..spec.clone() };
+    let output = SimOutput { trace: progress.trace(), ..output };
+    output.assertions.failure.is_some()
+        || process_failures::check_panics(&output, &output.panics).is_some()
+        || process_failures::check_exits(&output, &spec).is_some()
+}
+
+fn is_linearizable(history: &History) -> bool {
+    let budget = SearchBudget { steps: MAX_STEPS, ..SearchBudget::default() };
+    linearizability::check(history, budget).is_linearizable() != Some(false)
+}
+
+/// Returns `true` if only later reads can tell whether a write is lost. A lagging replica explains a read that misses it
+/// only if the read is from before `settled_ns`, and nothing since has contradicted that explanation.
+fn may_have_lost_write(history: &History, settled_ns: u64) -> bool {
+    let candidates = lost_write::check(history);
+    let is_recent = candidates.iter().filter_map(|lost| lost.certificate.at_ns).min().is_some_and(|ns| ns > settled_ns);
+    is_recent || candidates.iter().any(|lost| !lost_write::may_be_stale_read(lost, history))
+}

@@ -1,0 +1,107 @@
+//! The scenarios in which a system is measured.
+//!
+//! Each has a reserved seed of the adaptive scenario, so that a violation in it is logged, recorded and reproduced like
+//! any other.
+
+use super::adaptive_sampling::{MIN_TIMEOUT_LATENCIES, outage, timed_fault};
+use super::{ClientBehaviour, Scenario, SiteConfig, SystemProfile};
+use schism_sim::fault::kinds::Crash;
+use schism_sim::fault::sampler::FaultParameterSampler;
+
+/// The seed of [`MeasurementRun::Latency`]. No sweep or replacement gets this far from 0.
+const FIRST_SEED: u64 = 9_000_000_000_000_000_000;
+/// The offset of the seed of the first [`MeasurementRun::Failover`]. Those of the sizes precede it.
+const FAILOVER_OFFSET: u64 = 100;
+/// The timeout of a request while the latency is unknown, in milliseconds.
+const FIRST_TIMEOUT_MS: u64 = 15_000;
+/// The shortest isolation, in milliseconds, and the factor by which each exceeds the previous one.
+const MIN_ISOLATION_MS: u64 = 5000;
+const ISOLATION_GROWTH: u64 = 8;
+/// The downtime of the nodes, in milliseconds.
+const RESTART_MS: u64 = 100;
+/// The number of operations of a run with faults, which determines the resolution. Others have a quarter.
+const OPERATIONS: u32 = 120;
+
+/// A run that measures a system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MeasurementRun {
+    /// The usual cluster, without faults and with long timeouts. The other runs depend on its latency.
+    Latency,
+    /// A cluster of this size, without faults.
+    Size(u16),
+    /// The usual cluster, in which the leader is isolated and all nodes then restart. The number counts the earlier
+    /// isolations, which were too short.
+    Failover(u32),
+}
+
+impl MeasurementRun {
+    /// The runs that measure the failover. The last is only for a system that promises one.
+    pub const FAILOVERS: [MeasurementRun; 3] = [Self::Failover(0), Self::Failover(1), Self::Failover(2)];
+
+    /// Returns the seed that stands for this run.
+    pub fn seed(self) -> u64 {
+        FIRST_SEED
+            + match self {
+                MeasurementRun::Latency => 0,
+                MeasurementRun::Size(nodes) => nodes.into(),
+                MeasurementRun::Failover(number) => FAILOVER_OFFSET + u64::from(number),
+            }
+    }
+
+    /// Returns the run that `seed` stands for, if any.
+    pub fn from_seed(seed: u64, profile: &SystemProfile) -> Option<MeasurementRun> {
+        let sizes = profile.assumptions.nodes.iter().copied().map(MeasurementRun::Size);
+        sizes.chain(MeasurementRun::FAILOVERS).chain([MeasurementRun::Latency]).find(|run| run.seed() == seed)
+    }
+
+    /// Returns the time for which this run isolates the leader, in milliseconds, or `None` if it does not.
+    pub fn isolation_ms(self, profile: &SystemProfile) -> Option<u64> {
+        let MeasurementRun::Failover(number) = self else { return None };
+        let shortest_ms = MIN_ISOLATION_MS.max(5 * MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0));
+        let count = MeasurementRun::FAILOVERS.len() as u32 - u32::from(!profile.promises_failover);
+        let (grown_ms, declared_ms) =
+            (shortest_ms * ISOLATION_GROWTH.pow(number), 2 * profile.election_ms.unwrap_or(0));
+        let is_new = number == 0 || number < count && grown_ms > declared_ms;
+        let applies = is_new && profile.usual_nodes() > 1 && !profile.outage_kinds().is_empty();
+        applies.then_some(grown_ms.max(declared_ms))
+    }
+
+    pub(super) fn scenario(self, base: &Scenario, profile: &SystemProfile) -> Scenario {
+        let mut scenario = Scenario { swarm: None, nemesis: None, enumerate: None, ..base.clone() };
+        (scenario.faults, scenario.coverage, scenario.names, scenario.expect) = Default::default();
+        let nodes = if let MeasurementRun::Size(nodes) = self { nodes } else { profile.usual_nodes() };
+        let (clients, has_faults) = (2 * nodes.max(2), matches!(self, MeasurementRun::Failover(_)));
+        scenario.sites = vec![SiteConfig { nodes, clients, witness: false, standby: false, ..base.sites[0].clone() }];
+        scenario.latency.between.clear();
+
+        let timing = &mut scenario.timing;
+        timing.attempt_timeout_ms = timing.attempt_timeout_ms.max(match self {
+            MeasurementRun::Latency => FIRST_TIMEOUT_MS,
+            _ => MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0),
+        });
+        timing.operation_timeout_ms = timing.operation_timeout_ms.max(2 * timing.attempt_timeout_ms);
+        // A system without a warm-up elects its first leader in this time.
+        let calm_ms = 2 * timing.election_max_ms;
+        let isolation_ms = self.isolation_ms(profile).unwrap_or(0);
+        let calm_ms = if has_faults { calm_ms.max(timing.attempt_timeout_ms).max(isolation_ms / 8) } else { calm_ms };
+        timing.duration_ms = calm_ms + isolation_ms + RESTART_MS;
+        // The isolation must not outlast the limit of `connected_majority`, which is what this run determines.
+        timing.failover_ms = Some(if has_faults { MIN_ISOLATION_MS.max(isolation_ms / 4) } else { calm_ms });
+        // The times are measured even if the faults expose a bug.
+        scenario.is_sampled = !has_faults;
+
+        let workload = &mut scenario.workload;
+        workload.operations = if isolation_ms > 0 { OPERATIONS } else { OPERATIONS / 4 };
+        (workload.start_ms, workload.keys, workload.script) = (calm_ms / 4, 3, Vec::new());
+        workload.clients = ClientBehaviour { pinned: clients.into(), ..ClientBehaviour::default() };
+        if isolation_ms > 0 {
+            let kind = outage(profile.outage_kinds()[0], FaultParameterSampler::leader_target(), false);
+            scenario.faults.push(timed_fault(calm_ms, isolation_ms, kind));
+        }
+        for node in (1..=nodes).filter(|_| has_faults && profile.tolerates("crash")) {
+            let crash = Crash { target: format!("n{node}").as_str().into() };
+            scenario.faults.push(timed_fault(calm_ms + isolation_ms, RESTART_MS, crash));
+        }
+        scenario
+    }
+}
