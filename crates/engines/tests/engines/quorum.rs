@@ -40,6 +40,14 @@ fn with_nemesis(name: &str, kinds: &[&str]) -> Scenario {
 }
 
 #[test]
+fn single_node_runs_without_peers() {
+    let mut scenario = without_cas("concurrent-cas");
+    scenario.sites.truncate(1);
+    (scenario.sites[0].nodes, scenario.names) = (1, Default::default());
+    assert_eq!(run(&scenario, QUORUM, 0, &RunOptions::default()).unwrap().outcome.verdict, Verdict::Pass);
+}
+
+#[test]
 fn reads_and_writes_are_linearizable_without_faults() {
     let scenario = without_cas("concurrent-cas");
     for seed in SeedRange::from_env(5).unwrap().iter() {

@@ -149,7 +149,8 @@ impl QuorumNode {
 
     /// Exchanges the full state with each peer in turn, so that all nodes converge.
     async fn anti_entropy_loop(self: Rc<Self>) {
-        loop {
+        // Without a peer, the loop would never wait.
+        while self.peers().next().is_some() {
             for peer in self.peers() {
                 self.host.sleep(self.config.exchange_interval).await;
                 if self.has_failed.get() {
