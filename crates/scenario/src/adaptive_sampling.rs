@@ -67,9 +67,11 @@ pub(super) fn sample(base: &Scenario, swarm: &SwarmConfig, seed: u64) -> Scenari
     let sampler = FaultParameterSampler::with_stream_name("adaptive", &topology, &ranges, seed);
     let mut adaptive =
         AdaptiveSampler { scenario, swarm, profile, configuration, sampler, failover_ms: 0, outage_end_ms: 0 };
-    adaptive.sample_cluster(profile.nodes_of_seed(seed));
+    adaptive.sample_cluster();
     adaptive.sample_timing();
-    adaptive.sample_long_outage();
+    if profile.has_long_outage(seed) {
+        adaptive.sample_long_outage();
+    }
     adaptive.sample_workload();
     adaptive.sample_faults();
     adaptive.scenario
@@ -119,8 +121,8 @@ impl Scenario {
 }
 
 impl AdaptiveSampler<'_> {
-    fn sample_cluster(&mut self, nodes: u16) {
-        let (swarm, sampler) = (self.swarm, &mut self.sampler);
+    fn sample_cluster(&mut self) {
+        let (nodes, swarm, sampler) = (self.profile.nodes_of(&self.configuration), self.swarm, &mut self.sampler);
         let clients = sampler.log_uniform_in(swarm.clients.map(u64::from)) as u16;
         let fewest_keys = if self.configuration.has(Setting::BurstsOnManyKeys) { swarm.keys[1] / 4 } else { 0 };
         let keys = sampler.log_uniform_in([swarm.keys[0].max(fewest_keys), swarm.keys[1]].map(u64::from)) as u32;
@@ -154,11 +156,8 @@ impl AdaptiveSampler<'_> {
         timing.late_refusal_ms = profile.latency_ms.map(|ms| (LATE_REFUSAL_LATENCIES * ms).max(timing.heartbeat_ms));
     }
 
-    /// Starts the run with an outage after which the other nodes must have served again, if the seed has one.
+    /// Starts the run with an outage after which the other nodes must have served again.
     fn sample_long_outage(&mut self) {
-        if !self.configuration.has_long_outage {
-            return;
-        }
         let kinds = self.profile.outage_kinds();
         // The first seed with an outage must require a failover, so the leader cannot even serve clients.
         let (sampler, nodes) = (&mut self.sampler, self.scenario.topology().node_count);
@@ -184,7 +183,7 @@ impl AdaptiveSampler<'_> {
         let capacity = self.profile.latency_ms.filter(|_| timing.time_scale() > 1).map(|ms| duration_ms / ms);
         workload.operations = operations.min(capacity.unwrap_or(u64::MAX)) as u32;
         workload.start_ms = workload.start_ms.min(duration_ms / 8);
-        let (has_outage, has_cold_keys) = (configuration.has_long_outage, configuration.has(Setting::ColdKeys));
+        let (has_outage, has_cold_keys) = (self.outage_end_ms > 0, configuration.has(Setting::ColdKeys));
         workload.get *= if has_outage { 1 } else { sampler.choose(&[1, 1, 2, 4]) };
         workload.delete *= u32::from(has_cold_keys);
         workload.cas *= sampler.choose(&[0, 1, 1, 4]);

@@ -379,6 +379,13 @@ pub struct KnownFailure {
     pub because: String,
 }
 
+impl KnownFailure {
+    /// Returns `true` if this failure excuses `symptom`. One with an empty symptom excuses nothing.
+    pub fn matches(&self, symptom: &str) -> bool {
+        !self.symptom.is_empty() && symptom.starts_with(&self.symptom)
+    }
+}
+
 /// The safety verdict that a scenario expects of a system.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -4,7 +4,7 @@
 //! therefore a *covering array* of strength two: any two settings of different dimensions occur together in some seed
 //! (Kuhn, Wallace and Gallo, "Software Fault Interactions and Implications for Software Testing", IEEE TSE 2004).
 
-use super::SystemProfile;
+use super::{MeasurementRun, SystemProfile};
 use rand::seq::{IndexedRandom, SliceRandom};
 use schism_trace::rng::{self, RngStream};
 use std::collections::BTreeSet;
@@ -67,8 +67,6 @@ pub enum Setting {
 pub(super) struct SeedConfiguration {
     /// One setting of each dimension. The first is the size.
     settings: Vec<Setting>,
-    /// Whether the run starts with an outage of one node that outlasts the limit of `connected_majority`.
-    pub has_long_outage: bool,
 }
 
 impl SeedConfiguration {
@@ -97,14 +95,21 @@ impl SystemProfile {
         dimensions
     }
 
-    /// Returns `true` if `seed` has a long outage. These come early, because a search needs one to pass.
+    /// Returns `true` if `seed` starts with an outage of one node that outlasts the limit of `connected_majority`. These
+    /// seeds come early, because a search needs one to pass.
     pub fn has_long_outage(&self, seed: u64) -> bool {
-        seed % AS_WRITTEN_INTERVAL == 1 && self.property_of_long_outages().is_some()
+        seed % AS_WRITTEN_INTERVAL == 1
+            && self.property_of_long_outages().is_some()
+            && MeasurementRun::from_seed(seed, self).is_none()
     }
 
     /// Returns the size of the cluster of `seed`.
     pub fn nodes_of_seed(&self, seed: u64) -> u16 {
-        match self.configuration(seed).settings[0] {
+        self.nodes_of(&self.configuration(seed))
+    }
+
+    pub(super) fn nodes_of(&self, configuration: &SeedConfiguration) -> u16 {
+        match configuration.settings[0] {
             Setting::Nodes(nodes) if self.works_with(nodes) => nodes,
             _ => self.usual_nodes(),
         }
@@ -138,8 +143,7 @@ impl SystemProfile {
             array.rows.push(row);
         }
         array.repair(&dimensions, &mut stream);
-        let settings = rows.swap_remove((seed % BLOCK_SEEDS) as usize);
-        SeedConfiguration { settings, has_long_outage: self.has_long_outage(seed) }
+        SeedConfiguration { settings: rows.swap_remove((seed % BLOCK_SEEDS) as usize) }
     }
 }
 
@@ -207,7 +211,7 @@ impl SettingCoverage {
     /// Adds a seed that has run.
     pub fn add(&mut self, profile: &SystemProfile, seed: u64) {
         let is_sampled =
-            super::MeasurementRun::from_seed(seed, profile).is_none() && !seed.is_multiple_of(AS_WRITTEN_INTERVAL);
+            MeasurementRun::from_seed(seed, profile).is_none() && !seed.is_multiple_of(AS_WRITTEN_INTERVAL);
         if is_sampled && !self.missing.is_empty() {
             let configuration = profile.configuration(seed);
             self.missing.retain(|pair| !pair.iter().all(|setting| configuration.has(*setting)));
@@ -228,6 +232,14 @@ impl SettingCoverage {
 mod tests {
     use super::*;
     use schism_trace::FaultAssumptions;
+
+    #[test]
+    fn measurement_is_not_taken_for_a_seed_with_a_long_outage() {
+        let assumptions = FaultAssumptions { nodes: vec![3, 1], ..FaultAssumptions::default() };
+        let profile = SystemProfile { assumptions, promises_failover: true, ..SystemProfile::default() };
+        let seeds = [1, 2, 11, MeasurementRun::Size(1).seed()];
+        assert_eq!(seeds.map(|seed| profile.has_long_outage(seed)), [true, false, true, false]);
+    }
 
     #[test]
     fn each_block_of_seeds_covers_all_pairs_and_part_of_one_does_not() {

@@ -163,9 +163,10 @@ impl Client {
                 && shared.recovery.has_served(&shared.attempts)
             {
                 shared.record_progress(self.host.scenario_ns());
-                if let Some(key) = self.read_every_key(node, self.host.scenario_ns() + shared.recovery_ns.get()).await {
-                    let text = shared.cluster.describe_operation(u32::MAX, Op::Get { key }, None);
-                    let read = text.map_or_else(|| format!("read of {key}"), |text| text.request);
+                let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
+                if let Some(Operation { id, op, .. }) = self.read_every_key(node, deadline_ns).await {
+                    let text = shared.cluster.describe_operation(id, op, None);
+                    let read = text.map_or_else(|| format!("read of {}", op.key()), |text| text.request);
                     shared.recovery.record_failure(node, format!("no {read} that is sent to it succeeds"));
                 }
                 return shared.record_progress(self.host.scenario_ns());
@@ -178,8 +179,8 @@ impl Client {
         }
     }
 
-    /// Reads every key through `node`, and drains it if reads consume values. Returns the key at which that failed.
-    async fn read_every_key(&mut self, node: HostId, deadline_ns: u64) -> Option<Key> {
+    /// Reads every key through `node`, and drains it if reads consume values. Returns the read that failed, if any.
+    async fn read_every_key(&mut self, node: HostId, deadline_ns: u64) -> Option<Operation> {
         let (all_nodes, mut unread) = (self.nodes.clone(), None);
         // Eventually consistent replicas can differ, so a retry at another node is no substitute.
         let replica = self.shared.compares_final_reads.then_some(node);
@@ -191,8 +192,9 @@ impl Client {
             // A queue that returns more items than were ever written is broken, and may never become empty.
             let max_items = if self.shared.properties.reads_consume { self.shared.max_writes } else { 0 };
             for _ in 0..=max_items {
-                let Some(response) = self.read(key, replica, deadline_ns).await else {
-                    unread = Some(key);
+                let read = self.read(key, replica, deadline_ns).await;
+                let Some(response) = read.outcome() else {
+                    unread = Some(read);
                     break 'keys;
                 };
                 self.shared.record_progress(self.host.scenario_ns());
@@ -205,12 +207,12 @@ impl Client {
         unread
     }
 
-    /// Repeats a get until it is acknowledged, or until `deadline_ns`.
-    async fn read(&mut self, key: Key, replica: Option<HostId>, deadline_ns: u64) -> Option<Response> {
+    /// Repeats a get until it is acknowledged, or until `deadline_ns`. Returns the last one.
+    async fn read(&mut self, key: Key, replica: Option<HostId>, deadline_ns: u64) -> Operation {
         loop {
-            let response = self.probe(Op::Get { key }, replica).await.outcome();
-            if response.is_some() || self.host.scenario_ns() >= deadline_ns {
-                return response;
+            let read = self.probe(Op::Get { key }, replica).await;
+            if read.outcome().is_some() || self.host.scenario_ns() >= deadline_ns {
+                return read;
             }
         }
     }

@@ -76,8 +76,8 @@ pub struct ClientReport {
     pub recovery_ns: u64,
 }
 
-/// A condition that ends a run. It gets the simulation and the history so far.
-pub type EndCondition = Box<dyn Fn(&SimProgress<'_>, &History) -> bool>;
+/// A condition that ends a run. It gets the simulation and the history so far, and [`ClientReport::recovery_ns`].
+pub type EndCondition = Box<dyn Fn(&SimProgress<'_>, &History, u64) -> bool>;
 
 /// A point at which a run stops so that its nodes can be inspected.
 pub struct Breakpoint {
@@ -359,7 +359,8 @@ impl SimWorkload for ClusterSimulation {
         if self.next_evaluation.get().is_some_and(|(next, next_ns)| count >= next || now_ns >= next_ns) {
             // Each evaluation reads the whole run, so growing intervals keep the total time linear.
             let next = (count + step.max(count / 4), now_ns + step_ns.max(now_ns / 8));
-            self.next_evaluation.set((!condition(progress, &self.shared.history())).then_some(next));
+            let is_met = condition(progress, &self.shared.history(), self.shared.recovery_ns.get());
+            self.next_evaluation.set((!is_met).then_some(next));
         }
         self.next_evaluation.get().is_none()
     }

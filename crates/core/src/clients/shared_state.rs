@@ -79,6 +79,7 @@ impl SharedClientState {
             PromisedConsistency::Eventual { .. } | PromisedConsistency::Linearizable => None,
         };
         let final_reads_from_ns = quiet_from_ns + convergence_ns.unwrap_or(0);
+        let failover = load.failover_ms.map(Duration::from_millis).or(properties.election_timeout);
         let first_id = |client: u32| Cell::new(load.first_free_id() + client * IDS_PER_CLIENT);
         SharedClientState {
             cluster,
@@ -96,10 +97,7 @@ impl SharedClientState {
             final_reads_from_ns,
             recovery_ns: Cell::new(recovery_ns),
             warm_up_ns: Cell::new(0),
-            failover_ns: match load.failover_ms {
-                0 => properties.election_timeout.unwrap_or_default().as_nanos() as u64,
-                ms => ms * 1_000_000,
-            },
+            failover_ns: failover.unwrap_or_default().as_nanos() as u64,
             progress_ns: Cell::new(final_reads_from_ns + recovery_ns),
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
             operation_timeout: Duration::from_millis(load.operation_timeout_ms),

@@ -26,9 +26,9 @@ pub struct ClientLoadConfig {
     /// The maximum interval between reads by the stale-read probe, which runs on the leader's host, in milliseconds.
     /// `None` disables the probe.
     pub leader_read_interval_ms: Option<u64>,
-    /// The time that the system takes to replace its leader in milliseconds, or 0 if the scenario does not say. It limits
-    /// the back-off between retries.
-    pub failover_ms: u64,
+    /// The time that the system takes to replace its leader in milliseconds, if the scenario says. It limits the back-off
+    /// between retries.
+    pub failover_ms: Option<u64>,
     /// The time after the last fault within which all clients must be served and all replicas must converge, in
     /// milliseconds.
     pub recovery_ms: u64,

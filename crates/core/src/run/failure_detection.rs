@@ -19,9 +19,9 @@ const RECOVERY_DIVISOR: u64 = 4;
 pub(super) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
     let (spec, cluster, is_key_value) = (plan.spec.clone(), target.cluster.clone(), target.checker.is_none());
     let quiet_from_ns = spec.quiet_period_start_ns();
-    let reads_until_ns = quiet_from_ns + plan.load.recovery_ms * 1_000_000 / RECOVERY_DIVISOR;
-    let settle_ns = plan.load.recovery_ms * 1_000_000 / RECOVERY_ELECTION_TIMEOUTS;
-    Box::new(move |progress, history| {
+    Box::new(move |progress, history, recovery_ns| {
+        let reads_until_ns = quiet_from_ns + recovery_ns / RECOVERY_DIVISOR;
+        let settle_ns = recovery_ns / RECOVERY_ELECTION_TIMEOUTS;
         let is_history_final = || {
             progress.now_ns >= reads_until_ns
                 || !may_have_lost_write(history, progress.now_ns.saturating_sub(settle_ns))

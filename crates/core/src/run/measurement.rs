@@ -44,9 +44,8 @@ pub fn with_profile<E: ToString>(
     };
     let first = measure(&profile, MeasurementRun::Latency)?;
     let SystemProfile { latency_ms, syncs, records_log, .. } = first.profile;
-    // A program may sync too rarely for a short run to show it.
-    profile =
-        SystemProfile { latency_ms, syncs: syncs || cluster.properties().capabilities.disks, records_log, ..profile };
+    profile = SystemProfile { latency_ms, records_log, ..profile };
+    profile.syncs |= syncs;
     profile.failed_measurements.extend(first.violation.map(|_| MeasurementRun::Latency.seed()));
     if !first.has_served {
         return Ok(scenario.clone().with_profile(Some(profile)));
@@ -62,9 +61,8 @@ pub fn with_profile<E: ToString>(
         }
     }
     let mut sizes = profile.assumptions.nodes[1..].to_vec();
-    sizes.retain(|nodes| {
-        scenario.enumerate.is_none() && only_seed.is_none_or(|seed| profile.nodes_of_seed(seed) == *nodes)
-    });
+    let only_size = only_seed.map(|seed| profile.nodes_of_seed(seed));
+    sizes.retain(|nodes| scenario.enumerate.is_none() && only_size.is_none_or(|only| only == *nodes));
     // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
     let has_own_sizes = cluster.assumptions().nodes != FaultAssumptions::default().nodes;
     for nodes in sizes {
@@ -107,6 +105,8 @@ fn declared_profile(scenario: &Scenario, swarm: &SwarmConfig, cluster: &dyn Clus
         assumptions,
         election_ms: properties.election_timeout.map(|timeout| timeout.as_millis() as u64),
         promises_failover: properties.availability == PromisedAvailability::WithMajority,
+        // A program may sync too rarely for a short run to show it.
+        syncs: properties.capabilities.disks,
         ..SystemProfile::default()
     })
 }

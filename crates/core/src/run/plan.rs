@@ -55,7 +55,7 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         operation_timeout_ms: timing.operation_timeout_ms,
         late_refusal_ms: timing.late_refusal_ms,
         leader_read_interval_ms: scenario.workload.reads_at_leaders.then_some(timing.heartbeat_ms),
-        failover_ms: timing.failover_ms.unwrap_or(0),
+        failover_ms: timing.failover_ms,
         recovery_ms: RECOVERY_ELECTION_TIMEOUTS * election_ms + attempts_ms,
     };
     // An explicit run lists the faults that its patterns injected.

@@ -192,3 +192,18 @@ pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) 
         Some(Violation { check: CheckName::Liveness, certificate })
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn symptom_of_an_exit_is_its_last_line_of_output_without_numbers() {
+        let symptom = |line: &str| {
+            process_violation(HostId(1), 0, String::new(), &format!("its last output:\nstarting\n{line}")).symptom()
+        };
+        assert_eq!(symptom("12:01 record 7 is invalid"), "panic: record is invalid");
+        assert_eq!(symptom("12:09 record 31 is invalid"), "panic: record is invalid");
+        assert_eq!(symptom("12:01 file 7 is missing"), "panic: file is missing");
+    }
+}

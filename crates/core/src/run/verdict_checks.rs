@@ -46,10 +46,12 @@ pub fn check_run(
     let coverage = input.count_coverage_points();
     let mut reasons = if clients.has_ended_early {
         let ended = check::format_seconds(output.ended_ns);
-        let message = format!("recovery was not checked, because the run ended early, at {ended}");
-        let model = (!results.is_model_checked).then(|| input.model_property());
-        let unchecked = model.into_iter().chain([CheckName::Liveness]).map(UnmetRequirement::Evidence);
-        unchecked.map(|requirement| InconclusiveReason::new(requirement, message.clone())).collect()
+        let reason = |(subject, check)| {
+            let message = format!("{subject} was not checked, because the run ended early, at {ended}");
+            InconclusiveReason::new(UnmetRequirement::Evidence(check), message)
+        };
+        let model = (!results.is_model_checked).then(|| ("the history", input.model_property()));
+        model.into_iter().chain([("recovery", CheckName::Liveness)]).map(reason).collect()
     } else {
         inconclusive::find_reasons(&input, results.is_model_checked, &coverage)
     };

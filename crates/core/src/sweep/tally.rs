@@ -45,7 +45,7 @@ pub struct TallyRule {
 impl TallyRule {
     /// Returns the known failure that has `symptom`, if there is one.
     pub fn find_known(&self, symptom: &str) -> Option<&KnownFailure> {
-        self.known_failures.iter().find(|known| symptom.starts_with(&known.symptom))
+        self.known_failures.iter().find(|known| known.matches(symptom))
     }
 
     /// Returns the seeds that must run in addition to the requested ones, because they failed as measurements.
@@ -338,7 +338,8 @@ mod tests {
 
     #[test]
     fn known_failure_excuses_only_its_own_symptom() {
-        let known_failures = vec![KnownFailure { symptom: "panic: torn".into(), because: "Reported.".into() }];
+        let known = |symptom: &str| KnownFailure { symptom: symptom.into(), because: "Reported.".into() };
+        let known_failures = vec![known("panic: torn"), known("")];
         let verdict = |seeds: &[&[&str]]| {
             let mut tally = SeedTally::new(TallyRule { known_failures: known_failures.clone(), ..rule(true, 0) });
             for (seed, symptoms) in (0..).zip(seeds) {

@@ -160,7 +160,7 @@ impl TrialRunner<'_> {
         let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());
         let (limits, is_store, is_required) =
             (self.limits.clone(), self.service == NodeService::LinKv, scenario.requires_raft_state);
-        let has_failed = move |progress: &SimProgress<'_>, history: &History| {
+        let has_failed = move |progress: &SimProgress<'_>, history: &History, _| {
             let trace = &progress.trace();
             limits.find_excess(trace, progress.sim_state.bytes_between_nodes()).is_some()
                 || check_reported(trace, is_store.then_some(history), is_required).is_some()

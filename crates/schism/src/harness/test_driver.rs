@@ -173,8 +173,8 @@ impl TestDriver {
         if let Some(summary) = tally.describe_missing_evidence().filter(|_| !self.settings().allows_inconclusive()) {
             return Err(TestFailure::Inconclusive { summary, example: None });
         }
-        for KnownFailure { symptom, because } in &tally.rule.known_failures {
-            let has_symptom = |report: &&SeedReport| report.symptoms.iter().any(|own| own.starts_with(symptom));
+        for known @ KnownFailure { symptom, because } in &tally.rule.known_failures {
+            let has_symptom = |report: &&SeedReport| report.symptoms.iter().any(|own| known.matches(own));
             let count = problems.values().map(|(report, _)| report).filter(has_symptom).count();
             notes.push(format!("Known failure `{symptom}` in {count} of {} seeds: {because}", tally.seeds));
         }

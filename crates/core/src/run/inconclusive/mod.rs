@@ -56,12 +56,13 @@ impl CheckInput<'_> {
         &script[..script.partition_point(|op| first.is_none_or(|fault| op.at_us < fault.at_ms * 1000))]
     }
 
-    /// Returns `true` if the run is conclusive only with a change of leader. A search that has seeds with a long outage
-    /// does not need one in each seed, and two nodes cannot replace their leader.
+    /// Returns `true` if the run is conclusive only with a change of leader. A seed of a search needs none if other seeds
+    /// have a long outage, or if the search gave it two nodes, of which one is no majority.
     fn must_fail_over(&self) -> bool {
         let (scenario, SystemProperties { must_fail_over, availability, .. }) = (self.scenario, self.properties);
-        let has_long_outages = scenario.is_sampled && availability == PromisedAvailability::WithMajority;
-        must_fail_over && scenario.nemesis.is_some() && self.output.trace.nodes > 2 && !has_long_outages
+        let nodes = self.output.trace.nodes;
+        let is_exempt = scenario.is_sampled && (availability == PromisedAvailability::WithMajority || nodes == 2);
+        must_fail_over && scenario.nemesis.is_some() && nodes > 1 && !is_exempt
     }
 
     /// Returns `true` if the nodes are external programs that use the node protocol.

@@ -4,7 +4,7 @@
 //! A majority elects one leader. The leader acknowledges a write once a majority has stored it. It serves a read once a
 //! majority has confirmed its leadership, or under a lease.
 
-use super::{read_frame, run, write_frame};
+use super::{failure_output, read_frame, run, write_frame};
 use schism::kv::Command;
 use schism::prelude::*;
 use schism::run::{RunOptions, Verdict, run_target};
@@ -43,6 +43,7 @@ pub(crate) enum Variant {
 /// The store: the node state that survives restarts, and the clients' idle connections.
 pub(crate) struct ReplicatedStore {
     variant: Variant,
+    known_failures: Vec<KnownFailure>,
     nodes: Mutex<BTreeMap<String, Arc<Mutex<Node>>>>,
     idle: Mutex<BTreeMap<(HostId, String), Vec<Stream>>>,
 }
@@ -375,7 +376,7 @@ impl Process {
 
 impl ReplicatedStore {
     pub(crate) fn new(variant: Variant) -> ReplicatedStore {
-        ReplicatedStore { variant, nodes: Mutex::default(), idle: Mutex::default() }
+        ReplicatedStore { variant, known_failures: Vec::new(), nodes: Mutex::default(), idle: Mutex::default() }
     }
 }
 
@@ -462,6 +463,10 @@ impl Service for ReplicatedStore {
     fn is_idempotent(&self, _op: &Op) -> bool {
         true
     }
+
+    fn known_failures(&self) -> Vec<KnownFailure> {
+        self.known_failures.clone()
+    }
 }
 
 #[schism::test(isolation = "thread")]
@@ -530,4 +535,24 @@ fn passing_test_prints_coverage_summary() {
         "{stderr}"
     );
     assert_eq!(stderr_with(&[("SCHISM_SEED", "1")]), "", "a single-seed run should print no summary");
+}
+
+#[schism::test(isolation = "thread", seeds = 4)]
+#[ignore = "run as a subprocess by another test, which names the known symptom"]
+fn store_with_known_failure() -> ReplicatedStore {
+    let known = std::env::var("KNOWN_SYMPTOM").map(|symptom| KnownFailure { symptom, because: "Reported.".into() });
+    ReplicatedStore { known_failures: Vec::from_iter(known), ..ReplicatedStore::new(Variant::UnconfirmedReads) }
+}
+
+#[test]
+fn known_failure_is_counted_and_any_other_fails_the_test() {
+    let name = "replicated_store::store_with_known_failure";
+    let output = run(name, &[("KNOWN_SYMPTOM", "linearizability: inconsistent read")]);
+    let notes = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        output.status.success() && notes.contains("seeds: Reported.") && !notes.contains("` in 0 of"),
+        "{output:?}"
+    );
+    let lines = failure_output(name, &[("KNOWN_SYMPTOM", "lost_write"), ("SCHISM_SHRINK", "0")]);
+    assert!(lines[0].ends_with("linearizability"), "{lines:#?}");
 }
