@@ -22,7 +22,7 @@ const FUZZ_TIME_LIMIT: Duration = Duration::from_secs(300);
 pub(crate) struct SweepLimits {
     /// Seeds to run: a range such as 0..500, or a number of seeds starting at 0 [default: 100, one for each schedule
     /// with --enumerate, or else unbounded with --time-limit or --max-failures].
-    #[arg(long, env = SEEDS_ENV_VAR)]
+    #[arg(long, alias = "runs", env = SEEDS_ENV_VAR)]
     seeds: Option<SeedRange>,
     /// Start at this seed instead of 0, so that an unbounded sweep does not repeat an earlier one.
     #[arg(long, value_name = "SEED", conflicts_with = "seeds", value_parser = parse_seed)]

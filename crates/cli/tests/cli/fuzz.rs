@@ -21,6 +21,7 @@ fn search_starts_at_its_first_seed_and_stops_at_a_limit() {
     let dir = TestDir::new();
     let output = dir.run("fuzz small.toml --system dual-primary --first-seed 70 --until-failure --jobs 1");
     assert!(output.code == 1 && output.out.starts_with("seed 70: "), "{}{}", output.out, output.err);
+    assert_eq!(dir.run("fuzz brief.toml --system dual-primary --runs 2 --format json").last()["seeds"], 2);
     assert_eq!(dir.run("fuzz small.toml --time-limit 0s --jobs 1 --first-seed 0xffffffffffffffff").err, "");
 }
 

@@ -135,7 +135,7 @@ fn every_symptom_prints_a_replay_command() {
     let output = dir.run("sweep brief.toml --seeds 2 --system dual-primary");
     assert_eq!(output.code, 1, "{}", output.out);
     let replays: Vec<&str> = output.out.lines().filter_map(|line| line.trim().strip_prefix("schism ")).collect();
-    assert!(replays.len() >= 2, "{}", output.out);
+    assert_eq!(replays.len(), 4, "each seed has a new symptom, and so is also in the summary: {}", output.out);
     for replay in replays {
         let replayed = dir.run(replay);
         assert_eq!(replayed.code, 1, "{replay}: {}{}", replayed.out, replayed.err);
