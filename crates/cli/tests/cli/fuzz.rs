@@ -60,3 +60,15 @@ fn random_sequences_change_a_run_and_the_printed_command_repeats_it() {
     let refused = dir.run("fuzz recorded.toml --random-sequences");
     assert!(refused.code == 64 && refused.err.contains("it is a recording"), "{}", refused.err);
 }
+
+#[test]
+fn comparison_shows_nothing_of_a_system_after_its_early_end() {
+    let dir = TestDir::new();
+    let text = dir.run("compare service --seed 7 --html page.html").out;
+    let rows = |label: &str| Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix(label)).map(str::trim));
+    let ended = rows("ended early, having failed");
+    assert!(ended[0].starts_with("no ") && ended[0].contains(" at "), "{text}");
+    assert!(rows(" n1 east")[1].len() < rows(" n1 east")[0].len() / 2, "{text}");
+    assert_eq!(rows("  east (4 nodes)")[0].matches("100 %").count(), 2, "{text}");
+    assert_eq!(dir.read("page.html").matches("The run ended early, at ").count(), 1);
+}

@@ -147,12 +147,16 @@ for (const viewport of SCREENS) {
 }
 
 testWithEngine("native", "a fork keeps the faults of fault patterns", async (engine) => {
-  const { page, context, errors } = await start(engine, { hash: "#run=service&seed=7&t=8" });
-  assert.ok((await page.locator("#faults li").count()) > 2, "the list includes the faults of patterns");
-  await triggerRun(page, () => page.click("#crash-leader"));
-  assert.match(await page.locator("#partings").textContent(), /^raft: both runs have the same \d+ events until 8 s\. dual-primary: .* until 8 s/);
-  assert.deepEqual(errors, []);
-  await context.close();
+  // Dual-primary has failed by 8 s, which ends its run.
+  for (const [seconds, dualPrimaryUntil] of [[4, "4 s"], [8, "they end"]]) {
+    const { page, context, errors } = await start(engine, { hash: `#run=service&seed=7&t=${seconds}` });
+    assert.ok((await page.locator("#faults li").count()) > 2, "the list includes the faults of patterns");
+    await triggerRun(page, () => page.click("#crash-leader"));
+    const expected = `^raft: both runs have the same \\d+ events until ${seconds} s\\. dual-primary: .* until ${dualPrimaryUntil}\\.`;
+    assert.match(await page.locator("#partings").textContent(), new RegExp(expected));
+    assert.deepEqual(errors, []);
+    await context.close();
+  }
 });
 
 testWithEngine("wasm", "playback starts after the prediction and stops at the end of the sale", async (engine) => {

@@ -92,6 +92,12 @@ impl Table<'_> {
     fn add_summary(&mut self) {
         self.add_row("", |run| Cell(run.outcome.system.clone(), Some(Highlight::Strong)));
         self.add_row("verdict", verdict_cell);
+        if self.runs.iter().any(|run| run.outcome.ended_early) {
+            self.add_row("ended early, having failed", |run| match run.outcome.to_recorded_verdict().ended_early_ms {
+                Some(ms) => Cell::plain(format!("at {}", format_short_seconds(ms))),
+                None => Cell::plain("no"),
+            });
+        }
         self.add_row("linearizable", |run| property_cell(run, CheckName::Linearizability));
         self.add_store_row("two leaders serving writes", two_writers_cell);
         self.add_store_row("acknowledged writes lost", |run| {

@@ -122,9 +122,11 @@ fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec
     let tenures = tenures(&run.trace);
     let shards: BTreeSet<KeyScope> = tenures.iter().map(|tenure| tenure.scope).collect();
     let (mut rows, mut used) = (Vec::new(), BTreeSet::new());
+    let early_end = run.trace.events.last().filter(|_| run.outcome.ended_early);
+    let last_column = scale.column(early_end.map_or(scale.end_ns, |event| event.t_ns));
     for node in run.trace.node_ids() {
-        let cells = node_cells(run, node, &tenures, &shards, scale);
-        used.extend(cells);
+        let cells = &node_cells(run, node, &tenures, &shards, scale)[..=last_column];
+        used.extend(cells.iter().copied());
         let mut row = fit_label(&format!(" {} {}", run.trace.name(node), site_of(run, node)));
         for same in cells.chunk_by(|a, b| a == b) {
             let highlight = match same[0] {

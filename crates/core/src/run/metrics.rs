@@ -66,7 +66,16 @@ fn count_delivery(delivery_counts: &mut [Vec<u8>], message: MessageId) -> u8 {
 /// An operation is *offered* in the period for which it was scheduled, even if its client was too busy to send it. Its
 /// deadline is the scheduled time plus the operation timeout. The offered operations and their deadlines are therefore
 /// the same for every system. A system that blocks a request scores the same as one that refuses it.
-pub(crate) fn availability(scenario: &Scenario, plan: &RunPlan, history: &History) -> Vec<SiteAvailability> {
+///
+/// In a run that ended early, at `ended_early_ns`, the periods end by then, and an operation that could still have been
+/// served in time is not offered.
+pub(crate) fn availability(
+    scenario: &Scenario,
+    plan: &RunPlan,
+    history: &History,
+    ended_early_ns: Option<u64>,
+) -> Vec<SiteAvailability> {
+    let observed_ns = ended_early_ns.unwrap_or(u64::MAX);
     let (end_ns, timeline) = (plan.spec.duration_ms * 1_000_000, plan.spec.timeline());
     let mut periods = vec![("run", 0, None)];
     if let Some(first_ns) = timeline.first_start_ns() {
@@ -93,18 +102,19 @@ pub(crate) fn availability(scenario: &Scenario, plan: &RunPlan, history: &Histor
             let mut served = OperationCounts::default();
             for op in offered {
                 let deadline_ns = op.at_us * 1000 + plan.load.operation_timeout_ms * 1_000_000;
-                served.offered += 1;
                 *match acked_ns.get(&op.id) {
                     Some(ns) if *ns <= deadline_ns.min(window.end) => &mut served.served_in_time,
                     Some(_) => &mut served.late,
+                    None if deadline_ns > observed_ns => continue,
                     None => &mut served.unserved,
                 } += 1;
+                served.offered += 1;
             }
             rows.push(SiteAvailability {
                 site: spec.name.clone(),
                 during: (*during).to_owned(),
-                from_ms: from_ns / 1_000_000,
-                until_ms: until_ns.unwrap_or(end_ns) / 1_000_000,
+                from_ms: observed_ns.min(*from_ns) / 1_000_000,
+                until_ms: observed_ns.min(until_ns.unwrap_or(end_ns)) / 1_000_000,
                 served,
             });
         }
@@ -117,6 +127,18 @@ mod tests {
     use super::*;
     use crate::history::{Operation, OperationStatus};
     use crate::kv::Response;
+
+    #[test]
+    fn operations_after_an_early_end_are_not_offered() {
+        let scenario = crate::scenario::load("split-brain").unwrap();
+        let (plan, ended_ms) = (crate::run::build_plan(&scenario, 7), 8000);
+        let rows = availability(&scenario, &plan, &History::default(), Some(ended_ms * 1_000_000));
+        let expired =
+            plan.load.script.iter().filter(|op| op.at_us <= (ended_ms - plan.load.operation_timeout_ms) * 1000);
+        let offered: u64 = rows.iter().filter(|row| row.during == "run").map(|row| row.served.offered).sum();
+        assert!(offered > 0 && offered == expired.count() as u64, "{offered}");
+        assert!(rows.iter().all(|row| row.from_ms <= row.until_ms && row.until_ms == ended_ms), "{rows:?}");
+    }
 
     #[test]
     fn offered_operations_are_in_time_late_or_unserved() {
@@ -137,7 +159,7 @@ mod tests {
                 .operations
                 .push(Operation { client: op.client, ..Operation::new(op.id, op.op, planned_ns..end_ns, status) });
         }
-        let rows = availability(&scenario, &plan, &history);
+        let rows = availability(&scenario, &plan, &history, None);
         let sum = |during: &str| {
             let mut all = OperationCounts::default();
             rows.iter().filter(|row| row.during == during).for_each(|row| all += row.served);

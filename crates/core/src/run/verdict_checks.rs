@@ -356,6 +356,7 @@ impl CheckInput<'_> {
         let explained = self.output.exits.iter().filter(|exit| process_failures::is_explained(self.output, spec, exit));
         let mut counters = metrics::count_events(trace, &spec.schedule);
         counters.crashes = counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]);
+        let ended_early_ns = self.clients.has_ended_early.then_some(self.output.ended_ns);
         let scripted = self.scripted_history();
         let count = |predicate: fn(&OperationStatus) -> bool| {
             scripted.operations.iter().filter(|operation| predicate(&operation.status)).count() as u64
@@ -407,7 +408,7 @@ impl CheckInput<'_> {
             leader_overlap_s: check::leader_tenures::total_duration_ns(&overlaps) as f64 / 1e9,
             two_writers_s: check::leader_tenures::concurrent_writers_ns(&overlaps, history) as f64 / 1e9,
             acks_by_node: check::leader_tenures::acks_by_node(&scripted, trace),
-            availability: metrics::availability(self.scenario, self.plan, history),
+            availability: metrics::availability(self.scenario, self.plan, history, ended_early_ns),
             recovered_ms,
             outages: write_outages::measure_outages(&spec.schedule, trace, history),
             simulated_s: self.output.ended_ns as f64 / 1e9,

@@ -351,7 +351,10 @@ const runTitle = (runConfig) => (runConfig.fork ? `Your run, changed at ${format
 /** Describes, for each system, how long two runs are identical. */
 const describeCommonPrefixes = (before, after) => after.map((run, index) => {
   const shared = before[index]?.system === run.system ? commonEventPrefix(before[index], run) : null;
-  return shared ? `${run.system}: both runs have the same ${shared.events} events until ${formatShortSeconds(shared.until)}. ` : "";
+  if (!shared) return "";
+  // A run that has failed can end before the change.
+  const until = Number.isFinite(shared.until) ? formatShortSeconds(shared.until) : "they end";
+  return `${run.system}: both runs have the same ${shared.events} events until ${until}. `;
 }).join("");
 
 /** Loads a configuration into the form. */

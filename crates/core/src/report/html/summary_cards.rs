@@ -77,7 +77,7 @@ fn render_card(run: &CompletedRun) -> String {
          <span class=\"digest\">digest <code title=\"{digest}\">{short}</code></span></h2>\
          <p class=\"sentence\">{explanation}</p>{availability}{because}{witness}{more}{properties}</section>",
         system = escape_html(&outcome.system),
-        explanation = escape_html(&summarize(outcome)),
+        explanation = escape_html(&(summarize(outcome) + &describe_early_end(outcome))),
         more = render_other_certificates(run),
         properties = render_properties(outcome),
         digest = outcome.digest,
@@ -129,6 +129,12 @@ fn summarize(outcome: &RunOutcome) -> String {
         }
         Verdict::Violation => format!("Violated checks: {}.", outcome.failed_checks().join(", ").replace('_', " ")),
     }
+}
+
+/// Returns a sentence, after a space, if the run ended early.
+fn describe_early_end(outcome: &RunOutcome) -> String {
+    let ended = outcome.to_recorded_verdict().ended_early_ms.map(availability::format_short_seconds);
+    ended.map_or(String::new(), |time| format!(" The run ended early, at {time}."))
 }
 
 /// Describes the availability at each site, and in the whole run.
