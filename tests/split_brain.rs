@@ -75,7 +75,7 @@ prop_compose! {
         attempt_timeout_ms in select(&[100, 100, 1000][..]),
         faults in 0..=10u32,
         has_many_reconfigurations in prop::bool::weighted(0.25),
-        mut patterns in vec(prop_oneof![select(FaultPattern::VARIANTS), select(DIVERGENT_LOGS)], 0..=3),
+        mut patterns in vec(prop_oneof![select(raft_patterns()), select(DIVERGENT_LOGS)], 0..=3),
         has_slow_clock in prop::bool::weighted(0.1),
         seed in (0..1_000_000_000u64).no_shrink(),
     ) -> Case {
@@ -85,6 +85,11 @@ prop_compose! {
             faults, has_many_reconfigurations, patterns, has_slow_clock, seed,
         }
     }
+}
+
+/// Returns the patterns that apply to the two stores.
+fn raft_patterns() -> Vec<FaultPattern> {
+    FaultPattern::VARIANTS.iter().copied().filter(|pattern| !pattern.needs_declaration()).collect()
 }
 
 impl Case {

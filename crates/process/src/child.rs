@@ -9,8 +9,9 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Sends the signal with this name, such as `TERM`, to a program unless it has ended.
-pub(crate) type SignalSender = Box<dyn Fn(&str)>;
+/// Sends the signal with this name, such as `TERM`, to a program unless it has ended. If the flag is set, the processes
+/// that the program has started get it too.
+pub(crate) type SignalSender = Box<dyn Fn(&str, bool)>;
 
 /// A program that runs on a simulated host.
 pub struct Child {
@@ -39,7 +40,7 @@ impl Child {
         let stdout = is_piped.then_some(stdout_writer);
         let ends = ChildEnds { stdin: stdin_reader, stdout, output: output.clone(), status: sender };
         let (stdin, stdout) = (is_piped.then_some(stdin_writer), is_piped.then_some(stdout_reader));
-        (Child { stdin, stdout, host: host.clone(), output, status, send_signal: Box::new(|_| {}) }, ends)
+        (Child { stdin, stdout, host: host.clone(), output, status, send_signal: Box::new(|_, _| {}) }, ends)
     }
 
     /// Waits for the program to exit. This never completes if the program could not be simulated.
@@ -49,6 +50,16 @@ impl Child {
             Some(status) => status,
             None => std::future::pending().await,
         }
+    }
+
+    /// Sends the signal with this name, such as `STOP`, to the program but not to the processes that it has started.
+    pub fn signal(&self, name: &str) {
+        (self.send_signal)(name, false);
+    }
+
+    /// Kills the program and all processes that it has started.
+    pub fn kill_all(&self) {
+        (self.send_signal)("KILL", true);
     }
 
     /// Returns the last 64 KiB of the program's standard error and, unless it is piped, its standard output.
@@ -88,7 +99,7 @@ impl Child {
         let mut stop = self.host.handle_stop();
         let signal = async {
             stop.requested().await;
-            (self.send_signal)(stop_signal);
+            self.signal(stop_signal);
             std::future::pending::<(ExitStatus, String)>().await
         };
         let (status, reason) = tokio::select! {

@@ -24,7 +24,7 @@ pub(crate) const ASSERTIONS_FILE: &str = "/dev/shm/.assertions";
 #[must_use]
 pub struct Command {
     pub(crate) program: PathBuf,
-    args: Vec<String>,
+    pub(crate) args: Vec<String>,
     env: BTreeMap<String, String>,
     current_dir: PathBuf,
     pub(crate) project_dir: Option<PathBuf>,
@@ -115,7 +115,7 @@ impl Command {
         let args = self.args.iter().map(|arg| real_path(&self.current_dir.join(arg), self.project_dir.as_deref()));
         let named = args.chain(is_script(program).then(|| program.to_owned())).filter(|path| path.is_file());
         let named_files = named.filter_map(|path| path.canonicalize().ok()).collect();
-        let (program, path) = paths.locate(program, index);
+        let (program, path) = paths.locate(program, &self.args, index);
         let home = self.home_dir.as_ref().map_or(DATA_DIR.into(), |dir| paths.link("home", dir)).display().to_string();
         let translate = |arg: &String| match paths.in_project(Path::new(arg)).filter(|_| Path::new(arg).is_file()) {
             Some(fixed) => fixed.display().to_string(),

@@ -39,7 +39,7 @@ impl FixedPaths {
     }
 
     /// Returns the path by which to start `program`, which is the host's program number `index`, and its `$PATH`.
-    pub(crate) fn locate(&mut self, program: &Path, index: usize) -> (PathBuf, String) {
+    pub(crate) fn locate(&mut self, program: &Path, args: &[String], index: usize) -> (PathBuf, String) {
         let (dir, name) = (program.parent().unwrap_or(program), program.file_name().unwrap_or_default());
         let with_path = |program: PathBuf, dir: &Path| (program, format!("{}:{SYSTEM_PATH}", dir.display()));
         let in_own_dir = |program: PathBuf| with_path(program.clone(), program.parent().unwrap_or(&program));
@@ -57,11 +57,21 @@ impl FixedPaths {
         {
             return in_own_dir(self.link(&format!("{index}/prefix"), prefix).join("bin").join(name));
         }
-        // The scripts in a system directory must keep their real paths too, so its link in `$PATH` leads nowhere.
+        // The scripts in a system directory must keep their real paths too, so its link in `$PATH` leads elsewhere.
         let is_system_dir = SYSTEM_PATH.split(':').any(|system| dir == Path::new(system));
-        let siblings = self.link(&format!("{index}/path"), if is_system_dir { Path::new("/dev/null") } else { &dir });
-        with_path(self.link(&format!("{index}/bin"), &dir).join(name), &siblings)
+        let first_in_path = if is_system_dir { wrapped_program_dir(args) } else { Some(dir.clone()) };
+        let link = self.link(&format!("{index}/path"), first_in_path.as_deref().unwrap_or(Path::new("/dev/null")));
+        with_path(self.link(&format!("{index}/bin"), &dir).join(name), &link)
     }
+}
+
+/// Returns the directory of the first program that the `args` of a wrapper such as `env` or `sh` name, and that only the
+/// caller's `$PATH` contains.
+fn wrapped_program_dir(args: &[String]) -> Option<PathBuf> {
+    let words = args.iter().flat_map(|arg| arg.split([' ', '\n', '(', ';'])).filter(|word| !word.contains('/'));
+    let mut found =
+        words.filter(|word| which::which_in_global(word, Some(SYSTEM_PATH)).is_ok_and(|mut all| all.next().is_none()));
+    found.find_map(|word| Some(std::path::absolute(which::which(word).ok()?).ok()?.parent()?.to_owned()))
 }
 
 pub(crate) fn is_script(program: &Path) -> bool {

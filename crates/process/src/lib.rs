@@ -43,7 +43,7 @@ pub use fixed_paths::PROJECT_DIR;
 pub use linux::CpuPin;
 pub use output::OutputTail;
 pub use pipe::{PipeReader, PipeWriter};
-pub use placeholders::{Placeholders, UnknownPlaceholder};
+pub use placeholders::{PlaceholderError, Placeholders};
 pub use python::resolve_interpreter;
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]

@@ -9,14 +9,20 @@ use std::collections::BTreeMap;
 #[must_use]
 pub struct Placeholders(BTreeMap<String, String>);
 
-/// A text uses a placeholder that has no value.
+/// A mistake in the placeholders of a text.
 #[derive(Debug, thiserror::Error)]
-#[error("unknown placeholder {{{name}}}; expected one of: {}", known.join(", "))]
-pub struct UnknownPlaceholder {
-    /// The name in the text.
-    pub name: String,
-    /// The names that have a value.
-    pub known: Vec<String>,
+pub enum PlaceholderError {
+    /// A placeholder has no value.
+    #[error("unknown placeholder {{{name}}}; expected one of: {}", known.join(", "))]
+    Unknown {
+        /// The name in the text.
+        name: String,
+        /// The names that have a value.
+        known: Vec<String>,
+    },
+    /// The placeholder with this name lacks its closing brace.
+    #[error("the placeholder {{{0} lacks its closing brace")]
+    Unclosed(String),
 }
 
 impl Placeholders {
@@ -31,7 +37,7 @@ impl Placeholders {
 
     /// Returns `true` if `text` can be the name of a placeholder.
     pub fn is_name(text: &str) -> bool {
-        !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || c == '_' || c == '-')
+        !text.is_empty() && text.chars().all(is_name_char)
     }
 
     /// Defines `{name}`.
@@ -40,39 +46,40 @@ impl Placeholders {
         self
     }
 
-    /// Defines a placeholder for each of `lists`, which maps names to items. Its value is the item, expanded for each of
-    /// `nodes` and joined with commas.
-    ///
-    /// # Errors
-    /// Returns an error if an item uses an unknown placeholder.
-    pub fn with_lists(
-        self,
-        lists: &BTreeMap<String, String>,
-        nodes: &[Placeholders],
-    ) -> Result<Placeholders, UnknownPlaceholder> {
-        lists.iter().try_fold(self, |placeholders, (name, item)| {
-            let items: Result<Vec<_>, _> = nodes.iter().map(|node| node.expand(item)).collect();
-            Ok(placeholders.with(name, items?.join(",")))
-        })
-    }
-
     /// Replaces each `{name}` in `text` with its value. `{{` is a literal brace, as is one that no name follows, so JSON
     /// needs no escaping.
     ///
     /// # Errors
-    /// Returns an error for the first name that has no value.
-    pub fn expand(&self, text: &str) -> Result<String, UnknownPlaceholder> {
+    /// Returns an error for the first name that has no value, or that has one but lacks the closing brace.
+    pub fn expand(&self, text: &str) -> Result<String, PlaceholderError> {
         let (mut expanded, mut rest) = (String::new(), text);
         while let Some((before, after)) = rest.split_once('{') {
             let Some((name, after)) = after.split_once('}').filter(|(name, _)| Placeholders::is_name(name)) else {
+                self.check_closed(before, after)?;
                 expanded.extend([before, "{"]);
                 rest = after.strip_prefix('{').unwrap_or(after);
                 continue;
             };
-            let unknown = || UnknownPlaceholder { name: name.to_owned(), known: self.0.keys().cloned().collect() };
+            let unknown =
+                || PlaceholderError::Unknown { name: name.to_owned(), known: self.0.keys().cloned().collect() };
             expanded.extend([before, self.0.get(name).ok_or_else(unknown)?]);
             rest = after;
         }
         Ok(expanded + rest)
     }
+
+    /// Checks a brace between `before` and `after` that is not part of a placeholder.
+    fn check_closed(&self, before: &str, after: &str) -> Result<(), PlaceholderError> {
+        let (name, rest) = after.split_at(after.find(|c| !is_name_char(c)).unwrap_or(after.len()));
+        // Shells, YAML and format strings have their own uses for a brace that a name follows.
+        let is_closed = rest.split(['{', '\n']).next().is_some_and(|line| line.contains('}'));
+        match self.0.contains_key(name) && !is_closed && !before.ends_with('$') && !rest.starts_with(": ") {
+            true => Err(PlaceholderError::Unclosed(name.to_owned())),
+            false => Ok(()),
+        }
+    }
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_alphanumeric() || c == '_' || c == '-'
 }

@@ -9,12 +9,12 @@ use schism_sim::host::Host;
 use std::cell::RefCell;
 use std::path::PathBuf;
 
-/// The programs that a host has started, in order.
+/// The programs that a host has started, in order, with their arguments. Those can change the `$PATH` of a wrapper.
 #[derive(Default)]
-struct StartedPrograms(RefCell<Vec<PathBuf>>);
+struct StartedPrograms(RefCell<Vec<(PathBuf, Vec<String>)>>);
 
 impl StartedPrograms {
-    fn index_of(&self, program: &PathBuf) -> usize {
+    fn index_of(&self, program: &(PathBuf, Vec<String>)) -> usize {
         let mut programs = self.0.borrow_mut();
         programs.iter().position(|known| known == program).unwrap_or_else(|| {
             programs.push(program.clone());
@@ -48,7 +48,8 @@ impl Command {
     /// Panics if called outside a task of `host`.
     pub fn spawn(&self, host: &Host) -> Child {
         let (mut child, ends) = Child::new(host, file_name(&self.program), self.is_piped);
-        let resolve = |path: PathBuf| self.resolve(&path, host.run_local::<StartedPrograms>().index_of(&path));
+        let index = |path: &PathBuf| host.run_local::<StartedPrograms>().index_of(&(path.clone(), self.args.clone()));
+        let resolve = |path: PathBuf| self.resolve(&path, index(&path));
         match self.find_program().and_then(|path| linux::spawn(host, &resolve(path), ends)) {
             Ok(sender) => child.send_signal = sender,
             Err(error) => abort_run(host, &self.program.to_string_lossy(), &error),

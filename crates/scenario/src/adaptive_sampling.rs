@@ -8,12 +8,15 @@ use super::client_script::COLD_INTERVAL;
 use super::seed_configuration::{AS_WRITTEN_INTERVAL, SeedConfiguration, Setting};
 use super::swarm_testing::sample_shape;
 use super::{ClientBehaviour, Scenario, SwarmConfig, SystemProfile};
-use schism_sim::fault::kinds::{Clock, CorruptFile, Crash, FaultKind, Isolate, Latency, Pause, SlowDisk};
+use schism_sim::fault::kinds::{
+    Clock, CorruptFile, Crash, FaultKind, Isolate, Latency, Membership, Pause, SlowDisk, Wipe,
+};
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::nemesis_ranges::NemesisRanges;
 use schism_sim::fault::pattern::FaultPattern;
 use schism_sim::fault::sampler::FaultParameterSampler;
-use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
+use schism_sim::fault::schedule::{Fault, MessageChaos, Target, Trigger, TriggerEvent};
+use schism_sim::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
 
 /// The range of the duration of a run, in failover times.
 const DURATION_FAILOVERS: [u64; 2] = [8, 24];
@@ -216,7 +219,7 @@ impl AdaptiveSampler<'_> {
             "clock" => false,
             "slow_disk" | "disk_errors" | "full_disk" => self.profile.syncs,
             "membership" => self.profile.records_log,
-            // The measurement does not show whether a system supports it.
+            // Only a system's own command shows that it supports this, and a pattern runs that.
             "leadership_transfer" => false,
             _ => true,
         };
@@ -250,6 +253,7 @@ impl AdaptiveSampler<'_> {
         (nemesis.correlated_percent, nemesis.torn_percent) =
             (self.sampler.choose(&[0, 50]), self.sampler.choose(&[0, 50]));
         nemesis.patterns = self.sample_patterns(nemesis.patterns, topology.node_count);
+        self.add_declared_patterns(&mut nemesis.patterns);
         // Systems that record a log also deduplicate requests, and their messages are not retransmitted by TCP.
         if self.profile.records_log && self.sampler.one_in(3) {
             let [loss_ppm, reorder_ppm, duplicate_ppm] =
@@ -260,6 +264,7 @@ impl AdaptiveSampler<'_> {
         self.sample_disks(nemesis.until_ms);
         self.sample_clocks(nemesis.until_ms);
         self.sample_links(nemesis.until_ms);
+        self.sample_replacement(nemesis.until_ms);
         self.scenario.nemesis = Some(nemesis);
     }
 
@@ -291,6 +296,34 @@ impl AdaptiveSampler<'_> {
             let damage = CorruptFile { target: "@leader".into(), file: String::new(), truncate: sampler.one_in(2) };
             let at_ms = self.outage_end_ms + sampler.uniform_between(window_ms / 4, window_ms / 2);
             self.scenario.faults.push(timed_fault(at_ms, sampler.log_uniform_in([1, self.failover_ms]), damage));
+        }
+    }
+
+    /// Sometimes replaces a node in a way that the system declares: by removing and adding it, or by erasing its disk.
+    fn sample_replacement(&mut self, until_ms: u64) {
+        let (mut nodes, profile, failover_ms) = (self.node_targets(), self.profile, self.failover_ms);
+        let changes_members = profile.commands.iter().any(|name| name == ADD_MEMBER) && profile.tolerates("membership");
+        let loses_disk = profile.assumptions.tolerates_disk_loss && profile.tolerates("wipe");
+        if nodes.len() < 3 || !changes_members && !loses_disk || self.sampler.one_in(3) {
+            return;
+        }
+        let (sampler, window_ms) = (&mut self.sampler, until_ms - self.outage_end_ms);
+        let node = nodes.remove(sampler.uniform_between(0, nodes.len() as u64 - 1) as usize);
+        let at_ms = self.outage_end_ms + sampler.uniform_between(window_ms / 8, window_ms / 2);
+        if loses_disk && (!changes_members || sampler.one_in(2)) {
+            let for_ms = sampler.log_uniform_in([1, failover_ms.min(window_ms / 4)]);
+            return self.scenario.faults.push(timed_fault(at_ms, for_ms, Wipe { target: node }));
+        }
+        let for_ms = sampler.uniform_between(window_ms / 8, window_ms / 3);
+        self.scenario.faults.push(timed_fault(at_ms, for_ms, Membership { voters: nodes }));
+        // A node fails during the removal or during the addition.
+        let kinds = profile.outage_kinds();
+        if !kinds.is_empty() && sampler.one_in(2) {
+            let delay_ms = sampler.log_uniform_in([1, 8 * profile.latency_ms.unwrap_or(1)]);
+            let when = Some(Trigger { event: TriggerEvent::CommandStarted, delay_ms });
+            let kind = outage(sampler.choose(&kinds), sampler.random_node_or_role(), false);
+            let fault = timed_fault(at_ms + sampler.choose(&[0, for_ms]), failover_ms.min(window_ms / 8), kind);
+            self.scenario.faults.push(Fault { when, ..fault });
         }
     }
 
@@ -333,6 +366,22 @@ impl AdaptiveSampler<'_> {
                 if self.sampler.one_in(2) {
                     self.add_background(until_ms, Latency { a: vec![a.clone()], b: vec![b.clone()], extra_ms });
                 }
+            }
+        }
+    }
+
+    /// Adds the patterns for the system's commands and named processes, so that each makes up none, a part or most of a run.
+    fn add_declared_patterns(&mut self, patterns: &mut Vec<FaultPattern>) {
+        let (profile, count) = (self.profile, patterns.len());
+        let has_commands = profile.commands.iter().any(|name| name != ADD_MEMBER && name != REMOVE_MEMBER)
+            && (profile.tolerates("command") || profile.tolerates("leadership_transfer"));
+        let has_processes =
+            profile.has_named_processes && (profile.tolerates("crash_process") || profile.tolerates("pause_process"));
+        for (applies, pattern) in
+            [(has_commands, FaultPattern::FaultDuringCommand), (has_processes, FaultPattern::ProcessOutage)]
+        {
+            if applies {
+                patterns.extend(vec![pattern; self.sampler.choose(&[0, count.div_ceil(2), 4 * count])]);
             }
         }
     }
@@ -406,7 +455,7 @@ mod tests {
             excluded_faults,
             max_drift_ppm: 70,
             max_offset_ms: 0,
-            tolerates_corruption: false,
+            ..FaultAssumptions::default()
         };
         for (seed, sample) in (0..).zip(samples(assumptions.clone(), 1000)) {
             let (nemesis, faults) = (sample.nemesis.as_ref().unwrap(), materialize(&sample, seed).schedule.faults);

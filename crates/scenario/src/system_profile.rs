@@ -33,6 +33,10 @@ pub struct SystemProfile {
     pub syncs: bool,
     /// Whether the nodes record the events of a replicated log, for which triggered faults can wait.
     pub records_log: bool,
+    /// The names of the commands that an operator can run.
+    pub commands: Vec<String>,
+    /// Whether faults can target single processes of a node.
+    pub has_named_processes: bool,
 }
 
 impl SystemProfile {

@@ -1,7 +1,7 @@
 //! The `[protocol]` table of a key-value store with an HTTP interface.
 
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
-use hyper::{Method, Request, Uri};
+use hyper::{Method, Request, Response, Uri};
 use schism::kv::Op;
 use schism_process::Placeholders;
 use serde::Deserialize;
@@ -15,9 +15,12 @@ pub struct HttpSpec {
     pub(crate) put: RequestTemplate,
     pub(crate) delete: Option<RequestTemplate>,
     pub(crate) cas: Option<RequestTemplate>,
-    /// The status codes which guarantee that a request had no effect and never will.
+    /// The responses which guarantee that a request had no effect and never will.
     #[serde(default)]
-    pub(crate) refused: Vec<u16>,
+    pub(crate) refused: Vec<ResponseCondition>,
+    /// The responses after which the outcome is unknown, although their status says otherwise.
+    #[serde(default)]
+    unknown: Vec<ResponseCondition>,
     /// Headers for every request.
     #[serde(default)]
     pub(crate) headers: BTreeMap<String, String>,
@@ -30,12 +33,12 @@ pub(crate) struct RequestTemplate {
     pub method: Option<String>,
     pub url: String,
     pub body: Option<String>,
-    /// The status codes of success. The default is all of 200 to 299.
-    pub ok: Option<Vec<u16>>,
-    /// The status codes which say that the key has no value. The default is 404.
-    pub absent: Option<Vec<u16>>,
-    /// The status codes of a compare-and-set that found another value. The default is 409 and 412.
-    pub mismatch: Option<Vec<u16>>,
+    /// The responses that mean success. The default is a status of 200 to 299.
+    pub ok: Option<Vec<ResponseCondition>>,
+    /// The responses which say that the key has no value. The default is 404.
+    pub absent: Option<Vec<ResponseCondition>>,
+    /// The responses to a compare-and-set that found another value. The default is 409 and 412.
+    pub mismatch: Option<Vec<ResponseCondition>>,
     /// The JSON pointer (RFC 6901) of the value in the response to a get. The default is the whole body.
     pub value: Option<String>,
     /// Whether a response without that field means that the key is absent. Otherwise the pointer must be wrong.
@@ -43,9 +46,65 @@ pub(crate) struct RequestTemplate {
     pub optional: bool,
 }
 
-/// The meaning of a status code.
+/// A set of responses.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(untagged, expecting = r#"expected a status code, or a table such as { field = "/error" }"#)]
+pub(crate) enum ResponseCondition {
+    Status(u16),
+    Body(BodyCondition),
+}
+
+/// The responses that meet all given conditions.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BodyCondition {
+    status: Option<u16>,
+    /// The JSON pointer of a field that is present and not `null`.
+    pub field: Option<String>,
+    /// The value of that field, or of the whole body as JSON.
+    pub equals: Option<serde_json::Value>,
+    /// Text in that field, or in the body.
+    pub contains: Option<String>,
+}
+
+impl BodyCondition {
+    fn matches(&self, response: &Response<String>) -> bool {
+        let json = serde_json::from_str::<serde_json::Value>(response.body()).ok();
+        let value = json.as_ref().and_then(|json| json.pointer(self.field.as_deref().unwrap_or_default()));
+        let text = match (&self.field, value) {
+            (None, _) => response.body().clone(),
+            (Some(_), None | Some(serde_json::Value::Null)) => return false,
+            (Some(_), Some(value)) => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
+        };
+        self.status.is_none_or(|status| status == response.status())
+            && self.equals.as_ref().is_none_or(|wanted| value == Some(wanted))
+            && self.contains.as_ref().is_none_or(|part| text.contains(part))
+    }
+}
+
+/// Returns `true` if `response` meets one of `conditions`. `by_body` selects only those on the body, or only the others.
+pub(crate) fn matches_any(
+    conditions: &[ResponseCondition],
+    response: &Response<String>,
+    by_body: Option<bool>,
+) -> bool {
+    conditions.iter().any(|condition| match condition {
+        ResponseCondition::Status(status) => by_body != Some(true) && *status == response.status(),
+        ResponseCondition::Body(condition) => by_body != Some(false) && condition.matches(response),
+    })
+}
+
+/// The texts from which a request is built.
+pub(crate) struct RequestParts<'a> {
+    pub method: &'a str,
+    pub url: &'a str,
+    pub body: &'a str,
+    pub headers: &'a BTreeMap<String, String>,
+}
+
+/// The meaning of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StatusMeaning {
+pub(crate) enum ResponseMeaning {
     Success,
     Absent,
     Mismatch,
@@ -79,68 +138,72 @@ impl HttpSpec {
         }
     }
 
-    /// Replaces an operation that the store does not have.
-    pub(crate) fn adapt_operation(&self, op: Op) -> Op {
-        match op {
-            _ if self.template(op).is_some() => op,
-            Op::Cas { key, new, .. } => Op::Put { key, value: new },
-            _ => Op::Get { key: op.key() },
-        }
-    }
-
-    /// Builds the request for `op`. Its URI is the path, and its `Host` header is the server.
-    ///
-    /// # Errors
-    /// Returns the field of `template` that is invalid, and the problem.
-    pub(crate) fn build_request(
-        &self,
-        template: &RequestTemplate,
-        op: Op,
-        placeholders: &Placeholders,
-    ) -> Result<(Request<String>, Uri), (&'static str, String)> {
-        let expand = |field, text: &str| placeholders.expand(text).map_err(|error| (field, error.to_string()));
-        let url = expand("url", &template.url)?;
-        let url: Uri = url.parse().map_err(|error| ("url", format!("`{url}` is not a URL: {error}")))?;
-        let (Some("http"), Some(server), Some(path)) = (url.scheme_str(), url.authority(), url.path_and_query()) else {
-            return Err(("url", format!("`{url}` does not start with http:// and a host")));
-        };
-        let (default_method, default_body) = match op {
+    /// Returns the texts of the request for `op`.
+    pub(crate) fn request<'a>(&'a self, template: &'a RequestTemplate, op: Op) -> RequestParts<'a> {
+        let (method, body) = match op {
             Op::Get { .. } => ("GET", ""),
             Op::Put { .. } => ("PUT", "{value}"),
             Op::Delete { .. } => ("DELETE", ""),
             Op::Cas { .. } => ("POST", "{value}"),
         };
-        let method = template.method.as_deref().unwrap_or(default_method).to_uppercase();
+        let (method, body) = (template.method.as_deref().unwrap_or(method), template.body.as_deref().unwrap_or(body));
+        RequestParts { method, url: &template.url, body, headers: &self.headers }
+    }
+
+    /// Returns the meaning of the `response` to `op`. A condition on the body takes precedence over a status code.
+    pub(crate) fn classify(&self, template: &RequestTemplate, op: Op, response: &Response<String>) -> ResponseMeaning {
+        let lists = [
+            (template.absent.as_ref(), ResponseMeaning::Absent),
+            (template.mismatch.as_ref(), ResponseMeaning::Mismatch),
+            (Some(&self.refused), ResponseMeaning::Refused),
+            // A read has no effect, whatever the error.
+            (Some(&self.unknown), if op.is_write() { ResponseMeaning::Unknown } else { ResponseMeaning::Refused }),
+            (template.ok.as_ref(), ResponseMeaning::Success),
+        ];
+        let find = |by_body| {
+            lists.iter().find(|(list, _)| list.is_some_and(|list| matches_any(list, response, Some(by_body))))
+        };
+        if let Some((_, meaning)) = find(true).or_else(|| find(false)) {
+            return *meaning;
+        }
+        let status = response.status().as_u16();
+        match op {
+            _ if REDIRECTS.contains(&status) => ResponseMeaning::Refused,
+            _ if template.ok.is_none() && (200..300).contains(&status) => ResponseMeaning::Success,
+            Op::Put { .. } => ResponseMeaning::Unknown,
+            _ if template.absent.is_none() && status == 404 => ResponseMeaning::Absent,
+            Op::Cas { .. } if template.mismatch.is_none() && [409, 412].contains(&status) => ResponseMeaning::Mismatch,
+            Op::Get { .. } => ResponseMeaning::Refused,
+            Op::Delete { .. } | Op::Cas { .. } => ResponseMeaning::Unknown,
+        }
+    }
+}
+
+impl RequestParts<'_> {
+    /// Builds the request. Its URI is the path, and its `Host` header is the server. Also returns the whole URL.
+    ///
+    /// # Errors
+    /// Returns the field that is invalid, and the problem.
+    pub(crate) fn build(&self, placeholders: &Placeholders) -> Result<(Request<String>, Uri), (&'static str, String)> {
+        let expand = |field, text: &str| placeholders.expand(text).map_err(|error| (field, error.to_string()));
+        let url = expand("url", self.url)?;
+        let url: Uri = url.parse().map_err(|error| ("url", format!("`{url}` is not a URL: {error}")))?;
+        let (Some("http"), Some(server), Some(path)) = (url.scheme_str(), url.authority(), url.path_and_query()) else {
+            return Err(("url", format!("`{url}` does not start with http:// and a host")));
+        };
+        let method = self.method.to_uppercase();
         let method: Method = method.parse().map_err(|_| ("method", format!("`{method}` is not an HTTP method")))?;
-        let body = expand("body", template.body.as_deref().unwrap_or(default_body))?;
+        let body = expand("body", self.body)?;
         let mut request = Request::builder().method(method).uri(path.clone()).header(HOST, server.as_str());
         if body.trim_start().starts_with(['{', '[']) {
             request = request.header(CONTENT_TYPE, "application/json");
         }
         let mut request = request.body(body).map_err(|error| ("url", error.to_string()))?;
-        for (name, value) in &self.headers {
+        for (name, value) in self.headers {
             let header = parse_header(name, &expand("headers", value)?).map_err(|problem| ("headers", problem))?;
             request.headers_mut().insert(header.0, header.1);
         }
         Ok((request, url))
-    }
-
-    /// Returns the meaning of `status` in the response to `op`.
-    pub(crate) fn classify(&self, template: &RequestTemplate, op: Op, status: u16) -> StatusMeaning {
-        let is_listed = |list: &Option<Vec<u16>>| list.as_ref().is_some_and(|list| list.contains(&status));
-        match op {
-            _ if is_listed(&template.ok) => StatusMeaning::Success,
-            _ if is_listed(&template.absent) => StatusMeaning::Absent,
-            _ if is_listed(&template.mismatch) => StatusMeaning::Mismatch,
-            _ if self.refused.contains(&status) || REDIRECTS.contains(&status) => StatusMeaning::Refused,
-            _ if template.ok.is_none() && (200..300).contains(&status) => StatusMeaning::Success,
-            Op::Put { .. } => StatusMeaning::Unknown,
-            _ if template.absent.is_none() && status == 404 => StatusMeaning::Absent,
-            Op::Cas { .. } if template.mismatch.is_none() && [409, 412].contains(&status) => StatusMeaning::Mismatch,
-            // A read has no effect, whatever the error.
-            Op::Get { .. } => StatusMeaning::Refused,
-            Op::Delete { .. } | Op::Cas { .. } => StatusMeaning::Unknown,
-        }
     }
 }
 

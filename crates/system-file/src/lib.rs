@@ -16,6 +16,7 @@
 
 // * `spec`, `http_spec`: the contents of a file. `parse` reads and validates them.
 // * `service`: runs the programs as simulated processes.
+// * `operator`: runs the set-up and the operator's commands. `members` changes the membership with them.
 // * `clients`: the HTTP, etcd, NATS and Redis clients, and adapters for other protocols.
 // * `simulated_hosts`: the sockets and adapters of those clients in a simulation.
 // * `role_monitor`: polls the roles and the readiness of the nodes.
@@ -23,6 +24,8 @@
 
 pub mod clients;
 mod http_spec;
+mod members;
+pub mod operator;
 mod parse;
 mod queue_checker;
 pub mod role_monitor;

@@ -1,18 +1,20 @@
 //! Reads and validates system files. Each error has a line and a remedy.
 
 use crate::SystemFileError;
-use crate::http_spec::{HttpSpec, RequestTemplate, with_operation};
-use crate::spec::{AdapterConfig, ClientProtocol, DataModel, SystemSpec};
+use crate::http_spec::{BodyCondition, HttpSpec, RequestParts, RequestTemplate, with_operation};
+use crate::operator::peer_parameters;
+use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, DataModel, SystemSpec};
 use schism::check::CheckName;
 use schism::fault::kinds::FaultKind;
-use schism::harness::{ClusterLayout, InitialLeader, PlaceholderDefinitions, Program};
+use schism::harness::{ClusterLayout, InitialLeader, ListDefinition, NodeSelection, PlaceholderDefinitions, Program};
 use schism::kv::{Key, Op};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::system_names::split_parameters;
 use schism::scenario::{FaultAssumptions, KnownFailure, SystemExpectation, TomlDocument, find_built_in, size_limits};
 use schism::trace::HostId;
-use schism_process::{DATA_DIR, Placeholders, TEMP_DIR, UnknownPlaceholder};
+use schism_core::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
+use schism_process::{DATA_DIR, PlaceholderError, Placeholders, TEMP_DIR};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -58,11 +60,18 @@ struct Fields {
     known_failures: Vec<KnownFailure>,
     #[serde(default)]
     initial_leader: InitialLeader,
-    #[serde(default)]
-    lists: BTreeMap<String, String>,
+    /// Parsed separately, because each is a string or a table.
+    #[serde(default, rename = "lists")]
+    _lists: BTreeMap<String, IgnoredAny>,
     #[serde(default)]
     parameters: BTreeMap<String, toml::Value>,
     process: Vec<Program>,
+    #[serde(default)]
+    serving_nodes: NodeSelection,
+    #[serde(default)]
+    setup: Vec<CommandSpec>,
+    #[serde(default)]
+    commands: BTreeMap<String, CommandSpec>,
     #[serde(default)]
     expect: BTreeMap<String, SystemExpectation>,
 }
@@ -142,12 +151,16 @@ impl SystemSpec {
             install: fields.install,
             definitions: PlaceholderDefinitions {
                 parameters: fields.parameters.into_iter().map(|(name, value)| (name, to_text(value))).collect(),
-                lists: fields.lists,
+                lists: parser.parse_lists()?,
                 initial_leader: fields.initial_leader,
                 // An embedded file must not depend on the working directory.
                 directory: Some(directory.unwrap_or(Path::new(TEMP_DIR)).to_owned()),
+                ..PlaceholderDefinitions::default()
             },
             programs: fields.process,
+            serving_nodes: fields.serving_nodes,
+            setup: fields.setup,
+            commands: fields.commands,
             path,
         };
         parser.validate(&spec)?;
@@ -189,6 +202,14 @@ impl<'v, 'a> Parser<'v, 'a> {
         field(self.root, "protocol").expect("the field is required")
     }
 
+    fn parse_lists(&self) -> Checked<BTreeMap<String, ListDefinition>> {
+        let parse = |list: &Value<'_>| match list.get_ref().as_str() {
+            Some(item) => Ok(item.to_owned().into()),
+            None => self.document.deserialize(list),
+        };
+        entries(field(self.root, "lists")).map(|(name, list)| Ok((name.get_ref().to_string(), parse(list)?))).collect()
+    }
+
     fn parse_protocol(&self, directory: Option<&Path>) -> Checked<ClientProtocol> {
         let table = self.protocol();
         let settings = entries(Some(table)).filter(|(key, _)| key.get_ref() != "kind");
@@ -227,8 +248,10 @@ impl<'v, 'a> Parser<'v, 'a> {
             return self.error_at(self.root, "process", "a node needs a process", "add a [[process]] with a `command`");
         }
         processes.iter().try_for_each(|process| self.validate_process(process, &placeholders))?;
+        self.check_nodes(self.root, "serving_nodes")?;
+        self.validate_commands(spec, &placeholders)?;
         if let Some(path) = &spec.path {
-            processes.iter().try_for_each(|process| self.check_program_name(process, path))?;
+            self.programs().try_for_each(|table| self.check_program_name(table, path))?;
         }
         for (_, expectation) in entries(field(self.root, "expect")) {
             let percents = ["unavailable_percent", "inconclusive_percent"];
@@ -251,6 +274,70 @@ impl<'v, 'a> Parser<'v, 'a> {
             ClientProtocol::Etcd(_) | ClientProtocol::Nats(_) | ClientProtocol::Redis(_) => Ok(()),
             ClientProtocol::Adapter(config) => self.validate_adapter(config),
         }
+    }
+
+    /// Returns the tables of the processes, and those of the set-up and the commands that run a program.
+    fn programs(&self) -> impl Iterator<Item = &'v Value<'a>> {
+        let root = self.root;
+        let tables = ["process", "setup"].into_iter().flat_map(move |name| elements(field(root, name)));
+        tables
+            .chain(entries(field(root, "commands")).map(|(_, table)| table))
+            .filter(|table| field(table, "command").is_some())
+    }
+
+    fn check_nodes(&self, table: &Value<'_>, name: &str) -> Checked {
+        match field(table, name).map(|nodes| self.document.deserialize(nodes)).transpose()? {
+            Some(NodeSelection::Numbers(numbers)) if numbers.is_empty() || numbers.contains(&0) => {
+                self.error_at(table, name, format!("`{name}` selects no node"), "list numbers from 1, such as [1, 2]")
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns an error for the first of `names` that `table` has. They do not apply to `subject`.
+    fn reject_fields(&self, table: &Value<'_>, names: &[&str], subject: &str) -> Checked {
+        match names.iter().find(|name| field(table, name).is_some()) {
+            Some(name) => self.error_at(table, name, format!("`{name}` does not apply to {subject}"), "remove it"),
+            None => Ok(()),
+        }
+    }
+
+    fn validate_commands(&self, spec: &SystemSpec, placeholders: &Placeholders) -> Checked {
+        for (table, step) in elements(field(self.root, "setup")).iter().zip(&spec.setup) {
+            self.validate_command(table, step, placeholders)?;
+        }
+        let with_peer = peer_parameters(HostId(1))
+            .into_iter()
+            .fold(placeholders.clone(), |all, (name, value)| all.with(&name, value));
+        for (key, table) in entries(field(self.root, "commands")) {
+            let name = key.get_ref().as_ref();
+            self.reject_fields(table, &["per", "before_start"], "an operator's command")?;
+            self.validate_command(table, &spec.commands[name], &with_peer)?;
+            let missing = [ADD_MEMBER, REMOVE_MEMBER].into_iter().find(|other| !spec.commands.contains_key(*other));
+            let (problem, help) = match missing.filter(|_| [ADD_MEMBER, REMOVE_MEMBER].contains(&name)) {
+                _ if !Placeholders::is_name(name) => {
+                    ("is not a valid name".to_owned(), "use letters, digits, `-` and `_`")
+                }
+                Some(other) => {
+                    (format!("needs the command `{other}`"), r#"declare both; command = ["true"] does nothing"#)
+                }
+                None => continue,
+            };
+            return Err(self.document.error(key.span(), format!("`{name}` {problem}"), help));
+        }
+        Ok(())
+    }
+
+    fn validate_command(&self, table: &Value<'_>, command: &CommandSpec, placeholders: &Placeholders) -> Checked {
+        self.check_range(table, "timeout_ms", 1, MAX_DURATION_MS)?;
+        let Some(parts) = command.request() else {
+            self.reject_fields(table, &["method", "body", "headers", "ok"], "a program")?;
+            return self.validate_process(table, placeholders);
+        };
+        self.reject_fields(table, &["command", "env"], "a request")?;
+        self.check_nodes(table, "nodes")?;
+        self.check_conditions(table, "ok", &mut Vec::new())?;
+        self.check_request(table, table, &parts, placeholders)
     }
 
     fn validate_known_failure(&self, table: &Value<'_>) -> Checked {
@@ -295,17 +382,24 @@ impl<'v, 'a> Parser<'v, 'a> {
         if string.contains('\0') {
             return Err(self.document.error(text.span(), "the text contains a NUL character", "remove it"));
         }
-        placeholders.expand(string).map(drop).map_err(|UnknownPlaceholder { name, known }| {
-            let allowed = allowed_names_help(&name, known.iter().map(String::as_str).collect());
+        placeholders.expand(string).map(drop).map_err(|error| {
+            let (placeholder, problem, help) = match &error {
+                PlaceholderError::Unknown { name, known } => {
+                    let allowed = allowed_names_help(name, known.iter().map(String::as_str).collect());
+                    (format!("{{{name}}}"), format!("unknown placeholder {{{name}}}"), allowed)
+                }
+                PlaceholderError::Unclosed(name) => {
+                    (format!("{{{name}"), error.to_string(), format!("write {{{name}}}"))
+                }
+            };
             // A file can have many lines.
-            let (span, placeholder) = (text.span(), format!("{{{name}}}"));
-            let start = self.document.text[span.clone()].find(&placeholder).map(|at| span.start + at);
+            let (span, source) = (text.span(), &self.document.text[text.span()]);
+            let is_intact =
+                |at: usize| source[at + placeholder.len()..].starts_with('}') && !placeholder.ends_with('}');
+            let start =
+                source.match_indices(&placeholder).find(|(at, _)| !is_intact(*at)).map(|(at, _)| span.start + at);
             let span = start.map_or(span, |start| start..start + placeholder.len());
-            self.document.error(
-                span,
-                format!("unknown placeholder {placeholder}"),
-                allowed + "; write {{ for a literal brace",
-            )
+            self.document.error(span, problem, help + "; write {{ for a literal brace")
         })
     }
 
@@ -319,7 +413,9 @@ impl<'v, 'a> Parser<'v, 'a> {
         let built_in = placeholders(&PlaceholderDefinitions::default());
         for (key, value) in entries(field(self.root, "parameters")) {
             let (name, placeholder) = (key.get_ref().as_ref(), format!("{{{}}}", key.get_ref()));
-            let is_taken = built_in.expand(&placeholder).is_ok() || OPERATION_PLACEHOLDERS.contains(&name);
+            let is_of_peer = peer_parameters(HostId(1)).iter().any(|(known, _)| known == name);
+            let is_taken =
+                built_in.expand(&placeholder).is_ok() || OPERATION_PLACEHOLDERS.contains(&name) || is_of_peer;
             let (problem, help) = match value.get_ref() {
                 _ if !Placeholders::is_name(name) => ("is not a valid name", "use letters, digits, `-` and `_`".into()),
                 _ if is_taken || definitions.lists.contains_key(name) => {
@@ -342,14 +438,15 @@ impl<'v, 'a> Parser<'v, 'a> {
                     "use letters, digits, `-` and `_`",
                 ));
             }
-            self.check_text(item, &without_lists)?;
+            self.check_nodes(item, "nodes")?;
+            self.check_text(field(item, "item").unwrap_or(item), &without_lists)?;
         }
         Ok(placeholders(definitions))
     }
 
     /// Returns the files in `directory` that a word of a command names, as a path or as a Python module.
     fn named_files(&self, directory: &Path) -> Vec<PathBuf> {
-        let tables = elements(field(self.root, "process")).iter().chain(field(self.root, "protocol"));
+        let tables = self.programs().chain(field(self.root, "protocol"));
         let words =
             tables.flat_map(|table| elements(field(table, "command"))).filter_map(|word| word.get_ref().as_str());
         let paths = words.map(|word| directory.join(word.trim_start_matches("{dir}/")));
@@ -378,7 +475,12 @@ impl<'v, 'a> Parser<'v, 'a> {
     fn validate_process(&self, process: &Value<'_>, placeholders: &Placeholders) -> Checked {
         self.check_command(process)?;
         self.check_range(process, "after_ms", 0, MAX_DURATION_MS)?;
-        let words = ["command", "follower_args"].into_iter().flat_map(|name| elements(field(process, name)));
+        self.check_nodes(process, "nodes")?;
+        if field(process, "name").is_some_and(|name| !name.get_ref().as_str().is_some_and(Placeholders::is_name)) {
+            return self.error_at(process, "name", "invalid name of a process", "use letters, digits, `-` and `_`");
+        }
+        let words =
+            ["command", "follower_args", "join_args"].into_iter().flat_map(|name| elements(field(process, name)));
         let values = ["env", "files"].into_iter().flat_map(|name| entries(field(process, name))).map(|(_, text)| text);
         words.chain(values).try_for_each(|text| self.check_text(text, placeholders))?;
         let find_key = |table, is_invalid: fn(&str) -> bool| {
@@ -415,7 +517,8 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     fn validate_http(&self, http: &HttpSpec, placeholders: &Placeholders) -> Checked {
         let key = Key(0);
-        self.check_statuses(self.protocol(), "refused", &mut Vec::new())?;
+        let mut common = Vec::new();
+        ["refused", "unknown"].iter().try_for_each(|list| self.check_conditions(self.protocol(), list, &mut common))?;
         for (name, op, unused_fields) in [
             ("get", Op::Get { key }, &["mismatch"][..]),
             ("put", Op::Put { key, value: 1 }, &["absent", "mismatch", "value", "optional"]),
@@ -423,19 +526,21 @@ impl<'v, 'a> Parser<'v, 'a> {
             ("cas", Op::Cas { key, expected: Some(1), new: 2 }, &["value", "optional"]),
         ] {
             let Some((table, template)) = field(self.protocol(), name).zip(http.template(op)) else { continue };
-            if let Some(unused) = unused_fields.iter().find(|unused| field(table, unused).is_some()) {
-                return self.error_at(table, unused, format!("`{unused}` does not apply to a {name}"), "remove it");
-            }
-            let mut seen = http.refused.clone();
-            ["ok", "absent", "mismatch"].iter().try_for_each(|list| self.check_statuses(table, list, &mut seen))?;
+            self.reject_fields(table, unused_fields, &format!("a {name}"))?;
+            let mut seen = common.clone();
+            ["ok", "absent", "mismatch"].iter().try_for_each(|list| self.check_conditions(table, list, &mut seen))?;
             self.validate_request(table, http, template, op, &with_operation(placeholders.clone(), op))?;
         }
         Ok(())
     }
 
-    /// Checks a list of status codes, none of which may be in `seen`, and adds them to it.
-    fn check_statuses(&self, table: &Value<'_>, name: &str, seen: &mut Vec<u16>) -> Checked {
+    /// Checks a list of conditions on responses. None of its status codes may be in `seen`, to which they are added.
+    fn check_conditions(&self, table: &Value<'_>, name: &str, seen: &mut Vec<u16>) -> Checked {
         for element in elements(field(table, name)) {
+            if element.get_ref().is_table() {
+                self.check_body_condition(element)?;
+                continue;
+            }
             let status: u16 = self.document.deserialize(element)?;
             let (problem, help) = match status {
                 ..200 | 600.. => ("is not the status code of a response", "allowed: 200 to 599"),
@@ -450,6 +555,45 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(())
     }
 
+    fn check_body_condition(&self, table: &Value<'_>) -> Checked {
+        self.check_range(table, "status", 200, 599)?;
+        let help = r#"for the body {"error": "not the leader"}, write { field = "/error", contains = "leader" }"#;
+        match self.document.deserialize(table)? {
+            BodyCondition { field: None, equals: None, contains: None, .. } => {
+                self.error_at(table, "field", "the condition needs `field`, `equals` or `contains`", help)
+            }
+            BodyCondition { field: Some(pointer), .. } if !pointer.starts_with('/') => {
+                self.error_at(table, "field", "`field` is not a JSON pointer", help)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that `table` and the headers in `header_table` form a request to a node.
+    fn check_request(
+        &self,
+        table: &Value<'_>,
+        header_table: &Value<'_>,
+        parts: &RequestParts,
+        placeholders: &Placeholders,
+    ) -> Checked {
+        let headers = entries(field(header_table, "headers")).map(|(_, value)| value);
+        let texts = ["url", "body", "value"].into_iter().filter_map(|name| field(table, name));
+        texts.chain(headers).try_for_each(|text| self.check_text(text, placeholders))?;
+        let example = r#"write, for example, url = "http://{address}:8080/keys/{key}""#;
+        let url = match parts.build(placeholders) {
+            Ok((_, url)) => url,
+            Err(("headers", problem)) => return self.error_at(header_table, "headers", problem, FORMAT_HELP),
+            Err(("url", problem)) => return self.error_at(table, "url", problem, example),
+            Err((name, problem)) => return self.error_at(table, name, problem, FORMAT_HELP),
+        };
+        let is_node = |name| placeholders.expand(name).is_ok_and(|node| Some(node.as_str()) == url.host());
+        match ["{address}", "{node}", "{first}"].into_iter().any(is_node) {
+            true => Ok(()),
+            false => self.error_at(table, "url", "the host of the URL is not a node", example),
+        }
+    }
+
     fn validate_request(
         &self,
         table: &Value<'_>,
@@ -458,20 +602,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         op: Op,
         placeholders: &Placeholders,
     ) -> Checked {
-        let headers = entries(field(self.protocol(), "headers")).map(|(_, value)| value);
-        let texts = ["url", "body", "value"].into_iter().filter_map(|name| field(table, name));
-        texts.chain(headers).try_for_each(|text| self.check_text(text, placeholders))?;
-        let example = r#"write, for example, url = "http://{address}:8080/keys/{key}""#;
-        let url = match http.build_request(template, op, placeholders) {
-            Ok((_, url)) => url,
-            Err(("headers", problem)) => return self.error_at(self.protocol(), "headers", problem, FORMAT_HELP),
-            Err(("url", problem)) => return self.error_at(table, "url", problem, example),
-            Err((name, problem)) => return self.error_at(table, name, problem, FORMAT_HELP),
-        };
-        let is_node = |name| placeholders.expand(name).is_ok_and(|node| Some(node.as_str()) == url.host());
-        if !["{address}", "{node}", "{first}"].into_iter().any(is_node) {
-            return self.error_at(table, "url", "the host of the URL is not a node", example);
-        }
+        self.check_request(table, self.protocol(), &http.request(template, op), placeholders)?;
         let sent = [template.url.as_str(), template.body.as_deref().unwrap_or("{value}")];
         let sent = sent.into_iter().chain(http.headers.values().map(String::as_str)).collect::<String>();
         let is_missing = |name: &String| placeholders.expand(name).is_ok() && !sent.contains(name);

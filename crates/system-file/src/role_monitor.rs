@@ -1,7 +1,7 @@
 //! Polls the status of third-party nodes, to record their roles and to determine whether they are ready.
 
 use crate::clients::{NodeStatus, StoreClient};
-use schism::trace::{EventKind, HostId, KeyScope};
+use schism::trace::{EventKind, HostId, Role};
 use schism_core::fault::active_faults::ProcessState;
 use schism_core::host::sim_state::SimState;
 use std::cell::RefCell;
@@ -17,6 +17,8 @@ const INITIAL_STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 pub struct RoleMonitor {
     /// The client that queries the nodes.
     pub store: Rc<dyn StoreClient>,
+    /// The nodes that run the store. Others have no status.
+    nodes: Vec<HostId>,
     /// The last status of each node that has responded since it started.
     statuses: RefCell<BTreeMap<HostId, NodeStatus>>,
     /// The problem of each node whose last query did not find it ready.
@@ -27,15 +29,23 @@ pub struct RoleMonitor {
 
 impl RoleMonitor {
     /// Creates a monitor of nodes that have not responded yet.
-    pub fn new(store: Rc<dyn StoreClient>, nodes: impl Iterator<Item = HostId>) -> RoleMonitor {
+    pub fn new(store: Rc<dyn StoreClient>, nodes: Vec<HostId>) -> RoleMonitor {
         let (statuses, problems, timeouts) = Default::default();
-        let monitor = RoleMonitor { store, statuses, problems, timeouts };
-        nodes.for_each(|node| monitor.forget(node));
+        let monitor = RoleMonitor { store, nodes, statuses, problems, timeouts };
+        monitor.nodes.iter().for_each(|node| monitor.forget(*node));
         monitor
+    }
+
+    /// Returns `true` if `node` runs the store.
+    pub fn monitors(&self, node: HostId) -> bool {
+        self.nodes.contains(&node)
     }
 
     /// Discards the status of a node whose processes have ended.
     pub fn forget(&self, node: HostId) {
+        if !self.monitors(node) {
+            return;
+        }
         self.statuses.borrow_mut().remove(&node);
         self.timeouts.borrow_mut().insert(node, INITIAL_STATUS_TIMEOUT);
         self.problems.borrow_mut().insert(node, "it has not reported its status".to_owned());
@@ -45,14 +55,14 @@ impl RoleMonitor {
         self.statuses.borrow().get(&node).copied()
     }
 
-    /// Returns `true` if `node` has responded since it last started.
+    /// Returns `true` if `node` has responded since it last started, or need not.
     pub fn has_responded(&self, node: HostId) -> bool {
-        self.status(node).is_some()
+        self.status(node).is_some() || !self.monitors(node)
     }
 
     /// Queries `node` once, and records a change of its role or term. A node that does not respond keeps its status.
     pub async fn poll(&self, sim_state: &SimState, node: HostId) {
-        let timeout = self.timeouts.borrow()[&node];
+        let Some(timeout) = self.timeouts.borrow().get(&node).copied() else { return };
         let result = tokio::time::timeout(timeout, self.store.status(node)).await.unwrap_or_else(|_| {
             self.timeouts.borrow_mut().insert(node, 2 * timeout);
             Err(std::io::ErrorKind::TimedOut.into())
@@ -67,7 +77,13 @@ impl RoleMonitor {
             Err(error) => self.problems.borrow_mut().insert(node, format!("it does not report its status ({error})")),
         };
         self.statuses.borrow_mut().extend(result.map(|status| (node, status)));
-        let role_and_term = |status: NodeStatus| (status.role, status.term);
+        let role_and_term = |status: NodeStatus| (status.role, status.term, status.scope);
+        // A node belongs to one shard at a time.
+        if let Some(NodeStatus { scope, term, .. }) =
+            previous.filter(|old| self.status(node).is_some_and(|new| new.scope != old.scope))
+        {
+            sim_state.recorder().record(node, EventKind::Role { role: Role::Follower, scope, term });
+        }
         if previous.map(role_and_term) != self.status(node).map(role_and_term) {
             self.record_role(sim_state, node);
         }
@@ -75,8 +91,8 @@ impl RoleMonitor {
 
     /// Records the role of `node`, if it is known.
     pub fn record_role(&self, sim_state: &SimState, node: HostId) {
-        if let Some(NodeStatus { role: Some(role), term, .. }) = self.status(node) {
-            sim_state.recorder().record(node, EventKind::Role { role, scope: KeyScope::All, term });
+        if let Some(NodeStatus { role: Some(role), term, scope, .. }) = self.status(node) {
+            sim_state.recorder().record(node, EventKind::Role { role, scope, term });
         }
     }
 

@@ -2,17 +2,24 @@
 
 use crate::SystemFileError;
 use crate::clients::{self, LocalBoxFuture, StoreClient, StoreClients};
+use crate::members::Members;
+use crate::operator::Operator;
 use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
-use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, Service, run_target_for_service};
+use schism::harness::{
+    CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, PlaceholderDefinitions, Service,
+    run_target_for_service,
+};
 use schism::host::Host;
-use schism::kv::{Op, Response};
+use schism::kv::{Op, RequestId, Response};
 use schism::run::system_registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use schism::run::{RunTarget, System, SystemError};
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::{Scenario, is_system_file};
-use schism::systems::{Deployment, FaultAssumptions, KnownFailure, OperationText, SystemProperties};
+use schism::systems::{
+    Deployment, FaultAssumptions, KnownFailure, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties,
+};
 use std::cell::OnceCell;
 use std::path::Path;
 use std::rc::Rc;
@@ -70,6 +77,8 @@ pub struct SystemFile {
 struct RunState {
     clients: StoreClients,
     monitor: RoleMonitor,
+    operator: Operator,
+    members: Members,
 }
 
 /// The start of the store client on a client host, until it has completed. It outlives an attempt that times out.
@@ -100,10 +109,48 @@ impl SystemFile {
             let layout = ClusterLayout::from_host(host);
             self.spec.check_node_count(&layout).unwrap_or_else(|reason| host.sim_state().abort(reason));
             let project_dir = self.spec.path.as_deref().and_then(Path::parent).map(Path::to_owned);
-            let clients = StoreClients::new(&self.spec, &layout, Rc::new(SimulatedHosts { project_dir }));
-            let monitor = RoleMonitor::new(clients.store.clone(), layout.nodes().into_iter());
-            RunState { clients, monitor }
+            let hosts = Rc::new(SimulatedHosts { project_dir });
+            let clients = StoreClients::new(&self.spec, &layout, hosts.clone());
+            let monitor = RoleMonitor::new(clients.store.clone(), self.spec.serving_nodes(&layout));
+            RunState {
+                clients,
+                monitor,
+                operator: Operator::new(&self.spec, &layout, hosts),
+                members: Members::default(),
+            }
         })
+    }
+
+    /// Sets a node up if it needs that, starts its programs, and accepts the operator's commands.
+    async fn start_node(self: &Arc<Self>, host: &Host) {
+        let (RunState { operator, members, .. }, node, disk) =
+            (self.run_state(host), host.id(), host.disk_wipe_count());
+        let is_joining = members.has_left(node) || disk > 0 && self.spec.assumptions.tolerates_disk_loss;
+        let removed = if is_joining { members.removed() } else { Default::default() };
+        let definitions = PlaceholderDefinitions { removed, is_joining, ..self.spec.definitions.clone() };
+        // A step is not repeated, so its files must survive a power loss.
+        if operator.set_up(node, disk, true, Some(&definitions)).await {
+            host.make_disk_durable();
+        }
+        for program in self.spec.programs(node, &ClusterLayout::from_host(host), &definitions) {
+            let node = host.clone();
+            host.spawn(async move { program.run(&node).await });
+        }
+        if !self.spec.setup.is_empty() {
+            let (system, host) = (self.clone(), host.clone());
+            host.clone().spawn(async move {
+                if system.run_state(&host).operator.set_up(node, disk, false, Some(&definitions)).await {
+                    host.make_disk_durable();
+                }
+            });
+        }
+        if !self.spec.commands.is_empty() {
+            let (system, node) = (self.clone(), host.clone());
+            host.serve_commands(operator.command_names(host.id()), async move |name, peer| {
+                let RunState { operator, members, .. } = system.run_state(&node);
+                operator.run_named(name, node.id(), peer, members.removed()).await
+            });
+        }
     }
 }
 
@@ -132,15 +179,17 @@ impl Service for SystemFile {
 
     /// Starts the programs of a node, and then monitors it.
     async fn run_node(self: Arc<Self>, host: Host) {
-        let (RunState { monitor, .. }, sim_state) = (self.run_state(&host), host.sim_state());
+        let (RunState { monitor, members, .. }, sim_state) = (self.run_state(&host), host.sim_state());
         sim_state.with_inputs(|inputs| inputs.programs.extend(self.spec.path.clone()));
         monitor.forget(host.id());
-        host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS))).await;
-        for program in self.spec.programs() {
-            let node = host.clone();
-            host.spawn(async move { program.run(&node).await });
+        if self.properties().capabilities.members {
+            let (system, node) = (self.clone(), host.clone());
+            host.spawn(async move { system.run_state(&node).members.erase_when_removed(&node).await });
+            members.wait_until_needed(host.id()).await;
         }
-        if !self.spec.protocol.reports_roles() {
+        host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS))).await;
+        self.start_node(&host).await;
+        if !self.spec.protocol.reports_roles() || !monitor.monitors(host.id()) {
             return;
         }
         start_client(&*monitor.store, &host).await;
@@ -175,7 +224,7 @@ impl Service for SystemFile {
     }
 
     fn adapt_operation(&self, op: Op) -> Op {
-        clients::adapt_operation(&self.spec.protocol, op)
+        clients::adapt_operation(&self.spec.protocol, self.run.get().map(|run| &*run.clients.store), op)
     }
 
     fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {
@@ -183,9 +232,22 @@ impl Service for SystemFile {
     }
 
     fn describe_unready(&self, node: &str) -> Option<String> {
-        let monitor = self.run.get().map(|run| &run.monitor);
-        let problem = monitor.map_or(Some("it has not started".to_owned()), |monitor| monitor.describe_unready(node));
-        problem.filter(|_| self.spec.protocol.reports_roles())
+        let Some(RunState { monitor, operator, members, .. }) = self.run.get() else {
+            return Some("it has not started".to_owned());
+        };
+        let absence = members.is_absent(node).then(|| "it is not a member".to_owned());
+        let status = || monitor.describe_unready(node).filter(|_| self.spec.protocol.reports_roles());
+        absence.or_else(|| operator.describe_unready(node)).or_else(status)
+    }
+
+    fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
+        self.run.get().map(|run| run.clients.warm_up_exchanges.borrow().clone()).unwrap_or_default()
+    }
+
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        let (members, nodes) =
+            (&self.run_state(request.client).members, ClusterLayout::from_host(request.client).nodes());
+        self.properties().capabilities.members.then(|| Box::pin(members.reconfigure(request, nodes)) as _)
     }
 
     fn describe_unserved(&self) -> Option<String> {

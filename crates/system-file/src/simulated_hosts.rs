@@ -3,6 +3,7 @@
 use crate::clients::adapter::{AdapterPipes, python_path};
 use crate::clients::{ByteStream, ClientHosts, LocalBoxFuture};
 use crate::spec::AdapterConfig;
+use schism::harness::Program;
 use schism::net::TcpStream;
 use schism::scenario::stores::PYTHON_MODULES;
 use schism::trace::HostId;
@@ -12,6 +13,7 @@ use schism_process::{Command, TEMP_DIR};
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The simulated hosts. Each method acts on the host of the calling task.
 pub(crate) struct SimulatedHosts {
@@ -47,6 +49,19 @@ impl ClientHosts for SimulatedHosts {
             output: Box::new(child.stdout.take().expect("stdout is piped")),
             read_stderr: Box::new(move || child.output()),
         })
+    }
+
+    fn run_program<'a>(
+        &'a self,
+        _node: HostId,
+        program: &'a Program,
+        timeout: Duration,
+    ) -> LocalBoxFuture<'a, Result<(), String>> {
+        Box::pin(async move { program.run_once(&current_host(), timeout).await })
+    }
+
+    fn log(&self, node: HostId, line: &str) {
+        current_host().sim_state().record_output(node, None, line.to_owned());
     }
 }
 

@@ -1,11 +1,13 @@
 //! The contents of a system file.
 
-use crate::http_spec::HttpSpec;
-use schism::harness::{ClusterLayout, PlaceholderDefinitions, Program};
+use crate::http_spec::{HttpSpec, RequestParts, ResponseCondition};
+use schism::harness::{ClusterLayout, NodeSelection, PlaceholderDefinitions, Program};
 use schism::scenario::{FaultAssumptions, KnownFailure, Scenario, SystemExpectation};
 use schism::systems::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
+use schism::trace::HostId;
+use schism_core::host::operator_commands::ADD_MEMBER;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -38,8 +40,57 @@ pub struct SystemSpec {
     pub(crate) assumptions: FaultAssumptions,
     pub(crate) known_failures: Vec<KnownFailure>,
     pub(crate) install: Option<String>,
-    pub(crate) definitions: PlaceholderDefinitions,
+    /// The lists and parameters.
+    pub definitions: PlaceholderDefinitions,
     pub(crate) programs: Vec<Program>,
+    /// The nodes to which clients send requests.
+    pub(crate) serving_nodes: NodeSelection,
+    pub(crate) setup: Vec<CommandSpec>,
+    pub(crate) commands: BTreeMap<String, CommandSpec>,
+}
+
+/// A step of the set-up or an operator's command: either a program, or an HTTP request from a node.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct CommandSpec {
+    command: Vec<String>,
+    env: BTreeMap<String, String>,
+    url: Option<String>,
+    method: Option<String>,
+    body: String,
+    headers: BTreeMap<String, String>,
+    /// The responses that mean success. The default is a status of 200 to 299.
+    pub ok: Option<Vec<ResponseCondition>>,
+    pub timeout_ms: Option<u64>,
+    /// The nodes on which it runs.
+    pub nodes: NodeSelection,
+    pub per: SetupScope,
+    /// Whether a node's processes wait for this step of the set-up.
+    pub before_start: bool,
+}
+
+/// The unit for which a step of the set-up runs once.
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SetupScope {
+    /// Each node, and again if its disk is replaced.
+    #[default]
+    Node,
+    Cluster,
+}
+
+impl CommandSpec {
+    pub(crate) fn program(&self) -> Program {
+        self.env
+            .iter()
+            .fold(Program::from_command(self.command.clone()), |program, (name, value)| program.env(name, value))
+    }
+
+    /// Returns the request, unless this is a program.
+    pub(crate) fn request(&self) -> Option<RequestParts<'_>> {
+        let method = self.method.as_deref().unwrap_or("POST");
+        Some(RequestParts { method, url: self.url.as_ref()?, body: &self.body, headers: &self.headers })
+    }
 }
 
 /// The client protocol of a store.
@@ -146,16 +197,22 @@ impl ClientProtocol {
 }
 
 impl SystemSpec {
-    /// Returns the programs of a node, in start order.
-    pub fn programs(&self) -> Vec<Program> {
-        // Any program of a node may use any of its files.
-        let files: BTreeMap<_, _> = self.programs.iter().flat_map(|program| program.files.clone()).collect();
-        let complete = |mut program: Program| {
-            (program.files, program.install) = (files.clone(), self.install.clone());
-            program.definitions = self.definitions.clone();
-            program
-        };
-        self.programs.iter().cloned().map(complete).collect()
+    /// Returns the programs of `node`, in start order.
+    pub fn programs(&self, node: HostId, layout: &ClusterLayout, definitions: &PlaceholderDefinitions) -> Vec<Program> {
+        let own = self.programs.iter().filter(|program| definitions.selects(&program.nodes, node, layout));
+        own.map(|program| self.complete(program.clone(), definitions.clone())).collect()
+    }
+
+    /// Adds what all programs of the system share. Any of them may use any file.
+    pub(crate) fn complete(&self, mut program: Program, definitions: PlaceholderDefinitions) -> Program {
+        program.files = self.programs.iter().flat_map(|program| program.files.clone()).collect();
+        (program.install, program.definitions) = (self.install.clone(), definitions);
+        program
+    }
+
+    /// Returns the nodes to which clients send requests.
+    pub fn serving_nodes(&self, layout: &ClusterLayout) -> Vec<HostId> {
+        layout.nodes().into_iter().filter(|node| self.definitions.selects(&self.serving_nodes, *node, layout)).collect()
     }
 
     /// Returns the properties of the system.
@@ -174,7 +231,11 @@ impl SystemSpec {
             has_unique_terms: matches!(self.protocol, ClientProtocol::Adapter(_)),
             must_fail_over: self.protocol.reports_roles() && !self.single_node && self.failover,
             deduplicates_requests: false,
-            capabilities: SystemCapabilities { disks: true, members: false, leader: true },
+            capabilities: SystemCapabilities {
+                disks: true,
+                members: self.commands.contains_key(ADD_MEMBER),
+                leader: true,
+            },
             observability: Observability::Events,
             executor: ExecutorRequirement::Fast,
             // A lock becomes available only when the session of its last holder has expired.

@@ -547,4 +547,11 @@ pub enum EventKind {
         /// The hash of the line without its numbers.
         shape: u64,
     },
+    /// An operator's command started on the node.
+    CommandStart,
+    /// An operator's command ended. After a failure, its outcome is unknown.
+    CommandEnd {
+        /// Whether the command reported success.
+        succeeded: bool,
+    },
 }

@@ -12,6 +12,8 @@ pub struct FaultAssumptions {
     pub excluded_faults: Vec<String>,
     /// Whether the cluster survives damage to a file on one node. Most systems assume that synced data stays intact.
     pub tolerates_corruption: bool,
+    /// Whether the cluster survives the replacement of one node's disk with an empty one. Raft and Paxos alone do not.
+    pub tolerates_disk_loss: bool,
     /// The maximum drift of a clock, in parts per million. The default is the most that NTP corrects (RFC 5905).
     pub max_drift_ppm: u64,
     /// The maximum offset of a wall clock, in milliseconds.
@@ -24,6 +26,7 @@ impl Default for FaultAssumptions {
             nodes: Vec::from_iter(1..=15),
             excluded_faults: Vec::new(),
             tolerates_corruption: false,
+            tolerates_disk_loss: false,
             max_drift_ppm: 500,
             max_offset_ms: 2000,
         }

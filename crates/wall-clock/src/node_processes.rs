@@ -82,7 +82,7 @@ impl NodeProcesses {
         let output = read_lossy(&log_path(&self.data_dir, 0));
         format!(
             "`{}` on {} is running but not ready: {}",
-            self.specs[0].command[0],
+            self.specs.first().map_or("nothing", |spec| &spec.command[0]),
             self.host,
             error_line(&output).unwrap_or("no output")
         )
@@ -116,12 +116,17 @@ impl NodeProcesses {
     }
 }
 
+/// Returns the data directory of `node`.
+pub(crate) fn data_dir(node: HostId) -> String {
+    format!("{}/{node}", super::supervisor::DATA_ROOT)
+}
+
 /// Returns the path of a process's log file, which is outside the data directory.
 fn log_path(dir: &Path, index: usize) -> PathBuf {
     dir.with_extension(format!("output-{index}.log"))
 }
 
-fn spawn(spec: &ExpandedProgram, dir: &Path, output: File) -> io::Result<Child> {
+pub(crate) fn spawn(spec: &ExpandedProgram, dir: &Path, output: File) -> io::Result<Child> {
     use std::os::unix::process::CommandExt;
     let mut command = Command::new(&spec.command[0]);
     command.args(&spec.command[1..]).envs(&spec.env).current_dir(dir).process_group(0);

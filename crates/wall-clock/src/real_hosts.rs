@@ -1,6 +1,8 @@
 //! The hosts of store clients in a run on real processes: sockets and adapters in network namespaces.
 
 use crate::network_namespaces::NetworkNamespaces;
+use crate::node_processes::{data_dir, read_lossy, spawn};
+use schism::harness::{ClusterLayout, Program};
 use schism::scenario::stores::PYTHON_MODULES;
 use schism::trace::HostId;
 use schism_system_file::clients::adapter::{AdapterPipes, python_path};
@@ -11,7 +13,11 @@ use std::io;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::net::unix::pipe;
+
+/// The interval at which a step of the set-up is checked for its end.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The network namespaces in which store clients run.
 pub(crate) struct RealHosts {
@@ -19,6 +25,8 @@ pub(crate) struct RealHosts {
     pub networks: Arc<NetworkNamespaces>,
     /// The directory for the built-in Python modules and each adapter's standard error.
     pub adapter_dir: PathBuf,
+    /// The nodes of the run.
+    pub layout: ClusterLayout,
 }
 
 impl ClientHosts for RealHosts {
@@ -47,7 +55,29 @@ impl ClientHosts for RealHosts {
         Ok(AdapterPipes {
             input: Box::new(pipe::Sender::from_owned_fd(child.stdin.expect("stdin is piped").into())?),
             output: Box::new(pipe::Receiver::from_owned_fd(child.stdout.expect("stdout is piped").into())?),
-            read_stderr: Box::new(move || crate::node_processes::read_lossy(&log)),
+            read_stderr: Box::new(move || read_lossy(&log)),
+        })
+    }
+
+    fn run_program<'a>(
+        &'a self,
+        node: HostId,
+        program: &'a Program,
+        timeout: Duration,
+    ) -> LocalBoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            let program = program.expand(node, &self.layout, data_dir).expect("placeholders were validated");
+            let (dir, deadline) = (PathBuf::from(data_dir(node)), Instant::now() + timeout);
+            let log = dir.with_extension("setup.log");
+            let start = || self.networks.run_in_namespace(node, || spawn(&program, &dir, File::create(&log)?))?;
+            let mut child = start().map_err(|error| format!("{error}: {}", program.missing_message))?;
+            while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
+                tokio::time::sleep(EXIT_POLL_INTERVAL).await;
+            }
+            match child.kill().and_then(|()| child.wait()).map_err(|error| error.to_string())? {
+                status if status.success() => Ok(()),
+                status => Err(schism_process::describe_exit(&program.command[0], status, &read_lossy(&log))),
+            }
         })
     }
 }

@@ -13,6 +13,7 @@ use schism_core::clients::ClusterSimulation;
 use schism_core::fault::active_faults::{FaultTransition, ProcessState};
 use schism_core::host::sim_state::SimState;
 use schism_core::sim::{SimWorkload, SimulationSpec};
+use schism_system_file::operator::Operator;
 use schism_system_file::role_monitor::RoleMonitor;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -44,6 +45,8 @@ pub(crate) struct RunDriver<'a> {
     pub nodes: RefCell<Vec<NodeProcesses>>,
     /// The monitor of the nodes' status.
     pub monitor: RoleMonitor,
+    /// The operator, which sets the nodes up.
+    pub operator: Operator,
 }
 
 impl RunDriver<'_> {
@@ -72,8 +75,16 @@ impl RunDriver<'_> {
     /// # Errors
     /// Returns an error if a process cannot be started or exits, or if the nodes do not become ready.
     async fn start_nodes(&self, clients: &ClusterSimulation) -> Result<(), RealRunError> {
-        self.nodes.borrow_mut().iter_mut().for_each(NodeProcesses::start);
-        self.wait_until_ready(clients).await?;
+        let start = async |node: HostId| {
+            self.operator.set_up(node, 0, true, None).await;
+            self.nodes.borrow_mut()[node.index() - 1].start();
+            self.operator.set_up(node, 0, false, None).await;
+        };
+        tokio::select! {
+            biased;
+            () = run_forever(self.spec.topology.node_ids().map(start)) => unreachable!("it never completes"),
+            result = self.wait_until_ready(clients) => result?,
+        }
         self.clock.start();
         Ok(())
     }
@@ -87,7 +98,9 @@ impl RunDriver<'_> {
             for node in nodes() {
                 self.monitor.poll(&self.sim_state, node).await;
             }
-            let unready = nodes().find_map(|node| Some((node, self.monitor.describe_unready(&node.to_string())?)));
+            let problem =
+                |node: &str| self.operator.describe_unready(node).or_else(|| self.monitor.describe_unready(node));
+            let unready = nodes().find_map(|node| Some((node, problem(&node.to_string())?)));
             let describe_failure = |node: HostId| self.nodes.borrow()[node.index() - 1].describe_failure();
             match (unready, clients.warm_up_host()) {
                 (Some((node, problem)), _) if tokio::time::Instant::now() >= deadline => {

@@ -76,6 +76,8 @@ pub(crate) fn run_on_real_processes(
             .filter(|fault| !skipped.iter().any(|known| known.kind == fault.kind))
             .collect(),
         disk_failures: Vec::new(),
+        commands: Default::default(),
+        has_named_processes: false,
         panics: Vec::new(),
         limits: Default::default(),
         exits: Vec::new(),

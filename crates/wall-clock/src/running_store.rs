@@ -2,7 +2,7 @@
 
 use schism::harness::{CallRequest, CallResult, Consistency, KeyValue, Service};
 use schism::host::Host;
-use schism::kv::{Op, Response};
+use schism::kv::{Op, RequestId, Response};
 use schism::systems::{OperationText, SystemProperties};
 use schism_system_file::clients::{self, StoreClients};
 use schism_system_file::spec::SystemSpec;
@@ -41,12 +41,16 @@ impl Service for RunningStore {
         self.clients.as_ref()?.store.describe_unserved()
     }
 
+    fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
+        self.clients.iter().flat_map(|clients| clients.warm_up_exchanges.borrow().clone()).collect()
+    }
+
     fn is_idempotent(&self, op: &Op) -> bool {
         clients::is_idempotent(&self.spec.protocol, op)
     }
 
     fn adapt_operation(&self, op: Op) -> Op {
-        clients::adapt_operation(&self.spec.protocol, op)
+        clients::adapt_operation(&self.spec.protocol, self.clients.as_ref().map(|clients| &*clients.store), op)
     }
 
     fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {

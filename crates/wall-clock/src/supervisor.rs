@@ -5,7 +5,7 @@
 
 use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
-use super::node_processes::NodeProcesses;
+use super::node_processes::{NodeProcesses, data_dir};
 use super::packet_router::{DeliveryLag, PacketRouter};
 use super::real_hosts::RealHosts;
 use super::run_clock::RunClock;
@@ -29,6 +29,7 @@ use schism_core::host::sim_state::{SimState, SimStateConfig};
 use schism_core::sim::SimWorkload;
 use schism_system_file::clients::StoreClients;
 use schism_system_file::clients::adapter::RESPONSE_TIMEOUT;
+use schism_system_file::operator::Operator;
 use schism_system_file::role_monitor::RoleMonitor;
 use schism_system_file::spec::SystemSpec;
 use serde::{Deserialize, Serialize};
@@ -43,7 +44,7 @@ use std::sync::Arc;
 pub(crate) const SUBCOMMAND: &str = "real-supervisor";
 /// The mount point of a private tmpfs that holds node data and is discarded when the run ends. This path was chosen
 /// because it exists on every Linux system and mounting over it hides no programs.
-const DATA_ROOT: &str = "/dev/shm";
+pub(crate) const DATA_ROOT: &str = "/dev/shm";
 
 /// The description of a run, which is sent to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
@@ -137,7 +138,9 @@ async fn run(spec: &SystemSpec, scenario: &Scenario, plan: &RunPlan) -> Result<S
     for host in all_hosts(&plan.spec.topology) {
         driver.monitor.store.ping(host, RESPONSE_TIMEOUT).await?;
     }
-    let version = query_version(spec, &expand_programs(spec, &ClusterLayout::new(scenario), HostId(1))[0]);
+    let layout = ClusterLayout::new(scenario);
+    let program = layout.nodes().into_iter().flat_map(|node| expand_programs(spec, &layout, node)).next();
+    let version = program.map(|program| query_version(spec, &program)).unwrap_or_default();
     Ok(SupervisorOutput { scheduling_delay, restart_failures, version, ..output })
 }
 
@@ -161,22 +164,26 @@ async fn set_up<'a>(
         // The run is meaningless without the router.
         routing.run().unwrap_or_else(|_| std::process::exit(1))
     });
-    let hosts = RealHosts { networks: networks.clone(), adapter_dir: Path::new(DATA_ROOT).join("adapters") };
-    let clients = StoreClients::new(spec, &layout, Rc::new(hosts));
+    let adapter_dir = Path::new(DATA_ROOT).join("adapters");
+    let hosts = Rc::new(RealHosts { networks: networks.clone(), adapter_dir, layout: layout.clone() });
+    let (clients, operator) = (StoreClients::new(spec, &layout, hosts.clone()), Operator::new(spec, &layout, hosts));
     clients.store.start(&all_hosts(topology)).await?;
-    let monitor = RoleMonitor::new(clients.store.clone(), topology.node_ids());
+    let monitor = RoleMonitor::new(clients.store.clone(), spec.serving_nodes(&layout));
     let store = RunningStore { spec: spec.clone(), clients: Some(clients) };
     let nodes = topology.node_ids().map(|node| {
         let result = NodeProcesses::new(node, &data_dir(node), expand_programs(spec, &layout, node));
         result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
     });
     let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
-    let driver = RunDriver { spec: &plan.spec, sim_state, networks, router, clock, nodes, monitor };
+    let driver = RunDriver { spec: &plan.spec, sim_state, networks, router, clock, nodes, monitor, operator };
     Ok((driver, run_target_for_service(&spec.name, store, scenario).cluster))
 }
 
 fn expand_programs(spec: &SystemSpec, layout: &ClusterLayout, node: HostId) -> Vec<ExpandedProgram> {
-    let expanded = spec.programs().into_iter().map(|program| program.expand(node, layout, data_dir));
+    let expanded = spec
+        .programs(node, layout, &spec.definitions)
+        .into_iter()
+        .map(|program| program.expand(node, layout, data_dir));
     expanded.collect::<Result<_, _>>().expect("placeholders were validated")
 }
 
@@ -191,10 +198,6 @@ fn query_version(spec: &SystemSpec, first_program: &ExpandedProgram) -> String {
     let words: Vec<&str> = stdout.lines().next().unwrap_or("unknown").split(' ').collect();
     let last = words.iter().position(|word| word.contains(|c: char| c.is_ascii_digit()));
     words[..last.map_or(words.len(), |last| last + 1)].join(" ")
-}
-
-fn data_dir(node: HostId) -> String {
-    format!("{DATA_ROOT}/{node}")
 }
 
 fn all_hosts(topology: &Topology) -> Vec<HostId> {

@@ -18,12 +18,12 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec) -> Vec<Ineffect
         let reason = match fault.kind.descriptor().family {
             _ if fault.when.is_some() => "faults with a `when` trigger are only supported in simulated runs",
             _ if matches!(fault.kind, FaultKind::ElectionTimeout(_)) => "timers can only be expired in simulated runs",
-            _ if matches!(fault.kind, FaultKind::Stop(_) | FaultKind::Reset(_) | FaultKind::LeadershipTransfer(_)) => {
+            FaultFamily::Process if !matches!(fault.kind, FaultKind::Crash(_) | FaultKind::Pause(_)) => {
                 "it is only supported in simulated runs"
             }
             FaultFamily::Disk => unreachable!("a run with a disk fault is refused before it starts"),
             FaultFamily::Clock => "real processes share the machine's clock",
-            FaultFamily::Members => "the membership of a third-party cluster can only be changed with its own tools",
+            FaultFamily::Members => "an operator's commands run only in simulated runs",
             FaultFamily::Messages if !targets_packets(&fault.kind) => {
                 "only packets are visible outside the simulator, so a message fault must target `segment` or \
                  `other` messages"

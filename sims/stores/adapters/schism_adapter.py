@@ -3,8 +3,8 @@
 An adapter passes two classes to `serve`. Each is constructed with a node's address and the `Config`, and has `close()`:
 
 * the client has `get(key)`, `put(key, value)`, `delete(key)` and `cas(key, expected, value)`, or `enqueue(value)` and
-  `dequeue()`. It may set `self.node` to the address of the node that responded;
-* the monitor, which is optional, has `status()`. It returns a dictionary with any of `leader`, `ready` and `term`.
+  `dequeue()`. It may omit `delete` and `cas`, and may set `self.node` to the address of the node that responded;
+* the monitor, which is optional, has `status()`. It returns a dictionary with any of `leader`, `ready`, `term` and `shard`.
 
 An instance serves one request at a time and is closed after an error. Its methods must not repeat a write whose outcome
 is unknown, and must raise an error eventually if the store does not respond.
@@ -107,7 +107,7 @@ class _Server:
     def handle(self, request):
         if request["f"] == "init":
             self.config = Config(request["nodes"], request["timeout_ms"] / 1000, request["settings"])
-            return {}
+            return {"operations": [name for name in ("get", "put", "delete", "cas") if hasattr(self.client, name)]}
         if request["f"] == "ping" or request["f"] == "status" and self.monitor is None:
             return {}
         if "session" in request:

@@ -114,6 +114,11 @@ impl Report for SweepSummary {
         metric("not covered", format_list("", uncovered.iter().map(|(point, _)| point.name().into())));
         let unmet = self.sometimes.iter().filter(|(_, count)| **count == 0);
         unmet.for_each(|(message, _)| metric("never true", escape_control_chars(message).into_owned()));
+        let (tested, untested): (Vec<_>, Vec<_>) = self.commands.iter().partition(|(_, count)| **count > 0);
+        let tested = tested.iter().map(|(name, count)| format!("{} {count}", escape_control_chars(name)));
+        metric("commands", format_list("(successes) ", tested));
+        let untested = untested.iter().map(|(name, _)| escape_control_chars(name).into_owned());
+        metric("not tested", format_list("(commands that never succeeded) ", untested));
         let pairs = Vec::from_iter(self.fault_pairs_not_covered.iter().map(|pair| pair.join(" + ")));
         metric("fault pairs", describe_uncovered(&pairs));
         metric("settings", describe_uncovered(&self.settings_not_covered));

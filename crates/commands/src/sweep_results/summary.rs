@@ -81,6 +81,9 @@ pub(crate) struct SweepSummary {
     pub coverage: BTreeMap<CoveragePoint, u64>,
     /// The number of processes that met each assertion that should be met, by message.
     pub sometimes: BTreeMap<String, u64>,
+    /// The number of times that each of the system's operator commands succeeded.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub commands: BTreeMap<String, u64>,
     /// Pairs of fault kinds that both occurred in the sweep, but never in the same run. The sweep cannot have found a
     /// bug that requires both kinds.
     pub fault_pairs_not_covered: Vec<[String; 2]>,
@@ -212,9 +215,11 @@ impl SweepSummary {
         for (point, count) in &outcome.coverage {
             *self.coverage.entry(*point).or_default() += u64::from(*count > 0);
         }
-        for (message, count) in &outcome.sometimes {
-            let total = self.sometimes.entry(message.clone()).or_default();
-            *total = total.saturating_add(*count);
+        for (totals, counts) in [(&mut self.sometimes, &outcome.sometimes), (&mut self.commands, &outcome.commands)] {
+            for (name, count) in counts {
+                let total = totals.entry(name.clone()).or_default();
+                *total = total.saturating_add(*count);
+            }
         }
         self.fault_kind_sets.insert(outcome.fault_kinds.clone());
         self.acked += outcome.acked;

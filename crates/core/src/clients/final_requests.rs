@@ -18,9 +18,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 const FIRST_VALUE: Value = 1 << 40;
 
 impl Client {
-    /// Waits until every node is ready, a write and a read have succeeded, and each node has been sent a read. Each node
-    /// that acknowledges its read is also sent a write.
-    pub(super) async fn warm_up(mut self) {
+    /// Waits until every node is ready, and a read and a write have succeeded.
+    pub(super) async fn warm_up(&mut self) {
         let shared = self.shared.clone();
         while self.nodes.iter().any(|node| shared.cluster.describe_unready(*node).is_some()) {
             self.host.sleep(RETRY_DELAY).await;
@@ -28,20 +27,37 @@ impl Client {
         let key = self.probe_key();
         // The read comes first, because a write with an unknown outcome would weaken the checks of the whole run.
         while self.probe(Op::Get { key }, None).await.outcome().is_none() {}
-        let mut value = FIRST_VALUE - u64::from(IDS_PER_CLIENT);
-        while self.probe(Op::Put { key, value }, None).await.outcome().is_none() {
-            value += 1;
-        }
-        for preferred in 0..self.nodes.len() {
-            self.preferred = preferred;
-            if self.probe(Op::Get { key }, None).await.acknowledger().is_some_and(|by| by.node == self.nodes[preferred])
-            {
-                value += 1;
-                self.probe(Op::Put { key, value }, None).await;
-                // In a lock workload, this releases the lock.
-                self.probe(Op::Get { key }, None).await;
+        loop {
+            let value = self.next_warm_up_value();
+            if self.probe(Op::Put { key, value }, None).await.outcome().is_some() {
+                return;
             }
         }
+    }
+
+    /// Sends a get and each kind of write to each node, one at a time. A get follows each write.
+    pub(super) async fn try_operations(&mut self, has_delete: bool, has_cas: bool) {
+        let key = self.probe_key();
+        for node in self.nodes.clone() {
+            let (value, new) = (self.next_warm_up_value(), self.next_warm_up_value());
+            let (delete, cas) = (Op::Delete { key }, Op::Cas { key, expected: Some(value), new });
+            let writes = [has_delete.then_some(delete), Some(Op::Put { key, value }), has_cas.then_some(cas)];
+            // In a lock workload, each get releases the lock.
+            for op in
+                [Op::Get { key }].into_iter().chain(writes.into_iter().flatten().flat_map(|op| [op, Op::Get { key }]))
+            {
+                self.prefer(node);
+                // A node that does not respond would take a timeout for each operation.
+                if self.probe(op, None).await.outcome().is_none() && !op.is_write() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Returns a value that no client writes at any other time.
+    fn next_warm_up_value(&mut self) -> Value {
+        self.next_value() - u64::from(IDS_PER_CLIENT)
     }
 
     /// Makes the requests that follow the script and the faults.

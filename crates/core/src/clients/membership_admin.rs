@@ -3,12 +3,13 @@
 //! The admin client runs on a client host and is subject to that host's partitions. It tries each node in turn, follows
 //! leader hints, and retries until a node reports success or a different membership is requested.
 
+use super::shared_state::SharedClientState;
 use crate::fault::kinds::Membership;
 use crate::fault::schedule::IneffectiveFault;
 use crate::host::Host;
-use crate::systems::{Cluster, ReconfigureRequest, ReconfigureResult};
+use crate::systems::{ReconfigureRequest, ReconfigureResult};
 use crate::trace::HostId;
-use std::sync::Arc;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// The interval between attempts.
@@ -18,7 +19,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Runs the admin client on `host` until the run ends. Initially, all nodes are voters.
-pub(crate) async fn run_admin(host: Host, cluster: Arc<dyn Cluster>) {
+pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
     let all = host.sim_state().with_active_faults(|active| active.topology().all_nodes());
     let nodes: Vec<HostId> = all.iter().collect();
     // `confirmed` is the current set of voters, if it is known.
@@ -32,16 +33,18 @@ pub(crate) async fn run_admin(host: Host, cluster: Arc<dyn Cluster>) {
             continue;
         }
         let request = ReconfigureRequest { client: &host, node: nodes[target], voters, timeout: REQUEST_TIMEOUT };
-        let Some(response) = cluster.reconfigure(request) else {
+        let Some(response) = shared.cluster.reconfigure(request) else {
             host.sim_state().report_ineffective_fault(IneffectiveFault::new::<Membership>(
                 "membership faults have no effect: the members of this system are fixed",
             ));
             return;
         };
+        shared.absent_nodes.update(|absent| absent.union(all.difference(voters)));
         let next = (target + 1) % nodes.len();
         target = match response.await {
             ReconfigureResult::Done => {
                 confirmed = Some(voters);
+                shared.absent_nodes.set(all.difference(voters));
                 continue;
             }
             ReconfigureResult::Refused { hint: Some(leader) } => {

@@ -31,11 +31,11 @@ use crate::history::History;
 use crate::host::Host;
 use crate::host::event_recorder::EventRecorder;
 use crate::host::sim_state::SimState;
-use crate::kv::{Key, Value};
+use crate::kv::{Key, Op, RequestId, Value};
 use crate::scenario::ScriptedOp;
 use crate::sim::{SimProgress, SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
-use crate::trace::{Event, EventKind, HostId, digest};
+use crate::trace::{Event, EventKind, HostId, HostSet, digest};
 use client::{Client, OperationSource};
 use serde::{Deserialize, Serialize};
 use shared_state::SharedClientState;
@@ -64,6 +64,10 @@ const END_CONDITION_INTERVAL_NS: u64 = 20_000_000;
 pub struct ClientReport {
     /// The nodes that did not serve after the faults, each with its problem.
     pub unserving_nodes: Vec<(HostId, String)>,
+    /// The nodes that a membership change may have removed, and that were not added again.
+    pub absent_nodes: HostSet,
+    /// See [`Cluster::warm_up_exchanges`].
+    pub warm_up_exchanges: Vec<(RequestId, String)>,
     /// The first response that no correct system gives.
     pub invalid_response: Option<NodePanic>,
     /// Whether a test function drove the clients. Its author then decides what the run must cover.
@@ -187,9 +191,16 @@ impl ClusterSimulation {
         let (script, nodes) = (OperationSource::Planned(Default::default()), Vec::from_iter(self.topology.node_ids()));
         let mut client = Client::new(0, host.clone(), shared.clone(), script, nodes.clone(), Vec::new());
         client.request_id.session = WARM_UP_SESSION;
+        // A system need not support the kinds of write that the scenario does not use.
+        let uses = |is_kind: fn(&Op) -> bool| self.load.script.iter().any(|scripted| is_kind(&scripted.op));
+        let (has_delete, has_cas) =
+            (uses(|op| matches!(op, Op::Delete { .. })), uses(|op| matches!(op, Op::Cas { .. })));
         async move {
             let started = tokio::time::Instant::now();
             let (result, cluster) = (tokio::time::timeout(timeout, client.warm_up()).await, &shared.cluster);
+            if result.is_ok() {
+                client.try_operations(has_delete, has_cas).await;
+            }
             // An invalid response or a panic is a violation, which the run must report.
             let has_panic = |events: &[Event]| events.iter().any(|event| event.kind == EventKind::Panic);
             if result.is_ok()
@@ -217,6 +228,8 @@ impl ClusterSimulation {
             (self.shared.recovery.take_failures(), self.shared.cluster.invalid_response());
         ClientReport {
             unserving_nodes,
+            absent_nodes: self.shared.absent_nodes.get(),
+            warm_up_exchanges: self.shared.cluster.warm_up_exchanges(),
             invalid_response,
             is_scripted: false,
             has_ended_early: self.next_evaluation.get().is_none(),
@@ -292,7 +305,7 @@ impl SimWorkload for ClusterSimulation {
         let site = self.topology.site_index(host.id()).expect("a client host should belong to a site");
         let clients = self.create_site_clients(site, &host);
         let administrator = (self.administrator == Some(host.id()))
-            .then(|| membership_admin::run_admin(host.clone(), self.shared.cluster.clone()));
+            .then(|| membership_admin::run_admin(host.clone(), self.shared.clone()));
         let warms_up = !self.is_warmed_up() && self.warm_up_host() == Some(host.id());
         let slowest = self.shared.attempt_timeout.max(self.shared.properties.election_timeout.unwrap_or_default());
         let warm_up = warms_up.then(|| self.warm_up(&host, MIN_WARM_UP_TIMEOUT.max(slowest * WARM_UP_TIMEOUT_FACTOR)));
@@ -303,7 +316,7 @@ impl SimWorkload for ClusterSimulation {
         };
         Box::pin(async move {
             if let Some(warm_up) = warm_up {
-                warm_up.await.unwrap_or_else(|reason| host.sim_state().abort(reason));
+                warm_up.await.unwrap_or_else(|reason| host.sim_state().abort_start(reason));
             }
             administrator.map(|administrator| host.spawn(administrator));
             let running: Vec<_> = clients.into_iter().map(|client| host.spawn(run(client))).collect();

@@ -11,7 +11,7 @@ use crate::host::sim_state::ClientTraffic;
 use crate::kv::Op;
 use crate::systems::Cluster;
 use crate::systems::client_protocol::ClientReply;
-use crate::trace::{EventKind, HostId, HostSet};
+use crate::trace::{Event, EventKind, HostId, HostSet};
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -67,7 +67,11 @@ impl NodeRecovery {
                     writes.push(EarlierWrite { example, do_all_nodes_acknowledge });
                 }
             }
-            let do_all_nodes_acknowledge = do_all_acknowledge(&|_| true);
+            // An operator may have moved all keys away from a node.
+            let is_command = |event: &Event| event.kind == EventKind::CommandStart;
+            let may_be_empty =
+                is_sharded && sim_state.recorder().with_events_since(0, |events| events.iter().any(is_command));
+            let do_all_nodes_acknowledge = !may_be_empty && do_all_acknowledge(&|_| true);
             Baseline { until_ns: host.scenario_ns(), do_all_nodes_acknowledge, traffic, writes }
         });
     }

@@ -7,6 +7,7 @@ use super::workload_config::ClientLoadConfig;
 use crate::history::{History, Operation};
 use crate::sim::SimulationSpec;
 use crate::systems::{Cluster, PromisedConsistency, SystemProperties};
+use crate::trace::HostSet;
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,6 +25,8 @@ pub(crate) struct SharedClientState {
     pub properties: SystemProperties,
     pub attempts: AttemptLog,
     pub recovery: NodeRecovery,
+    /// The nodes that may not be members, because their removal was requested and no later addition has succeeded.
+    pub absent_nodes: Cell<HostSet>,
     /// The first ID available for unscripted operations.
     first_free_id: u32,
     /// The next such ID in the range of each client, and in the range that they share.
@@ -86,6 +89,7 @@ impl SharedClientState {
             properties,
             attempts: AttemptLog::default(),
             recovery: NodeRecovery::default(),
+            absent_nodes: Cell::default(),
             first_free_id: load.first_free_id(),
             next_ids: (0..=load.client_count()).map(first_id).collect(),
             max_writes: load.expected_operations(),

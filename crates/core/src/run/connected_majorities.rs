@@ -15,7 +15,7 @@ use crate::fault::message_chaos::MessageChaos;
 use crate::fault::schedule::Fault;
 use crate::fault::topology::TargetRole;
 use crate::sim::SimulationSpec;
-use crate::trace::{HostId, HostSet, MessageKind, Trace};
+use crate::trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
 
 /// The maximum number of node sets examined per search. A seven-node cluster needs only a few. A cluster with dozens of
@@ -105,7 +105,8 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
         let during = tenures.iter().filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
         during.map(|tenure| tenure.node).collect()
     };
-    let mut voters = vec![active.voters()];
+    let (mut voters, mut previous) = (vec![active.voters()], active.voters());
+    let uses_commands = trace.events.iter().any(|event| event.kind == EventKind::CommandStart);
     let mut intervals: Vec<Connectivity> = Vec::new();
     let mut writes = SlowWrites::default();
     let timeline = spec.timeline();
@@ -116,9 +117,17 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
         while let Some(edge) = edges.next_if(|edge| edge.t_ns == now_ns) {
             active.apply(edge, spans.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
         }
-        if !voters.contains(&active.voters()) {
-            voters.push(active.voters());
+        let requested = active.voters();
+        // Commands change one member at a time, so any set in between may be in effect.
+        for node in
+            previous.union(requested).difference(previous.intersection(requested)).iter().filter(|_| uses_commands)
+        {
+            let node = HostSet::singleton(node);
+            let neighbours = Vec::from_iter(voters.iter().flat_map(|set| [set.union(node), set.difference(node)]));
+            neighbours.into_iter().for_each(|set| add_once(&mut voters, set));
         }
+        add_once(&mut voters, requested);
+        previous = requested;
         writes.update(&active, now_ns);
         let until_ns = edges.peek().map_or(u64::MAX, |edge| edge.t_ns);
         intervals.push(Connectivity::new(
@@ -131,6 +140,12 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
         ));
     }
     intervals
+}
+
+fn add_once(sets: &mut Vec<HostSet>, set: HostSet) {
+    if !sets.contains(&set) {
+        sets.push(set);
+    }
 }
 
 /// Returns a description of the node, if any, that had a disk fault and was leader throughout `from_ns..until_ns`.
@@ -238,6 +253,7 @@ impl Connectivity {
         let is_healthy = |node: &HostId| {
             let (disk, ClockSkew { offset_ns, drift_ppm }) = (active.disk_state(*node), active.clock_state(*node));
             active.process_state(*node) == ProcessState::Running
+                && active.named_process_states(*node).is_empty()
                 && disk.extra_ns <= slack_ns
                 && !writes.is_delayed(*node, from_ns, slack_ns)
                 && DiskState { extra_ns: 0, ..disk } == DiskState::default()
@@ -311,16 +327,22 @@ mod tests {
     use super::*;
     use crate::run::build_plan;
     use crate::scenario::Scenario;
-    use crate::trace::{Event, EventKind, KeyScope, Role};
+    use crate::trace::{Event, KeyScope, Role};
 
     /// Returns the interval, the nodes and the number of client hosts of each connected majority. The cluster has one
     /// site with three nodes and one with two.
     fn majorities(faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
-        majorities_with_leader(None, faults, min_ms)
+        majorities_after(None, faults, min_ms)
     }
 
     /// Like `majorities`, with the given node as leader.
     fn majorities_with_leader(leader: Option<u16>, faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
+        let role = EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: 1 };
+        majorities_after(leader.map(|node| (node, role)), faults, min_ms)
+    }
+
+    /// Like `majorities`, with an event on a node at the start of the run.
+    fn majorities_after(event: Option<(u16, EventKind)>, faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
         let text = format!(
             r#"
 version = 1
@@ -330,10 +352,9 @@ sites = [{{ name = "east", nodes = 3, clients = 3 }}, {{ name = "west", nodes = 
 faults = [{faults}]"#
         );
         let spec = build_plan(&Scenario::parse("faults", &text).unwrap(), 1).spec;
-        let leader_event = EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: 1 };
-        let leader_event = leader.map(|node| Event { t_ns: 0, host: HostId(node), seq: 0, kind: leader_event });
+        let first = event.map(|(node, kind)| Event { t_ns: 0, host: HostId(node), seq: 0, kind });
         let end = Event { t_ns: 30_000_000_000, host: HostId::WORLD, seq: 0, kind: EventKind::FaultEnd { fault: 0 } };
-        let trace = Trace { events: leader_event.into_iter().chain([end]).collect(), ..Trace::default() };
+        let trace = Trace { events: first.into_iter().chain([end]).collect(), ..Trace::default() };
         let all = find_connected_majorities(&spec, &trace, min_ms * 1_000_000, 25_000_000).unwrap();
         let ms = |ns: u64| ns / 1_000_000;
         all.iter()
@@ -362,6 +383,7 @@ faults = [{faults}]"#
         assert_eq!(with(r#"fault = "crash", target = "n5""#), east(2000, 11_000));
         let within = [
             r#"fault = "pause", target = "n2""#,
+            r#"fault = "crash_process", target = "n2", process = "agent""#,
             r#"fault = "clock", target = "n2", drift_ppm = -1001"#,
             r#"fault = "clock", target = "n2", offset_ms = -26"#,
             r#"fault = "one_way", from = ["n1"], to = ["n2"]"#,
@@ -400,11 +422,14 @@ faults = [{faults}]"#
 
     #[test]
     fn majority_must_cover_every_requested_voter_set() {
-        let with = |voters: &str| {
+        let with = |voters: &str, event| {
             let members = format!(r#"{{ at_ms = 1000, for_ms = 500, fault = "membership", voters = [{voters}] }}"#);
-            majorities(&format!("{members}, {PARTITION}"), 5000).len()
+            majorities_after(event, &format!("{members}, {PARTITION}"), 5000).len()
         };
-        assert_eq!((with(r#""n1", "n2", "n4""#), with(r#""n3", "n4", "n5""#)), (1, 0));
+        assert_eq!((with(r#""n1", "n2", "n4""#, None), with(r#""n3", "n4", "n5""#, None)), (1, 0));
+        // Commands may have removed n3 but not yet n5.
+        let command = Some((1, EventKind::CommandStart));
+        assert_eq!((with(r#""n1", "n2", "n4""#, command), with(r#""n1", "n2", "n3""#, command)), (0, 1));
     }
 
     #[test]

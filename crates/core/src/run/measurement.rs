@@ -2,11 +2,12 @@
 //! to it. The runs have fixed seeds, so all seeds of a scenario share one profile.
 
 use super::outcome::CompletedRun;
+use crate::check::leader_tenures;
 use crate::fault::kinds::FaultKind;
 use crate::history::Operation;
 use crate::scenario::{MeasurementRun, Scenario, SwarmConfig, SystemProfile};
 use crate::systems::{Cluster, FaultAssumptions, PromisedAvailability};
-use crate::trace::{EventKind, Role};
+use crate::trace::{Event, EventKind, KeyScope, Role};
 use serde::{Deserialize, Serialize};
 
 /// What one run has shown.
@@ -43,8 +44,8 @@ pub fn with_profile<E: ToString>(
         run(&scenario.clone().with_profile(Some(profile.clone())).sample_for_seed(kind.seed()), kind.seed())
     };
     let first = measure(&profile, MeasurementRun::Latency)?;
-    let SystemProfile { latency_ms, syncs, records_log, .. } = first.profile;
-    profile = SystemProfile { latency_ms, records_log, ..profile };
+    let SystemProfile { latency_ms, syncs, records_log, commands, has_named_processes, .. } = first.profile;
+    profile = SystemProfile { latency_ms, records_log, commands, has_named_processes, ..profile };
     profile.syncs |= syncs;
     profile.failed_measurements.extend(first.violation.map(|_| MeasurementRun::Latency.seed()));
     if !first.has_served {
@@ -139,8 +140,16 @@ impl From<&CompletedRun> for Measurement {
             let is_during = (isolated_ns..healed_ns).contains(&event.t_ns) && Some(event.host) != isolated;
             is_during && matches!(event.kind, EventKind::Role { role: Role::Leader, .. })
         });
-        let election_ms = elections.map(|event| to_ms(event.t_ns - isolated_ns)).min();
-        let failover_ms = other_writes.map(since_isolation).min().or(election_ms);
+        // The leaders of other shards keep acknowledging writes, so only a promotion shows a failover.
+        let tenures = leader_tenures::tenures(&run.trace);
+        let has_led = |node| {
+            tenures.iter().any(|tenure| tenure.node == node && (tenure.from_ns..tenure.until_ns).contains(&isolated_ns))
+        };
+        let is_in_shard = |event: &Event| matches!(event.kind, EventKind::Role { scope: KeyScope::Shard(_), .. });
+        let promotions = elections.clone().filter(|event| is_in_shard(event) && !has_led(event.host));
+        let elapsed_ms = |event: &Event| to_ms(event.t_ns - isolated_ns);
+        let (promotion_ms, election_ms) = (promotions.map(elapsed_ms).min(), elections.map(elapsed_ms).min());
+        let failover_ms = promotion_ms.or(other_writes.map(since_isolation).min()).or(election_ms);
         let own_reads = during().filter(is_by_isolated).filter(|read| !read.op.is_write());
         let restart = run.plan.faults().last().filter(|fault| matches!(fault.kind, FaultKind::Crash(_)));
         let restart_ns = restart.and_then(|fault| fault.end_ms()).map(|ms| ms * 1_000_000);
@@ -151,6 +160,8 @@ impl From<&CompletedRun> for Measurement {
             restart_ms: served().filter_map(|operation| operation.end_ns.checked_sub(restart_ns?)).min().map(to_ms),
             syncs: has_event(|kind| matches!(kind, EventKind::Sync { .. })),
             records_log: has_event(|kind| matches!(kind, EventKind::ApplyEntry { .. })),
+            commands: run.outcome.commands.keys().cloned().collect(),
+            has_named_processes: run.has_named_processes,
             ..SystemProfile::default()
         };
         let violation = run.outcome.violations.first().map(|violation| violation.certificate.explanation.clone());

@@ -4,6 +4,7 @@
 // * `plan`: the faults and operations generated for a seed.
 // * `measurement`: measures a system for an adaptive scenario.
 // * `verdict_checks`: runs all checks and determines the verdict.
+// * `warm_up_trial`: finds violations that point to a wrong description of the system.
 // * `failure_detection`: ends a run that has failed.
 // * `process_failures`: checks of panics and of nodes that cannot start.
 // * `promised_properties`, `property_table`: the evidence for each property, and the verdict that follows.
@@ -40,6 +41,7 @@ pub mod request_spans;
 pub mod system_registry;
 mod target_and_checker;
 pub mod verdict_checks;
+mod warm_up_trial;
 mod write_outages;
 
 pub use compare::{OperationDifference, SystemComparison, compare, compare_while};

@@ -43,6 +43,8 @@ pub struct CompletedRun {
     pub reasons: Vec<InconclusiveReason>,
     /// The number of bytes sent between nodes, excluding headers.
     pub bytes_between_nodes: u64,
+    /// Whether any node has a process that faults can target by name.
+    pub has_named_processes: bool,
     /// The inputs of external programs.
     pub inputs: ProgramInputs,
     /// The lines that those programs printed, and the errors of their clients.
@@ -293,6 +295,9 @@ pub struct RunOutcome {
     /// The number of processes that met each Antithesis assertion that should be met, by message.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sometimes: BTreeMap<String, u64>,
+    /// The number of times that each of the system's operator commands succeeded.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub commands: BTreeMap<String, u64>,
 }
 
 fn default_model() -> CheckName {

@@ -3,7 +3,7 @@
 use super::fault_spans::fault_spans;
 use crate::check::{Certificate, CheckName, Violation, format_seconds};
 use crate::executor::process_table::{NodeExit, NodePanic, RefusedCall};
-use crate::fault::effect::TargetResolver;
+use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::fault::kinds::FaultKind;
 use crate::history::History;
 use crate::host::program_output::wording;
@@ -71,16 +71,24 @@ fn process_violation(node: HostId, t_ns: u64, explanation: String, cause: &str) 
     Violation { check: CheckName::Panic, certificate }
 }
 
-/// Returns `true` if the system intended `exit`, or if a disk fault explains it: the process had an injected error, or
-/// the disk has been wiped or damaged, or has ignored a sync.
+/// Returns `true` if the system intended `exit`, or if a fault explains it: the process had an injected disk error,
+/// the disk has been wiped or damaged or has ignored a sync, or the node has been removed from the cluster.
 pub(super) fn is_explained(output: &SimOutput, spec: &SimulationSpec, exit: &NodeExit) -> bool {
     let start_ns = start_times(output, exit.host).find(|start_ns| *start_ns <= exit.t_ns).unwrap_or(0);
     let mut earlier = output.trace.events.iter().take_while(|event| event.t_ns <= exit.t_ns);
     let is_harmful = |kind: &FaultKind| matches!(kind, FaultKind::LostSync(_) | FaultKind::CorruptFile(_));
+    let resolver = TargetResolver { topology: &spec.topology, role_holders: Default::default() };
+    let is_removal = |event: &Event| match event.kind {
+        EventKind::FaultStart { fault, .. } => {
+            matches!(spec.schedule.faults[fault as usize].kind.effect(&resolver), FaultEffect::Voters(voters) if !voters.contains(exit.host))
+        }
+        _ => false,
+    };
     exit.is_intended
         || follows_disk_error(output, exit.host, start_ns, exit.t_ns)
         || earlier.any(|event| {
             event.kind == EventKind::Wipe && event.host == exit.host
+                || is_removal(event)
                 || targets(spec, event, is_harmful).contains(exit.host)
         })
 }

@@ -7,7 +7,7 @@ use super::plan::RunPlan;
 use super::promised_properties::{self, RecoveryEvidence};
 use super::property_table::{PropertyTable, Verdict};
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use super::{RunError, connected_majorities, coverage_counts, metrics, process_failures, write_outages};
+use super::{RunError, connected_majorities, coverage_counts, metrics, process_failures, warm_up_trial, write_outages};
 use crate::check::linearizability::WitnessReason;
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
 use crate::clients::ClientReport;
@@ -67,6 +67,7 @@ pub fn check_run(
     table.apply(&unsupported, input.model_property(), &[]);
     reasons.extend(unsupported.into_iter().filter(|_| !is_explained));
     let outcome = input.build_outcome(results, table, &reasons, coverage);
+    let has_named_processes = output.has_named_processes;
     let SimOutput { simulator, trace, message_faults, bytes_between_nodes, inputs, program_output, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
     let (mut requests, mut responses) = (BTreeMap::new(), BTreeMap::new());
@@ -88,6 +89,7 @@ pub fn check_run(
         responses,
         reasons,
         bytes_between_nodes,
+        has_named_processes,
         inputs,
         program_output,
     })
@@ -111,11 +113,15 @@ impl CheckInput<'_> {
             None => {
                 let report = linearizability::check(history, options.budget);
                 linearizability::verify::verify_violations(history, &report).map_err(RunError::InvalidWitness)?;
-                let mut violations = client_visible_violations(history, trace, &report);
+                let trial = warm_up_trial::check(history, &self.clients.warm_up_exchanges, options.budget);
+                // If the description of a system is wrong, the rest of the history says nothing about the system.
+                let is_linearizable = if trial.is_some() { Some(false) } else { report.is_linearizable() };
+                let mut violations =
+                    trial.map_or_else(|| client_visible_violations(history, trace, &report), |found| vec![found]);
                 if self.uses_node_protocol() {
                     violations.iter_mut().for_each(use_node_protocol_names);
                 }
-                ModelCheckResult { linearizable: report.is_linearizable(), violations }
+                ModelCheckResult { linearizable: is_linearizable, violations }
             }
         };
         if self.uses_node_protocol() {
@@ -137,7 +143,12 @@ impl CheckInput<'_> {
         violations.extend(process_failures::check_exits(self.output, &self.plan.spec));
         let invalid = self.clients.invalid_response.iter().map(|invalid| assertion_violation(invalid, history));
         // The message quotes the response, which differs from run to run.
-        let invalid = invalid.map(|violation| Certificate { symptom: String::new(), ..violation.certificate });
+        let mut invalid =
+            Vec::from_iter(invalid.map(|violation| Certificate { symptom: String::new(), ..violation.certificate }));
+        for certificate in invalid.iter_mut().filter(|certificate| certificate.at_ns == Some(0)) {
+            certificate.explanation += &warm_up_trial::explain(self.clients.warm_up_exchanges.last());
+        }
+        let invalid = invalid.into_iter();
         violations.splice(0..0, invalid.map(|certificate| Violation { check: CheckName::ValidResponse, certificate }));
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
@@ -308,7 +319,7 @@ impl CheckInput<'_> {
         };
         let history = majority_history.as_ref().unwrap_or(self.history);
         let report = check::liveness_after_faults::check(history, &self.output.trace, &params);
-        let damaged = process_failures::damaged_nodes(self.output, spec);
+        let damaged = process_failures::damaged_nodes(self.output, spec).union(self.clients.absent_nodes);
         let failed_start = process_failures::check_starts(self.output, report.live, damaged).filter(|_| required);
         // If no client is served, that says more than a list of all nodes.
         let unserving =
@@ -381,14 +392,7 @@ impl CheckInput<'_> {
             exits: explained
                 .map(|exit| format!("{} at {}: {}", exit.host, check::format_seconds(exit.t_ns), exit.reason))
                 .collect(),
-            refused_calls: self
-                .output
-                .limits
-                .refused_calls
-                .iter()
-                .filter(|call| !call.has_fallback)
-                .map(|call| call.name.to_owned())
-                .collect(),
+            refused_calls: self.output.limits.refused_names(),
             hardware_randomness: self.output.limits.has_hardware_randomness,
             unmet_requirements: Vec::new(),
             liveness,
@@ -419,6 +423,7 @@ impl CheckInput<'_> {
             fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.name().to_owned()).collect(),
             coverage,
             sometimes: self.output.assertions.coverage.clone(),
+            commands: self.output.commands.clone(),
         };
         outcome.decide(reasons);
         outcome.digest = run_digest(&outcome, trace, history);

@@ -11,9 +11,9 @@ macro_rules! embed {
 pub static SYSTEM_FILES: &[(&str, &str)] = embed!("systems", ".toml":
     "etcd", "etcd-local-reads", "etcd-lock", "etcd-pre-vote",
     "mongodb", "mongodb-defaults", "mongodb-defaults-w1", "mongodb-linearizable", "mongodb-w1",
-    "nats", "nats-alone", "nats-always", "postgres", "postgres-async", "postgres-standby",
+    "nats", "nats-alone", "nats-always", "patroni", "postgres", "postgres-async", "postgres-standby",
     "postgres-standby-sync", "rabbitmq",
-    "redis", "redis-always", "redis-everysec", "redis-sentinel", "redis-sentinel-min-replicas",
+    "redis", "redis-always", "redis-cluster", "redis-everysec", "redis-sentinel", "redis-sentinel-min-replicas",
     "zookeeper", "zookeeper-lock");
 
 /// The Python modules that adapters may import, as (name, source) pairs.

@@ -14,7 +14,7 @@ pub mod wire_codec;
 use crate::executor::process_table::NodePanic;
 use crate::history::Operation;
 use crate::host::Host;
-use crate::kv::{Command, Key, Op, Response, Value};
+use crate::kv::{Command, Key, Op, RequestId, Response, Value};
 use crate::network::rpc_transport::RpcError;
 use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
@@ -92,6 +92,12 @@ pub trait Cluster {
     /// Returns what may explain why no request succeeds, such as the output of the nodes. Each line ends with a newline.
     fn diagnose_warm_up(&self) -> String {
         String::new()
+    }
+
+    /// Returns the requests of the warm-up and their responses as they were sent, in order, if a user has described how to
+    /// form and interpret them. Reports then show them with any violation in the warm-up.
+    fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
+        Vec::new()
     }
 
     /// Returns the first response that no correct system gives.

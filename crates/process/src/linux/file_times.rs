@@ -12,7 +12,9 @@ pub(super) type Stat = [u64; 18];
 const DEVICE: usize = 0;
 const INODE: usize = 1;
 const LINKS: usize = 2;
+/// The upper half of this word is the user.
 const MODE: usize = 3;
+const GROUP: usize = 4;
 const BLOCK_SIZE: usize = 7;
 const ACCESSED: usize = 9;
 const MODIFIED: usize = 11;
@@ -63,12 +65,15 @@ impl FileTimes {
     }
 
     /// Makes a status the same in every run. The times of access and of the last change become that of modification.
-    pub(super) fn normalize(&self, stat: &mut Stat) {
+    /// `owner` is the user and group to which writable files appear to belong, if not to their real ones.
+    pub(super) fn normalize(&self, stat: &mut Stat, owner: Option<[u32; 2]>) {
+        let is_writable = stat[DEVICE] == self.device || Some(stat[DEVICE]) == self.disk_device.get();
+        if let Some([user, group]) = owner.filter(|_| is_writable) {
+            (stat[MODE], stat[GROUP]) = (u64::from(user) << 32 | u64::from(stat[MODE] as u32), group.into());
+        }
         let mut modified = [stat[MODIFIED], stat[MODIFIED + 1]];
         // Any new file changes the time of its directory, and Python then lists the directory again at the next import.
-        let is_machine_directory = stat[MODE] as u32 & S_IFMT == S_IFDIR
-            && stat[DEVICE] != self.device
-            && Some(stat[DEVICE]) != self.disk_device.get();
+        let is_machine_directory = stat[MODE] as u32 & S_IFMT == S_IFDIR && !is_writable;
         if is_machine_directory || modified >= self.real_start {
             let written = self.modified_ns.borrow().get(&stat[INODE]).copied().filter(|_| stat[DEVICE] == self.device);
             let wall_ns = written.unwrap_or(self.initial_ns);

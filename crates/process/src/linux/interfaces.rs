@@ -24,6 +24,12 @@ struct Interface {
     prefix_bits: u8,
 }
 
+/// Returns the index and the address of the interface on which a packet arrives.
+pub(super) fn receiving_interface(host: HostId, is_loopback: bool) -> (u32, Ipv4Addr) {
+    let Interface { index, address, .. } = interfaces(host)[usize::from(!is_loopback)];
+    (index, address)
+}
+
 fn interfaces(host: HostId) -> [Interface; 2] {
     let [high, low] = host.0.to_be_bytes();
     let loopback = Interface {

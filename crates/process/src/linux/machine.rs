@@ -17,7 +17,7 @@ use crate::command::ResolvedCommand;
 use crate::error::cannot;
 use crate::exit_description::file_name;
 use crate::{DATA_DIR, ProcessError};
-use nix::libc::{CLOCK_REALTIME, SIGKILL};
+use nix::libc::{CLOCK_REALTIME, SIGCONT, SIGKILL, SIGSTOP};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use rand::Rng;
@@ -68,7 +68,7 @@ pub(super) struct Machine {
     /// The number of processes that have ended.
     pub exit_count: Cell<u64>,
     /// The processes, oldest first.
-    processes: RefCell<Vec<Rc<Process>>>,
+    pub processes: RefCell<Vec<Rc<Process>>>,
     scheduling: TimedRandom,
     entropy: TimedRandom,
     pub assertions: AssertionFile,
@@ -166,6 +166,7 @@ impl Machine {
         process.descriptors.borrow_mut().retain(|fd, _| tracee.has_descriptor(*fd));
         process.fault_action.take();
         process.timers.take();
+        process.aio_contexts.take();
         process.is_independent.set(true);
         self.signals.events.notify();
         let mut random_bytes = [0; 16];
@@ -215,8 +216,23 @@ impl Machine {
         self.end_killed_processes();
     }
 
+    /// Applies the effects of a signal that has just been sent to some process.
+    pub(super) fn on_signal_sent(&self, signal: i32) {
+        self.signals.events.notify();
+        match signal {
+            SIGKILL => self.end_killed_processes(),
+            // A stopped thread never takes the signal, so it stays pending until the kernel discards it for a `SIGCONT`.
+            SIGSTOP | SIGCONT => self.processes.borrow().iter().for_each(|process| {
+                let has_signal =
+                    |thread: Tracee| thread.signals().is_ok_and(|set| set.pending & signal_bit(SIGSTOP) != 0);
+                process.is_stopped.set(process.threads.borrow().iter().any(|(thread, _)| has_signal(*thread)));
+            }),
+            _ => {}
+        }
+    }
+
     /// Ends the targets of a `SIGKILL`, which takes effect without a stop.
-    pub(super) fn end_killed_processes(&self) {
+    fn end_killed_processes(&self) {
         let processes = self.processes.borrow().clone();
         for process in processes {
             if process.leader.signals().is_ok_and(|signals| signals.pending & signal_bit(SIGKILL) != 0) {
@@ -240,7 +256,7 @@ impl HostPrograms for Machine {
     fn send_signal(&self, pid: i32, signal: &str) -> bool {
         let Ok(signal) = format!("SIG{signal}").parse() else { return false };
         Tracee(Pid::from_raw(pid)).kill(signal);
-        self.signals.events.notify();
+        self.on_signal_sent(signal as i32);
         true
     }
 

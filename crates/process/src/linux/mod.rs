@@ -8,8 +8,8 @@
 //! * `image`: redirects the clocks and entropy that a new program can read without a system call. `cpuid_patch`
 //!   helps on processors that cannot trap `cpuid`.
 //! * `sandbox`: the namespaces and mounts of a host. `seccomp` selects the system calls that stop a thread.
-//! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces` and
-//!   `proc_files` describe the host and its processes.
+//! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces`,
+//!   `proc_files` and `socket_table` describe the host and its processes.
 //! * `assertion_file`: the output of the Antithesis SDKs. `input_files` records the files that programs read.
 //! * `injector`: makes a stopped process perform system calls.
 //! * `tracee`: a safe interface to `ptrace`. `watchdog` detects threads that do not stop.
@@ -39,6 +39,7 @@ mod sandbox;
 mod seccomp;
 mod signals;
 mod socket_options;
+mod socket_table;
 mod syscalls;
 mod tcp;
 mod thread;
@@ -81,11 +82,12 @@ pub(crate) fn spawn(host: &Host, command: &ResolvedCommand, ends: ChildEnds) -> 
     host.set_programs(Rc::downgrade(&machine) as _);
     let process = machine.start_program(command, ends)?;
     syscalls::start_thread(&machine, &process, process.leader);
-    let (machine, process) = (Rc::downgrade(&machine), Rc::downgrade(&process));
-    Ok(Box::new(move |signal| {
-        let process = process.upgrade().filter(|process| !process.threads.borrow().is_empty());
-        if let Some((machine, process)) = machine.upgrade().zip(process) {
-            machine.send_signal(process.leader.0.as_raw(), signal);
-        }
+    let (machine, output) = (Rc::downgrade(&machine), process.output.clone());
+    Ok(Box::new(move |signal, includes_descendants| {
+        let Some(machine) = machine.upgrade() else { return };
+        let mut targets = machine.processes.borrow().clone();
+        // Only the process of a command has a status, and its descendants share its output.
+        targets.retain(|known| Rc::ptr_eq(&output, &known.output) && (includes_descendants || known.status.is_some()));
+        targets.iter().for_each(|target| _ = machine.send_signal(target.leader.0.as_raw(), signal));
     }))
 }

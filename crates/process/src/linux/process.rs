@@ -6,12 +6,21 @@ use super::hardware::{RESOURCE_LIMITS, ResourceLimits};
 use super::signals::SignalTimer;
 use super::tracee::Tracee;
 use crate::output::Output;
+use crate::wait_queue::WaitQueue;
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::process::ExitStatus;
 use std::rc::Rc;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
+
+/// A context of io_setup(2).
+#[derive(Default)]
+pub(super) struct AioContext {
+    /// The `struct io_event` of each request that has completed.
+    pub events: RefCell<VecDeque<[u64; 4]>>,
+    pub waiters: WaitQueue,
+}
 
 /// A process of a host.
 pub(super) struct Process {
@@ -31,6 +40,12 @@ pub(super) struct Process {
     /// The `struct sigaction` that the program has set for `SIGSEGV`.
     pub fault_action: Cell<Option<[u64; 4]>>,
     pub limits: Cell<ResourceLimits>,
+    /// The contexts of asynchronous I/O, by ID.
+    pub aio_contexts: RefCell<BTreeMap<u64, Rc<AioContext>>>,
+    /// The real, effective and saved IDs of the user and of the group, once the process or an ancestor has set any.
+    pub credentials: Cell<Option<[[u32; 3]; 2]>>,
+    /// Whether `SIGSTOP` has stopped the process.
+    pub is_stopped: Cell<bool>,
     /// Whether the process has loaded a program or has ended. After `vfork`, its parent waits for this.
     pub is_independent: Cell<bool>,
     /// The sender of the exit status, if a [`Command`](crate::Command) started the process.
@@ -53,6 +68,9 @@ impl Process {
             timers: RefCell::default(),
             fault_action: Cell::default(),
             limits: Cell::new(RESOURCE_LIMITS),
+            aio_contexts: RefCell::default(),
+            credentials: Cell::default(),
+            is_stopped: Cell::new(false),
             is_independent: Cell::new(false),
             status: None,
             output,
@@ -67,6 +85,7 @@ impl Process {
             program: self.program.clone(),
             fault_action: self.fault_action.clone(),
             limits: self.limits.clone(),
+            credentials: self.credentials.clone(),
             ..new
         }
     }

@@ -17,15 +17,13 @@ const UNTRACED: &[Sysno] = &[
     rt_sigprocmask, rt_sigpending, rt_sigreturn, sigaltstack,
     // Attributes of the process.
     getpid, getppid, gettid, getpgid, getpgrp, getsid, setpgid, setsid, umask, personality, prctl, arch_prctl,
-    getuid, geteuid, getresuid, getgid, getegid, getresgid, getgroups, capget,
-    setuid, setreuid, setresuid, setgid, setregid, setresgid, setgroups, capset,
-    set_tid_address, set_robust_list, clock_getres,
+    getgroups, capget, capset, set_tid_address, set_robust_list, clock_getres,
     sched_get_priority_min, sched_get_priority_max,
     // Files.
     lseek, pread64, preadv, fadvise64, readahead, sync_file_range, truncate, getdents, statfs, fstatfs,
     access, faccessat, faccessat2, getcwd, chdir, fchdir, readlink, readlinkat, memfd_create,
     mkdir, mkdirat, rmdir, unlink, unlinkat, link, linkat, symlink, symlinkat,
-    chmod, fchmod, fchmodat, chown, fchown, lchown, fchownat,
+    chmod, fchmod, fchmodat,
     getxattr, lgetxattr, fgetxattr, listxattr, llistxattr, flistxattr, setxattr, lsetxattr, fsetxattr,
     // System V shared memory, which is private to the sandbox.
     shmget, shmat, shmdt, shmctl,

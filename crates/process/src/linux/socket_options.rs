@@ -12,12 +12,13 @@ pub(super) type OptionKey = (i32, i32);
 const MAX_BUFFER_BYTES: i32 = 212_992;
 const MIN_BUFFER_BYTES: i32 = 2304;
 
-/// The options that are only stored. The simulator reads the two timeouts. The others select how packets are marked,
-/// routed or paced, or when a connection is accepted, which no program can observe on the simulated network.
+/// The options that are only stored. The simulator reads the two timeouts and `IP_PKTINFO`. The others select how packets
+/// are marked, routed or paced, or when a connection is accepted, which no program can observe on the simulated network.
 #[rustfmt::skip]
 const STORED: &[OptionKey] = &[
     (SOL_SOCKET, SO_RCVTIMEO), (SOL_SOCKET, SO_SNDTIMEO), (SOL_SOCKET, SO_PRIORITY), (SOL_SOCKET, SO_BROADCAST),
     (SOL_SOCKET, SO_OOBINLINE), (SOL_SOCKET, SO_DONTROUTE), (SOL_SOCKET, SO_MAX_PACING_RATE),
+    (SOL_IP, IP_PKTINFO),
     (SOL_IP, IP_TOS), (SOL_IP, IP_TTL), (SOL_IP, IP_MTU_DISCOVER), (SOL_IP, IP_MULTICAST_ALL), (SOL_IP, IP_BIND_ADDRESS_NO_PORT),
     (SOL_TCP, TCP_CONGESTION), (SOL_TCP, TCP_FASTOPEN), (SOL_TCP, TCP_DEFER_ACCEPT), (SOL_TCP, TCP_QUICKACK),
 ];

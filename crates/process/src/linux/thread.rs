@@ -96,6 +96,8 @@ pub(super) struct Thread {
     lookups: u64,
     /// The number of processes that had ended when the thread last polled for a child.
     pub seen_exits: u64,
+    /// The number of requests that the current `io_submit` has performed.
+    pub submitted_requests: u64,
     /// The number of process events when the thread last had no signal to handle.
     seen_events: u64,
 }
@@ -110,12 +112,17 @@ impl Thread {
             empty_polls: 0,
             lookups: 0,
             seen_exits: 0,
+            submitted_requests: 0,
             seen_events: 0,
         }
     }
 
     /// Runs the thread until it stops. A `signal` other than 0 is delivered.
     pub(super) async fn resume(&mut self, signal: i32) -> Result<Stop, ProcessError> {
+        // The thread has stopped its own process. Its task is not polled again before that continues.
+        if self.process.is_stopped.get() {
+            yield_now().await;
+        }
         if self.tracee == self.process.leader && self.process.threads.borrow().len() > 1 {
             self.tracee.check_alive()?;
         }

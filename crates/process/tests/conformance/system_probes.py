@@ -220,3 +220,62 @@ def process_cpu_time():
 @probe()
 def inotify():
     return attempt(lambda: checked(LIBC.inotify_init()))
+
+
+def submit_writes(fd, flags=0, event_fd=None):
+    """Writes "new" with two requests of kernel AIO, and returns the number of requests and the result of each."""
+    context, events = ctypes.c_ulong(), ctypes.create_string_buffer(64)
+    checked(LIBC.syscall(206, 2, ctypes.byref(context)))
+    data = keep(ctypes.create_string_buffer(b"new"))
+    fields = lambda offset, length: (offset, 0, flags, 1, 0, fd, ctypes.addressof(data) + offset, length, offset, 0, bool(event_fd), event_fd or 0)
+    requests = [ctypes.create_string_buffer(struct.pack("QIIHhIQQqQII", *fields(*part))) for part in [(0, 1), (1, 2)]]
+    submitted = checked(LIBC.syscall(209, context, 2, (ctypes.c_void_p * 2)(*map(ctypes.addressof, requests))))
+    checked(LIBC.syscall(208, context, 2, 2, events, None))
+    return submitted, *(f"{data}:{result}" for data, _, result, _ in sorted(struct.iter_unpack("QQqq", events)))
+
+
+@probe()
+def kernel_aio():
+    fd, event_fd = os.open("file", os.O_RDWR | os.O_CREAT), os.eventfd(0)
+    return *submit_writes(fd, event_fd=event_fd), os.eventfd_read(event_fd), os.read(fd, 9), attempt(submit_writes, 99)
+
+
+@probe(POWER_LOSS, variants={"write": 0, "RWF_DSYNC": os.RWF_DSYNC})
+def power_loss_after_kernel_aio(flags):
+    return across_restart(lambda fd: submit_writes(fd, flags))
+
+
+@probe(variants={"loopback": "127.0.0.1", "ethernet": "10.0.0.1"})
+def packet_info(address):
+    server = socket.socket(type=socket.SOCK_DGRAM)
+    server.setsockopt(socket.IPPROTO_IP, 8, 1), server.bind(("0.0.0.0", 5353))
+    [keep(socket.socket(type=socket.SOCK_DGRAM)).sendto(b"x", (address, 5353)) for _ in range(2)]
+    ((level, kind, info),) = server.recvmsg(9, 64)[1]
+    index, *addresses = struct.unpack("i4s4s", info)
+    return level, kind, socket.if_indextoname(index), *map(socket.inet_ntoa, addresses), server.recvmsg(9)[2] == socket.MSG_CTRUNC
+
+
+@probe()
+def socket_tables():
+    server, datagrams = socket.create_server(("10.0.0.1", 4444)), socket.socket(type=socket.SOCK_DGRAM)
+    datagrams.bind(("0.0.0.0", 4444)), keep(socket.create_connection(("10.0.0.1", 4444), source_address=("10.0.0.1", 5555)))
+    keep(server.accept())
+    rows = lambda name: sorted("/".join(row.split()[1:4]) for row in open(f"/proc/net/{name}").readlines()[1:])
+    return rows("tcp"), rows("udp")
+
+
+@probe(variants={"permanently": os.setuid, "temporarily": os.seteuid})
+def other_user(become):
+    os.mkdir("home"), os.chown("home", 65534, 65533), os.chdir("home")
+    os.setgroups([]), os.setgid(65533), become(65534)
+    os.close(create("file"))
+    child = subprocess.check_output(["/usr/bin/id", "-u"], text=True).strip()
+    return *os.getresuid(), os.getegid(), *os.stat("file")[4:6], child, attempt(os.setgroups, []), attempt(os.setuid, 0)
+
+
+@probe(variants={"by-parent": "sleep 0.1", "by-itself": "kill -STOP $$"})
+def stopped_process(script):
+    child = subprocess.Popen(["sh", "-c", "exec " * script.startswith("sleep") + script])
+    script.startswith("sleep") and child.send_signal(signal.SIGSTOP)
+    time.sleep(0.5)
+    return child.poll(), child.send_signal(signal.SIGCONT) or child.wait()

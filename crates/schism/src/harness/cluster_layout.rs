@@ -19,6 +19,46 @@ pub enum InitialLeader {
     SmallestSite,
 }
 
+/// Some of the nodes of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(untagged, expecting = r#"expected "all", "first", "followers", or a list of numbers such as [1, 2]"#)]
+pub enum NodeSelection {
+    /// A group that has a name.
+    Group(NodeGroup),
+    /// The nodes with these numbers, as far as the cluster has them.
+    Numbers(Vec<u16>),
+}
+
+/// A group of nodes that does not depend on the size of the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeGroup {
+    /// Every node.
+    All,
+    /// The initial leader.
+    First,
+    /// All other nodes.
+    Followers,
+}
+
+impl Default for NodeSelection {
+    fn default() -> NodeSelection {
+        NodeSelection::Group(NodeGroup::All)
+    }
+}
+
+impl NodeSelection {
+    /// Returns whether `node` is selected in a cluster whose initial leader is `first`.
+    pub fn contains(&self, node: HostId, first: HostId) -> bool {
+        match self {
+            NodeSelection::Group(NodeGroup::All) => true,
+            NodeSelection::Group(NodeGroup::First) => node == first,
+            NodeSelection::Group(NodeGroup::Followers) => node != first,
+            NodeSelection::Numbers(numbers) => numbers.contains(&node.0),
+        }
+    }
+}
+
 /// The nodes and timing of a scenario.
 #[derive(Debug, Clone)]
 #[non_exhaustive]

@@ -112,7 +112,7 @@ impl RunResult {
             reasons: run.outcome.inconclusive_reasons(),
             properties: run.outcome.properties.clone(),
             coverage: run.outcome.coverage.clone(),
-            sites: SiteCoverage::take(&run.outcome.sometimes),
+            sites: SiteCoverage::take(&run.outcome),
             table: attempt_report::format_table(&run.history, attempts, implicated, until_ns),
             attempts: attempt_report::format_retries(&run.history, attempts, implicated, duplicate),
             trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),

@@ -26,6 +26,8 @@ mod isolated_runner;
 mod linearizability_checker;
 pub mod models;
 mod node_logs;
+#[cfg(feature = "process")]
+mod placeholder_definitions;
 pub mod prelude;
 #[cfg(feature = "process")]
 mod program;
@@ -42,13 +44,13 @@ mod test_driver;
 mod test_failure;
 mod test_settings;
 
-pub use cluster_layout::{ClusterLayout, InitialLeader};
+pub use cluster_layout::{ClusterLayout, InitialLeader, NodeGroup, NodeSelection};
 pub use consistency::{Consistency, ConvergentModel, Update};
 pub use models::KeyValue;
 #[cfg(feature = "process")]
-pub use program::{ExpandedProgram, PlaceholderDefinitions};
+pub use placeholder_definitions::{ListDefinition, PlaceholderDefinitions};
 #[cfg(feature = "process")]
-pub use program::{Program, StopSignal};
+pub use program::{ExpandedProgram, Program, StopSignal};
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
 pub use service_adapter::TestTarget;
 pub use service_adapter::{TestInstance, run_target_for_service};

@@ -1,16 +1,18 @@
 //! Nodes that are unmodified programs.
 
-use super::cluster_layout::{ClusterLayout, InitialLeader, ServiceContext};
+use super::cluster_layout::{ClusterLayout, NodeSelection, ServiceContext};
+use super::placeholder_definitions::PlaceholderDefinitions;
 use crate::host::Host;
 use crate::trace::HostId;
-use schism_core::network::ip_address::host_address;
-use schism_process::{Command, DATA_DIR, PROJECT_DIR, Placeholders, TEMP_DIR, UnknownPlaceholder, last_lines};
+use schism_core::fault::active_faults::ProcessState;
+use schism_process::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, TEMP_DIR, last_lines};
 use serde::Deserialize;
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// The exit codes by which a shell or the dynamic loader reports a missing command or library.
 const NOT_STARTED_CODES: [i32; 2] = [126, 127];
@@ -39,6 +41,14 @@ const NOT_STARTED_CODES: [i32; 2] = [126, 127];
 pub struct Program {
     /// The program and its arguments.
     command: Vec<String>,
+    /// The name by which faults can target this program alone.
+    name: Option<String>,
+    /// The nodes of a system file on which the program runs.
+    #[serde(default)]
+    pub nodes: NodeSelection,
+    /// Additional arguments for a node that joins an existing cluster.
+    #[serde(default)]
+    join_args: Vec<String>,
     /// Additional arguments for nodes other than the initial leader.
     #[serde(default)]
     follower_args: Vec<String>,
@@ -86,20 +96,6 @@ impl StopSignal {
     }
 }
 
-/// The definitions from which the placeholders of a node are computed.
-#[derive(Debug, Clone, Default)]
-pub struct PlaceholderDefinitions {
-    /// Placeholders with a fixed value, by name.
-    pub parameters: BTreeMap<String, String>,
-    /// Placeholders whose value is an item, expanded for every node and joined with commas.
-    pub lists: BTreeMap<String, String>,
-    /// The rule that determines `{first}`.
-    pub initial_leader: InitialLeader,
-    /// The value of `{dir}`, to which the paths of the program and its script are relative. `None` is the working
-    /// directory.
-    pub directory: Option<PathBuf>,
-}
-
 /// A program with the placeholders of one node expanded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExpandedProgram {
@@ -128,40 +124,22 @@ impl Drop for StopGuard {
     }
 }
 
-impl PlaceholderDefinitions {
-    /// Returns the placeholders of `node`. `data_dir` returns the data directory of any node.
-    ///
-    /// # Errors
-    /// Returns an error if a list uses an unknown placeholder.
-    pub fn placeholders(
-        &self,
-        node: HostId,
-        layout: &ClusterLayout,
-        data_dir: fn(HostId) -> String,
-    ) -> Result<Placeholders, UnknownPlaceholder> {
-        let nodes = layout.nodes();
-        let without_lists = |node: &HostId| {
-            let built_in = Placeholders::new(*node, &data_dir(*node))
-                .with("dir", self.directory().display())
-                .with("first", host_address(layout.initial_leader(self.initial_leader)))
-                .with("quorum", nodes.len() / 2 + 1)
-                .with("heartbeat_ms", layout.heartbeat_ms)
-                .with("election_ms", layout.election_ms)
-                .with("takeover_ms", layout.takeover_ms);
-            self.parameters.iter().fold(built_in, |placeholders, (name, value)| placeholders.with(name, value))
-        };
-        without_lists(&node).with_lists(&self.lists, &nodes.iter().map(without_lists).collect::<Vec<_>>())
-    }
-
-    fn directory(&self) -> PathBuf {
-        self.directory.clone().or_else(|| std::env::current_dir().ok()).unwrap_or_default()
-    }
-}
-
 impl Program {
     /// Creates a program from a path, such as `env!("CARGO_BIN_EXE_server")`, or from a name to search for in `PATH`.
     pub fn new(path: impl AsRef<Path>) -> Program {
         Program { command: vec![path.as_ref().display().to_string().replace('{', "{{")], ..Program::default() }
+    }
+
+    /// Creates a program from its path and its arguments, all of which may contain placeholders.
+    pub fn from_command(command: Vec<String>) -> Program {
+        Program { command, ..Program::default() }
+    }
+
+    /// Names the program, so that `crash_process` and `pause_process` faults can target it apart from the node's other
+    /// programs. The default scenario then generates such faults.
+    pub fn name(mut self, name: impl Into<String>) -> Program {
+        self.name = Some(name.into());
+        self
     }
 
     /// Appends arguments.
@@ -184,7 +162,7 @@ impl Program {
 
     /// Defines the placeholder `{name}`. Its value is `item`, expanded for every node and joined with commas.
     pub fn list(mut self, name: impl Into<String>, item: impl Into<String>) -> Program {
-        self.definitions.lists.insert(name.into(), item.into());
+        self.definitions.lists.insert(name.into(), item.into().into());
         self
     }
 
@@ -208,39 +186,85 @@ impl Program {
     /// The run ends without a verdict if the program is misconfigured: it has an unknown placeholder, lacks a command or
     /// library, or exits before any fault and before the cluster has served a request. So does a limit of the simulator.
     pub async fn run(&self, host: &Host) {
+        let guard = StopGuard(host.run_local());
+        let Some(command) = self.prepare(host) else { return };
+        let mut state = self.name.as_ref().map(|name| host.watch_named_process(name));
+        host.sleep(Duration::from_millis(self.after_ms)).await;
+        let Some(state) = &mut state else { return self.supervise(&self.spawn(&command, host), host, &guard).await };
+        while state.wait_for(|state| !state.is_down()).await.is_ok() {
+            let child = self.spawn(&command, host);
+            tokio::select! {
+                biased;
+                () = apply_faults(&child, state) => {}
+                () = self.supervise(&child, host, &guard) => return,
+            }
+        }
+    }
+
+    /// Runs the program on `host` until it exits, as for a step of a set-up or an operator's command. After `timeout`, it
+    /// is killed with the processes that it has started.
+    ///
+    /// The run ends without a verdict if the program is missing or has an unknown placeholder.
+    ///
+    /// # Errors
+    /// Returns a description with the last output of the program, unless that exits with 0 in time.
+    pub async fn run_once(&self, host: &Host, timeout: Duration) -> Result<(), String> {
+        let Some(command) = self.prepare(host) else { return std::future::pending().await };
+        let child = command.spawn(host);
+        let Ok(status) = tokio::time::timeout(timeout, child.wait()).await else {
+            child.kill_all();
+            return Err(format!("it did not end within {timeout:?}\n{}", last_lines(&child.output())));
+        };
+        if status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code)) {
+            let remedy = self.install.iter().map(|install| format!("\nto install its programs: {install}"));
+            abort_start(host, child.describe_exit(status) + &String::from_iter(remedy));
+        }
+        if status.success() { Ok(()) } else { Err(child.describe_exit(status)) }
+    }
+
+    /// Returns the command for `host`, or ends the run if there is none.
+    fn prepare(&self, host: &Host) -> Option<Command> {
         super::isolated_runner::RUNS_PROGRAMS.store(true, Ordering::Relaxed);
-        let (context, guard) = (ServiceContext::from_host(host), StopGuard(host.run_local()));
-        let abort = |reason: String| host.sim_state().abort(format!("{} could not start: {reason}", host.name()));
         // The directory of an embedded system file is the same everywhere.
         let project_dir = Some(self.definitions.directory()).filter(|dir| dir != Path::new(TEMP_DIR));
         let mut relocated = self.clone();
         relocated.definitions.parameters.extend(project_dir.as_ref().map(|_| ("dir".into(), PROJECT_DIR.into())));
-        let program = match relocated.expand(host.id(), &context.layout, |_| DATA_DIR.to_owned()) {
-            Ok(program) => program,
-            Err(error) => return abort(format!("{error}; write {{{{ for a literal brace")),
-        };
+        let program = relocated.expand(host.id(), &ServiceContext::from_host(host).layout, |_| DATA_DIR.to_owned());
+        let program =
+            program.map_err(|error| abort_start(host, format!("{error}; write {{{{ for a literal brace"))).ok()?;
         let command = Command::new(&program.command[0]).args(&program.command[1..]);
         let command = project_dir.into_iter().fold(command, Command::project_dir);
         let command = program.env.iter().fold(command, |command, (name, value)| command.env(name, value));
         let command = program.files.iter().fold(command, |command, (name, contents)| command.file(name, contents));
         if !command.exists() {
-            return abort(program.missing_message);
+            abort_start(host, program.missing_message);
+            return None;
         }
-        host.sleep(program.delay).await;
+        Some(command)
+    }
+
+    /// Starts `command`, and keeps its output for the case that the cluster does not become ready.
+    fn spawn(&self, command: &Command, host: &Host) -> Child {
         let child = command.spawn(host);
-        let output = child.output_tail();
+        let (output, name) = (child.output_tail(), self.name.as_ref().unwrap_or(&self.command[0]));
         let read_output = Box::new(move || last_lines(&output.to_string()));
-        context.outputs.borrow_mut().insert((host.id(), self.command[0].clone()), read_output);
+        ServiceContext::from_host(host).outputs.borrow_mut().insert((host.id(), name.clone()), read_output);
+        child
+    }
+
+    /// Waits until `child` ends or panics, and reports that.
+    async fn supervise(&self, child: &Child, host: &Host, guard: &StopGuard) {
         let expected_exits: Vec<i32> = self.expected_exits.iter().copied().map(i32::from).collect();
         let check_start = async {
             let status = child.wait().await;
             let has_faults = host.sim_state().with_active_faults(|active| active.active_indices().next().is_some());
-            let is_starting = !guard.0.0.get() && !has_faults && !context.has_served.get();
+            let is_starting = !guard.0.0.get() && !has_faults && !ServiceContext::from_host(host).has_served.get();
             let is_expected = status.code().is_some_and(|code| expected_exits.contains(&code));
             if schism_process::is_orderly_exit(status) && is_starting && !is_expected
                 || status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code))
             {
-                return abort(child.describe_exit(status));
+                let remedy = if status.success() { "\na command that runs only once belongs in [[setup]]" } else { "" };
+                return abort_start(host, child.describe_exit(status) + remedy);
             }
             std::future::pending().await
         };
@@ -262,17 +286,20 @@ impl Program {
         node: HostId,
         layout: &ClusterLayout,
         data_dir: fn(HostId) -> String,
-    ) -> Result<ExpandedProgram, UnknownPlaceholder> {
+    ) -> Result<ExpandedProgram, PlaceholderError> {
         let placeholders = self.definitions.placeholders(node, layout, data_dir)?;
         let expand_values = |texts: &BTreeMap<String, String>| -> Result<BTreeMap<_, _>, _> {
             texts.iter().map(|(name, text)| Ok((name.clone(), placeholders.expand(text)?))).collect()
         };
-        let is_follower = node != layout.initial_leader(self.definitions.initial_leader);
+        let follower_args = self.follower_args.iter().filter(|_| node != self.definitions.first(node, layout));
+        let join_args = self.join_args.iter().filter(|_| self.definitions.is_joining);
         let mut command = Vec::new();
-        for word in self.command.iter().chain(self.follower_args.iter().filter(|_| is_follower)) {
+        for word in self.command.iter().chain(follower_args).chain(join_args) {
             let expanded = placeholders.expand(word)?;
-            // A parameter without a value stands for no argument, so that it can be an optional flag.
-            if command.is_empty() || word.is_empty() || !expanded.is_empty() {
+            if !command.is_empty() && self.definitions.is_argument_list(word) {
+                command.extend(expanded.split_whitespace().map(str::to_owned));
+            } else if command.is_empty() || word.is_empty() || !expanded.is_empty() {
+                // A parameter without a value stands for no argument, so that it can be an optional flag.
                 command.push(expanded);
             }
         }
@@ -305,4 +332,19 @@ impl Program {
             *path = resolve(path).display().to_string();
         }
     }
+}
+
+fn abort_start(host: &Host, reason: String) {
+    host.sim_state().abort_start(format!("{} could not start: {reason}", host.name()));
+}
+
+/// Pauses and resumes `child` as `state` requires. Returns once a fault has killed it.
+async fn apply_faults(child: &Child, state: &mut watch::Receiver<ProcessState>) {
+    // The run's state keeps the sender.
+    while state.wait_for(|state| *state != ProcessState::Running).await.is_ok_and(|state| !state.is_down()) {
+        child.signal("STOP");
+        drop(state.wait_for(|state| *state != ProcessState::Paused).await);
+        child.signal("CONT");
+    }
+    child.signal("KILL");
 }

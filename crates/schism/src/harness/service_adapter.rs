@@ -15,7 +15,7 @@ use crate::scenario::{Scenario, SweepTolerance};
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{
     AttemptFuture, AttemptResult, Cluster, FaultAssumptions, KnownFailure, OperationAttempt, OperationText,
-    ProcessFuture, SystemProperties,
+    ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties,
 };
 use crate::trace::HostId;
 use schism_core::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
@@ -235,6 +235,15 @@ impl<S: Service> Cluster for ServiceCluster<S> {
             output => format!("the last output of `{program}` on {node}:\n{output}"),
         });
         self.service.describe_unserved().into_iter().chain(outputs).map(|text| text + "\n").collect()
+    }
+
+    fn warm_up_exchanges(&self) -> Vec<(kv::RequestId, String)> {
+        self.service.warm_up_exchanges()
+    }
+
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        self.context.install(request.client);
+        self.service.reconfigure(request)
     }
 
     fn invalid_response(&self) -> Option<NodePanic> {

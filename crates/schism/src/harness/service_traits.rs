@@ -6,7 +6,7 @@ use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
 use crate::systems::{
     ExecutorRequirement, FaultAssumptions, KnownFailure, Observability, OperationText, PromisedAvailability,
-    SystemCapabilities, SystemProperties,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
 };
 use std::fmt::Debug;
 use std::future::Future;
@@ -117,6 +117,17 @@ pub trait Service: 'static {
 
     /// Returns what the client knows about why no request succeeds. It is shown if the warm-up fails.
     fn describe_unserved(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns the requests of the warm-up and their responses as text, in order, if the client follows a description
+    /// that may be wrong. A violation in the warm-up then shows them, and replaces the violations that may follow from it.
+    fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
+        Vec::new()
+    }
+
+    /// Makes one attempt to change the members of the cluster, for a `membership` fault. Returns `None` if they are fixed.
+    fn reconfigure<'a>(&'a self, _request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         None
     }
 

@@ -1,27 +1,34 @@
 //! The coverage of a service's own `sometimes!` assertions and `buggify!` fault points.
 
+use crate::run::RunOutcome;
 use schism_core::host::instrumentation::{Site, SiteKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The sites that one or more runs reached, by name, each with the number of times that it was true.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct SiteCoverage(BTreeMap<SiteKind, BTreeMap<String, u64>>);
+pub(super) struct SiteCoverage {
+    sites: BTreeMap<SiteKind, BTreeMap<String, u64>>,
+    /// The number of times that each operator's command succeeded.
+    commands: BTreeMap<String, u64>,
+}
 
 impl SiteCoverage {
-    /// Takes the coverage of the run on this thread, in which programs reported the assertions in `sometimes`.
-    pub(super) fn take(sometimes: &BTreeMap<String, u64>) -> SiteCoverage {
-        let mut coverage = SiteCoverage([(SiteKind::Sometimes, sometimes.clone())].into());
+    /// Takes the coverage of the run on this thread, which had `outcome`.
+    pub(super) fn take(outcome: &RunOutcome) -> SiteCoverage {
+        let sites = [(SiteKind::Sometimes, outcome.sometimes.clone())].into();
+        let mut coverage = SiteCoverage { sites, commands: outcome.commands.clone() };
         for (Site { kind, name }, hits) in Site::take_hits() {
-            coverage.0.entry(kind).or_default().insert(name.to_owned(), hits);
+            coverage.sites.entry(kind).or_default().insert(name.to_owned(), hits);
         }
         coverage
     }
 
     /// Adds the coverage of another run.
     pub(super) fn add(&mut self, other: SiteCoverage) {
-        for (kind, sites) in other.0 {
-            let total = self.0.entry(kind).or_default();
+        other.commands.into_iter().for_each(|(name, count)| *self.commands.entry(name).or_default() += count);
+        for (kind, sites) in other.sites {
+            let total = self.sites.entry(kind).or_default();
             sites.into_iter().for_each(|(name, hits)| *total.entry(name).or_default() += hits);
         }
     }
@@ -46,11 +53,12 @@ impl SiteCoverage {
                 format_list(&format!("{label} never reached"), unreached).filter(|_| lists_unreached),
             ]
         });
-        groups.flatten().collect()
+        let untested = self.commands.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name.clone());
+        groups.chain([format_list("commands not tested, because they never succeeded", untested)]).flatten().collect()
     }
 
     fn sites(&self, kind: SiteKind) -> impl Iterator<Item = (&str, u64)> {
-        self.0.get(&kind).into_iter().flatten().map(|(name, hits)| (name.as_str(), *hits))
+        self.sites.get(&kind).into_iter().flatten().map(|(name, hits)| (name.as_str(), *hits))
     }
 
     fn hit_sites(&self, kind: SiteKind) -> impl Iterator<Item = String> {

@@ -8,7 +8,7 @@ use crate::mutex::lock;
 use rand::Rng;
 use schism_trace::rng::{self, RngStream};
 use schism_trace::{EventKind, HostId, HostSet};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::runtime::Handle;
@@ -61,6 +61,11 @@ pub struct SimulatorLimits {
 }
 
 impl SimulatorLimits {
+    /// Returns the names of the refused calls that programs may depend on.
+    pub fn refused_names(&self) -> BTreeSet<String> {
+        self.refused_calls.iter().filter(|call| !call.has_fallback).map(|call| call.name.to_owned()).collect()
+    }
+
     /// Records a refused call.
     pub fn add_refused_call(&mut self, call: RefusedCall) {
         let mut recent = self.refused_calls.iter().rev().take_while(|known| known.t_ns + 1_000_000_000 > call.t_ns);

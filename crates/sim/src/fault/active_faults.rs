@@ -18,6 +18,7 @@ use super::executed_schedule;
 use super::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos};
 use schism_disk::faults::PowerLossPoint;
 use schism_trace::{HostId, HostSet, MessageKind};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq)]
 struct ActiveEffect {
@@ -182,6 +183,19 @@ impl ActiveFaults {
         self.processes[host.index()]
     }
 
+    /// Returns the state of each named process on `host` that a fault affects by itself.
+    pub fn named_process_states(&self, host: HostId) -> BTreeMap<&str, ProcessState> {
+        let mut states = BTreeMap::<&str, ProcessState>::new();
+        for active in self.effects.iter().flatten() {
+            if let FaultEffect::NamedProcess(set, name, state) = &active.effect
+                && set.contains(host)
+            {
+                states.entry(name).and_modify(|combined| *combined = *state.max(combined)).or_insert(*state);
+            }
+        }
+        states
+    }
+
     /// Returns the state of the disk on `host`.
     pub fn disk_state(&self, host: HostId) -> DiskState {
         self.disks[host.index()]
@@ -283,7 +297,7 @@ impl ActiveFaults {
                     }
                 }
                 FaultEffect::Voters(set) => self.voters = Some(*set),
-                FaultEffect::Election(_) | FaultEffect::Reset(_) => {}
+                FaultEffect::NamedProcess(..) | FaultEffect::Request(_) | FaultEffect::Reset(_) => {}
             }
         }
     }

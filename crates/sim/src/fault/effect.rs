@@ -25,6 +25,8 @@ pub enum FaultEffect {
     },
     /// Processes are paused or crashed.
     Process(HostSet, ProcessState),
+    /// The process with this name is paused or crashed on each of these nodes.
+    NamedProcess(HostSet, String, ProcessState),
     /// Disks are slow or faulty.
     Disk(HostSet, DiskState),
     /// A single disk operation fails on each of these hosts. The second field is the number of that operation.
@@ -44,8 +46,8 @@ pub enum FaultEffect {
     Clock(HostSet, ClockSkew),
     /// The set of voters changes to these nodes.
     Voters(HostSet),
-    /// Nodes are made to start an election when the fault starts.
-    Election(HostSet),
+    /// Nodes are asked to act when the fault starts, for example to start an election.
+    Request(HostSet),
     /// TCP connections are reset when the fault starts.
     Reset(HostSet),
 }
@@ -59,11 +61,12 @@ impl FaultEffect {
             | FaultEffect::Delay(links, _)
             | FaultEffect::Messages { links, .. } => links.iter().collect(),
             FaultEffect::Process(..)
+            | FaultEffect::NamedProcess(..)
             | FaultEffect::Disk(..)
             | FaultEffect::DiskError(..)
             | FaultEffect::PowerLoss { .. }
             | FaultEffect::Clock(..)
-            | FaultEffect::Election(_)
+            | FaultEffect::Request(_)
             | FaultEffect::Reset(_)
             | FaultEffect::Voters(_) => Vec::new(),
         }
@@ -73,10 +76,11 @@ impl FaultEffect {
     pub fn nodes(&self) -> HostSet {
         match self {
             FaultEffect::Process(set, _)
+            | FaultEffect::NamedProcess(set, ..)
             | FaultEffect::Disk(set, _)
             | FaultEffect::DiskError(set, _)
             | FaultEffect::PowerLoss { set, .. }
-            | FaultEffect::Election(set)
+            | FaultEffect::Request(set)
             | FaultEffect::Reset(set)
             | FaultEffect::Clock(set, _) => *set,
             FaultEffect::Partition(_)

@@ -68,6 +68,10 @@ pub enum FaultPattern {
     PowerLossAfterCommit,
     /// A deposed leader loses power just after its successor has made it delete entries.
     PowerLossAfterTruncation,
+    /// An operator's command runs undisturbed, and then again with a fault that starts while it is in progress.
+    FaultDuringCommand,
+    /// One named process, usually on the leader, crashes or pauses until another node has taken over.
+    ProcessOutage,
 }
 
 impl FaultPattern {
@@ -75,10 +79,15 @@ impl FaultPattern {
     pub fn min_nodes(self) -> usize {
         use FaultPattern::*;
         match self {
-            RandomSequence | LostResponses | CrashDuringRequest => 1,
+            RandomSequence | LostResponses | CrashDuringRequest | FaultDuringCommand | ProcessOutage => 1,
             PowerLossAfterAck | PowerLossDuringWrite | PowerLossAfterDiskFault => 1,
             _ => 3,
         }
+    }
+
+    /// Returns `true` if the pattern needs commands or named processes, which a system must declare.
+    pub fn needs_declaration(self) -> bool {
+        matches!(self, FaultPattern::FaultDuringCommand | FaultPattern::ProcessOutage)
     }
 
     /// Returns `true` if the pattern tests nothing but the election of a new leader.

@@ -71,6 +71,7 @@ trigger_events! {
     FileRenamed = "file_renamed", "a program renames a file";
     ConnectionAccepted = "connection_accepted", "a program accepts a connection";
     NewLogLine = "new_log_line", "a program prints a new kind of line";
+    CommandStarted = "command_started", "an operator's command starts";
 }
 
 impl TriggerEvent {
@@ -119,6 +120,7 @@ impl TriggerEvent {
             | (TriggerEvent::FileSynced, EventKind::Sync { .. })
             | (TriggerEvent::FileRenamed, EventKind::Rename)
             | (TriggerEvent::ConnectionAccepted, EventKind::Accept)
+            | (TriggerEvent::CommandStarted, EventKind::CommandStart)
             | (TriggerEvent::NewLogLine, EventKind::NewOutput { .. })
             // The simulator separately checks that the sender is a client and, for a segment, that the segment carries
             // data.

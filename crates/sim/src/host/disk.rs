@@ -58,7 +58,7 @@ impl Host {
     }
 
     /// Makes everything that this host has written durable, regardless of faults.
-    pub(crate) fn make_disk_durable(&self) {
+    pub fn make_disk_durable(&self) {
         if let Some(Err(error)) = self.programs().map(|programs| programs.write_back()) {
             self.sim_state().abort(format!("cannot sync the data directory of {}: {error}", self.name()));
         }
@@ -87,13 +87,23 @@ impl Host {
         self.sim_state().recorder().record(self.id(), EventKind::Wipe);
     }
 
+    /// Ends this node's process for `reason`, and restarts the node with an empty disk.
+    ///
+    /// # Panics
+    /// Panics if this host is not a node.
+    pub fn replace_disk(&self, reason: &str) -> ! {
+        self.end_step();
+        self.wipe_disk();
+        self.exit(reason)
+    }
+
     /// Calls `visit` with the relative path and the contents of each file in the data directory. Returns `false` if the
     /// host has no data directory on its simulated disk.
     pub fn export_data_dir(&self, visit: &mut dyn FnMut(&str, &[u8])) -> bool {
         self.inner.disk.data_dir.export(visit)
     }
 
-    /// Returns the number of times that a fault has erased this host's disk.
+    /// Returns the number of times that this host's disk has been erased.
     pub fn disk_wipe_count(&self) -> u32 {
         self.inner.disk.wipe_count()
     }

@@ -1,7 +1,9 @@
 //! Delivers `election_timeout` and `leadership_transfer` faults to the nodes that support them.
 
 use super::Host;
+use super::operator_commands::TRANSFER_LEADERSHIP;
 use super::sim_state::SimState;
+use crate::fault::definition::FaultDefinition;
 use crate::fault::effect::ElectionFault;
 use crate::fault::kinds::{ElectionTimeout, LeadershipTransfer};
 use crate::fault::schedule::IneffectiveFault;
@@ -34,10 +36,19 @@ impl SimState {
     /// Asks the leader to transfer its leadership to `successor`.
     pub(crate) fn transfer_leadership(&self, successor: HostId) {
         let (leader, channels) = (self.recorder().leader(), lock(&self.processes().election_faults));
-        let problem = match leader.and_then(|leader| channels.get(&leader)) {
-            _ if channels.is_empty() => "the system has not given the simulator a way to request one",
+        let has_command = !self.nodes_with_command(TRANSFER_LEADERSHIP).is_empty();
+        let problem = match (leader, leader.and_then(|leader| channels.get(&leader))) {
+            _ if channels.is_empty() && !has_command => "the system has not given the simulator a way to request one",
             _ if leader == Some(successor) => "it is already the leader",
-            Some(process) if process.send(ElectionFault::Transfer(successor)).is_ok() => return,
+            (Some(leader), _) if has_command => {
+                return drop(self.start_command(
+                    LeadershipTransfer::DESCRIPTOR.name,
+                    leader,
+                    TRANSFER_LEADERSHIP,
+                    successor,
+                ));
+            }
+            (_, Some(process)) if process.send(ElectionFault::Transfer(successor)).is_ok() => return,
             _ => "there is no leader",
         };
         let reason = format!("leadership_transfer to {} has no effect: {problem}", self.host_name(successor));

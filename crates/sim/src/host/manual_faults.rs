@@ -10,7 +10,7 @@ use crate::executor::process_table::ProcessStateChange;
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::combined_effects::ProcessState;
 use crate::fault::effect::TargetResolver;
-use crate::fault::kinds::Reset;
+use crate::fault::kinds::{Command, CrashProcess, PauseProcess, Reset};
 use crate::fault::schedule::{Fault, FaultKind, IneffectiveFault};
 use crate::fault::schedule_validation::ScheduleError;
 use crate::fault::timeline::{FaultTransition, TransitionKind};
@@ -49,18 +49,29 @@ impl SimState {
             let nodes = kind.effect(&TargetResolver { topology: active.topology(), role_holders }).nodes();
             (kind, nodes)
         });
-        nodes.iter().for_each(|node| self.apply_once(&kind, node));
+        nodes.iter().for_each(|node| self.apply_once(&kind, node, role_holders));
         role_holders
     }
 
     /// Applies the part of a fault that acts once.
-    fn apply_once(&self, kind: &FaultKind, node: HostId) {
+    fn apply_once(&self, kind: &FaultKind, node: HostId, role_holders: RoleHolders) {
         match kind {
             FaultKind::ElectionTimeout(_) => self.expire_election_timer(node),
             FaultKind::LeadershipTransfer(_) => self.transfer_leadership(node),
             FaultKind::Reset(_) if self.network().reset_connections(node) == 0 => {
                 let reason = format!("reset has no effect: {} has no TCP connections", self.host_name(node));
                 self.report_ineffective_fault(IneffectiveFault::new::<Reset>(reason));
+            }
+            FaultKind::Command(Command { name, peer, .. }) => {
+                let resolve = |active: &mut ActiveFaults| {
+                    TargetResolver { topology: active.topology(), role_holders }.resolve_all(peer.as_slice())
+                };
+                let peer = self.with_active_faults(resolve).iter().next().unwrap_or(node);
+                drop(self.start_command(kind.name(), node, name, peer));
+            }
+            FaultKind::CrashProcess(CrashProcess { process, .. })
+            | FaultKind::PauseProcess(PauseProcess { process, .. }) => {
+                self.check_process_name(kind.name(), node, process)
             }
             FaultKind::CorruptFile(damage) => lock(&self.pending_damage).push((node, damage.clone())),
             _ => {}

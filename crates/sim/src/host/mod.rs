@@ -4,6 +4,7 @@
 //!
 //! * `network`, `disk`, `data_dir` and `clock`: the methods of `Host` for each of these components.
 //! * [`process_signals`] and `election_faults`: what a process learns of the faults that affect it.
+//! * [`operator_commands`]: the commands that an operator runs on a node.
 //! * [`sim_state`]: the state shared by all hosts of a run.
 //! * [`event_recorder`]: the shared event log.
 //! * `run_local`: state that outlives a host's processes, such as the sandbox of its programs.
@@ -22,6 +23,7 @@ pub mod inspection;
 pub mod instrumentation;
 pub mod manual_faults;
 mod network;
+pub mod operator_commands;
 pub mod process_signals;
 pub mod program_inputs;
 pub mod program_output;

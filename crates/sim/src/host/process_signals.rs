@@ -2,6 +2,8 @@
 
 use super::Host;
 use super::sim_state::SimState;
+use crate::fault::combined_effects::ProcessState;
+use crate::fault::schedule::IneffectiveFault;
 use crate::mutex::lock;
 use schism_trace::HostId;
 use tokio::sync::watch;
@@ -42,6 +44,15 @@ impl Host {
         StopHandler { host: self.clone(), is_requested: requests.entry(self.id()).or_default().subscribe() }
     }
 
+    /// Declares that this node has a process called `name`, which `crash_process` and `pause_process` faults can target.
+    /// Returns the state that they require of it. The caller must carry them out.
+    pub fn watch_named_process(&self, name: &str) -> watch::Receiver<ProcessState> {
+        let state =
+            lock(&self.sim_state().named_processes).entry((self.id(), name.to_owned())).or_default().subscribe();
+        self.sim_state().update_named_processes();
+        state
+    }
+
     /// Returns a future that completes when this process next resumes from a pause.
     pub fn resumption(&self) -> impl Future<Output = ()> + '_ {
         self.sim_state().processes().pause_gate(self.id()).resumptions.notified()
@@ -49,6 +60,35 @@ impl Host {
 }
 
 impl SimState {
+    /// Returns the nodes and names of all processes that have one.
+    pub(crate) fn process_names(&self) -> Vec<(HostId, String)> {
+        lock(&self.named_processes).keys().cloned().collect()
+    }
+
+    /// Reports a fault of `kind` as ineffective unless `node` has a process called `name`.
+    pub(super) fn check_process_name(&self, kind: &str, node: HostId, name: &str) {
+        let names =
+            Vec::from_iter(self.process_names().into_iter().filter(|(host, _)| *host == node).map(|(_, name)| name));
+        if !names.iter().any(|known| known == name) {
+            let help = if names.is_empty() {
+                "give a program a `name`".to_owned()
+            } else {
+                format!("it has: {}", names.join(", "))
+            };
+            let reason = format!("{kind} has no effect: {node} has no process `{name}`; {help}");
+            self.report_ineffective_fault(IneffectiveFault { reason, kind: kind.to_owned() });
+        }
+    }
+
+    /// Tells each named process what the active faults require of it.
+    pub(super) fn update_named_processes(&self) {
+        for ((node, name), sender) in lock(&self.named_processes).iter() {
+            let state =
+                self.with_active_faults(|active| active.named_process_states(*node).get(name.as_str()).copied());
+            sender.send_if_modified(|known| std::mem::replace(known, state.unwrap_or_default()) != *known);
+        }
+    }
+
     /// Asks the process of `host` to shut down, and ends it if no handler is left.
     pub(crate) fn request_stop(&self, host: HostId) {
         if lock(&self.processes().stop_requests).get(&host).is_none_or(|request| request.send(true).is_err()) {

@@ -6,6 +6,7 @@
 pub use crate::network::sim_network::{ClientTraffic, OutgoingMessage};
 
 use super::fault_points::FaultPoints;
+use super::operator_commands::OperatorCommands;
 use super::program_inputs::ProgramInputs;
 use super::program_output::{OutputLine, ProgramOutput};
 use super::sdk_assertions::SdkAssertions;
@@ -14,7 +15,7 @@ use crate::context::RunContext;
 use crate::context::event_recorder::EventRecorder;
 use crate::disk::sim_disk::Disk;
 use crate::executor::process_table::{ProcessTable, SimulatorLimits};
-use crate::fault::active_faults::ActiveFaults;
+use crate::fault::active_faults::{ActiveFaults, ProcessState};
 use crate::fault::kinds::CorruptFile;
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::IneffectiveFault;
@@ -24,10 +25,11 @@ use crate::network::protocol_message::ProtocolMessage;
 use crate::network::sim_network::{MessageBody, Network, SentMessage};
 use schism_disk::crash_model::CrashModel;
 use schism_trace::{AttemptId, EventKind, HostId};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 /// The configuration of a [`SimState`].
 pub struct SimStateConfig {
@@ -57,6 +59,9 @@ pub struct SimState {
     assertions: Mutex<SdkAssertions>,
     /// The files to damage before their nodes restart.
     pub(super) pending_damage: Mutex<Vec<(HostId, CorruptFile)>>,
+    pub(super) commands: Mutex<OperatorCommands>,
+    /// The state that the active faults require of each process that has a name.
+    pub(super) named_processes: Mutex<BTreeMap<(HostId, String), watch::Sender<ProcessState>>>,
     describes_messages: bool,
     crash_model: CrashModel,
     expects_disk_faults: AtomicBool,
@@ -85,6 +90,8 @@ impl SimState {
             output: Mutex::default(),
             assertions: Mutex::default(),
             pending_damage: Mutex::default(),
+            commands: Mutex::default(),
+            named_processes: Mutex::default(),
             describes_messages: false,
             crash_model: CrashModel::default(),
             expects_disk_faults: AtomicBool::new(false),
@@ -196,6 +203,15 @@ impl SimState {
         self.context.abort(reason);
     }
 
+    /// Like [`SimState::abort`], for programs that do not work. Adds the system calls that the simulator has refused them.
+    pub fn abort_start(&self, reason: String) {
+        let calls = self.with_limits(|limits| limits.refused_names());
+        let calls = Some(Vec::from_iter(calls).join(", ")).filter(|calls| !calls.is_empty());
+        let note = calls
+            .map(|calls| format!("\nthe simulator refused these system calls, which it does not implement: {calls}"));
+        self.abort(reason + &note.unwrap_or_default());
+    }
+
     /// Declares that faults may affect the disks in this run. Call this before the first external program starts.
     pub fn expect_disk_faults(&self) {
         self.expects_disk_faults.store(true, Ordering::Relaxed);
@@ -218,7 +234,7 @@ impl SimState {
 
     /// Returns the faults that could not take effect.
     pub fn ineffective_faults(&self) -> Vec<IneffectiveFault> {
-        self.context.ineffective_faults()
+        [self.context.ineffective_faults(), self.untested_commands()].concat()
     }
 
     /// Calls `f` with the active faults. A change that `f` makes is not applied to links, clocks or connections.
@@ -321,6 +337,7 @@ impl SimState {
                 self.voter_changes.notify_one();
             }
         });
+        self.update_named_processes();
         let hosts = || (0..self.context.host_names().len() as u16).map(HostId);
         for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
             self.network.links.set_link_state(from, to, self.with_active_faults(|active| active.link_state(from, to)));

@@ -48,6 +48,7 @@ use crate::host::sdk_assertions::SdkAssertions;
 use crate::host::sim_state::{SimState, SimStateConfig};
 use run_controller::RunController;
 use schism_trace::{HostId, MAX_EVENTS, Trace};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,6 +69,10 @@ pub struct SimOutput {
     pub ineffective: Vec<IneffectiveFault>,
     /// The time in nanoseconds and the host of each injected disk error or corrupt read.
     pub disk_failures: Vec<(u64, HostId)>,
+    /// The number of times that each of the system's operator commands succeeded.
+    pub commands: BTreeMap<String, u64>,
+    /// Whether any node has a process that faults can target by name.
+    pub has_named_processes: bool,
     /// The panics of nodes.
     pub panics: Vec<NodePanic>,
     /// The processes that ended by their own decision.
@@ -223,6 +228,8 @@ fn finish<W: SimWorkload>(
         message_faults,
         ineffective: sim_state.ineffective_faults(),
         disk_failures: sim_state.context().disk_failures(),
+        commands: sim_state.command_successes(),
+        has_named_processes: !sim_state.process_names().is_empty(),
         panics: injector.into_panics(),
         exits: sim_state.processes().exits(),
         limits: sim_state.with_limits(std::mem::take),

@@ -4,6 +4,7 @@
 //! No fixed pattern does anything that a correct service need not tolerate: disks keep what was synced, and clocks are
 //! right.
 
+mod operator;
 mod raft_rules;
 mod random_sequence;
 
@@ -57,6 +58,8 @@ pub(super) async fn run(
         FaultPattern::OldTermBacklog => steps.old_term_backlog().await,
         FaultPattern::PowerLossAfterCommit => steps.power_loss_after_commit().await,
         FaultPattern::PowerLossAfterTruncation => steps.power_loss_after_truncation().await,
+        FaultPattern::FaultDuringCommand => steps.fault_during_command().await,
+        FaultPattern::ProcessOutage => steps.process_outage().await,
     };
 }
 

@@ -159,7 +159,7 @@ impl EtcdClient {
         let status: StatusResponse = call(&connection, "etcdserverpb.Maintenance/Status", ()).await?;
         self.idle_connections.borrow_mut().insert((None, node), connection);
         let role = Some(if status.header.member_id == status.leader { Role::Leader } else { Role::Follower });
-        Ok(NodeStatus { role, term: status.raft_term, is_ready: status.leader != 0 })
+        Ok(NodeStatus { role, term: status.raft_term, is_ready: status.leader != 0, ..NodeStatus::READY })
     }
 }
 

@@ -5,18 +5,17 @@
 
 use super::{
     ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
-    http_connection, malformed_response, parse_written_value,
+    find_node, http_connection, malformed_response, parse_written_value,
 };
-use crate::http_spec::{HttpSpec, StatusMeaning, with_operation};
+use crate::http_spec::{HttpSpec, ResponseMeaning, with_operation};
 use hyper::Uri;
 use hyper::header::LOCATION;
 use schism::harness::{ClusterLayout, PlaceholderDefinitions};
 use schism::kv::{Key, Op, Response, Value};
 use schism::trace::HostId;
-use schism_core::network::ip_address::host_address;
 use schism_process::{DATA_DIR, Placeholders};
 use serde_json::Value as Json;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
@@ -82,11 +81,7 @@ impl HttpClient {
     }
 
     fn find_node(&self, url: &Uri) -> Option<HostId> {
-        let is_host = |name: String| Some(name.as_str()) == url.host();
-        self.placeholders
-            .keys()
-            .copied()
-            .find(|node| is_host(node.to_string()) || is_host(host_address(*node).to_string()))
+        find_node(self.placeholders.keys().copied(), url)
     }
 
     fn fail(&self, problem: String) -> StoreError {
@@ -141,7 +136,7 @@ impl HttpClient {
         match value.and_then(|value| writes.get(&value)).filter(|write| write.unrefused == 0) {
             Some(write) => Err(StoreError::Invalid(format!(
                 "{}, although the write of that value was refused: {}. If such a write can take effect, remove \
-                 the status from `refused`",
+                 its response from `refused`",
                 describe(),
                 Vec::from_iter(write.refusals.values().cloned()).join("; ")
             ))),
@@ -153,10 +148,11 @@ impl HttpClient {
         let op = invocation.op;
         let template = self.spec.template(op).ok_or_else(|| self.fail(format!("no request describes `{op}`")))?;
         let placeholders = with_operation(self.placeholders[&invocation.node].clone(), op);
-        let built = self.spec.build_request(template, op, &placeholders);
+        let built = self.spec.request(template, op).build(&placeholders);
         let (request, url) = built.map_err(|(_, problem)| self.fail(problem))?;
         let node = self.find_node(&url).ok_or_else(|| self.fail(format!("the host of {url} is not a node")))?;
         let sent = format!("{} {url}", request.method());
+        let body = Some(request.body()).filter(|body| !body.is_empty()).map(|body| format!(" with the body `{body}`"));
         let failed = |stage, error: io::Error, result| {
             self.record_progress(op, stage, || format!("{sent} failed: {error}"));
             invocation.fail(result, error)
@@ -175,13 +171,14 @@ impl HttpClient {
                 None => failed(Stage::Sent, error, StoreError::Indeterminate),
             }
         })?;
-        let describe =
-            || format!("{sent} returned {} with the body `{:.200}`", response.status(), response.body().trim());
+        let returned = format!("returned {} with the body `{:.200}`", response.status(), response.body().trim());
+        let describe = || format!("{sent} {returned}");
         self.record_progress(op, Stage::Responded, describe);
+        invocation.exchange.set(Some(format!("{sent}{} {returned}", body.unwrap_or_default())));
         let status = || format!("{} {:.200}", response.status(), response.body());
-        let outcome = match (self.spec.classify(template, op, response.status().as_u16()), op) {
-            (StatusMeaning::Unknown, _) => return Err(invocation.fail(StoreError::Indeterminate, status())),
-            (StatusMeaning::Refused, _) => {
+        let outcome = match (self.spec.classify(template, op, &response), op) {
+            (ResponseMeaning::Unknown, _) => return Err(invocation.fail(StoreError::Indeterminate, status())),
+            (ResponseMeaning::Refused, _) => {
                 self.record_write(op, |write| {
                     write.unrefused -= 1;
                     write.refusals.entry(status()).or_insert_with(describe);
@@ -190,13 +187,13 @@ impl HttpClient {
                 let leader = location.and_then(|url| self.find_node(&url));
                 return Err(invocation.fail(leader.map_or(StoreError::Refused, StoreError::Redirected), status()));
             }
-            (StatusMeaning::Success, Op::Get { .. }) => {
+            (ResponseMeaning::Success, Op::Get { .. }) => {
                 let pointer =
                     template.value.as_ref().map(|pointer| placeholders.expand(pointer).expect("it was validated"));
                 Response::Value(self.read_value(response.body(), pointer.as_deref(), describe)?)
             }
             (_, Op::Get { .. }) => Response::Value(None),
-            (StatusMeaning::Success, Op::Cas { .. }) => Response::Swapped,
+            (ResponseMeaning::Success, Op::Cas { .. }) => Response::Swapped,
             (_, Op::Cas { .. }) => Response::Unmatched,
             (_, Op::Put { .. } | Op::Delete { .. }) => Response::Done,
         };
@@ -232,20 +229,15 @@ impl StoreClient for HttpClient {
     /// A node is ready once it responds, even with a refusal, because a follower need not serve reads.
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
         Box::pin(async move {
-            let (op, is_sent) = (Op::Get { key: Key(0) }, Cell::new(false));
-            let read = StoreInvocation {
-                client_index: 0,
-                client_host: node,
-                node,
-                op,
-                timeout: Duration::ZERO,
-                is_sent,
-                error: Cell::default(),
-            };
+            let read = StoreInvocation::new(0, node, node, Op::Get { key: Key(0) }, Duration::ZERO);
             let _ = self.execute(&read).await;
-            let status = NodeStatus { role: None, term: 0, is_ready: true };
+            let status = NodeStatus::READY;
             read.is_sent.get().then_some(status).ok_or_else(|| io::ErrorKind::ConnectionRefused.into())
         })
+    }
+
+    fn supports(&self, op: Op) -> bool {
+        self.spec.template(op).is_some()
     }
 
     fn check_health(&self) -> Result<(), ClientFailure> {

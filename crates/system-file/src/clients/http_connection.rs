@@ -9,10 +9,10 @@ use hyper_util::rt::TokioIo;
 use schism::trace::HostId;
 use std::io;
 
-pub(super) type Connection = SendRequest<Full<Bytes>>;
+pub(crate) type Connection = SendRequest<Full<Bytes>>;
 
 /// Opens a connection from one host to another.
-pub(super) async fn connect(hosts: &dyn ClientHosts, from: HostId, to: HostId, port: u16) -> io::Result<Connection> {
+pub(crate) async fn connect(hosts: &dyn ClientHosts, from: HostId, to: HostId, port: u16) -> io::Result<Connection> {
     let stream = TokioIo::new(hosts.connect(from, to, port).await?);
     let (connection, driver) = handshake(stream).await.map_err(io::Error::other)?;
     // The driver's errors can be ignored, because requests report them too.
@@ -21,7 +21,7 @@ pub(super) async fn connect(hosts: &dyn ClientHosts, from: HostId, to: HostId, p
 }
 
 /// Sends a request and returns the complete response. Invalid UTF-8 in its body is replaced.
-pub(super) async fn send(connection: &mut Connection, request: Request<String>) -> io::Result<Response<String>> {
+pub(crate) async fn send(connection: &mut Connection, request: Request<String>) -> io::Result<Response<String>> {
     connection.ready().await.map_err(io::Error::other)?;
     let (head, body) = connection.send_request(request.map(Full::from)).await.map_err(io::Error::other)?.into_parts();
     let body = body.collect().await.map_err(io::Error::other)?.to_bytes();

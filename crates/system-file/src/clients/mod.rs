@@ -7,7 +7,7 @@ pub mod adapter;
 mod etcd;
 mod grpc_connection;
 mod http;
-mod http_connection;
+pub(crate) mod http_connection;
 mod lock_workload;
 mod nats;
 mod redis_client;
@@ -17,12 +17,13 @@ use crate::spec::{AdapterConfig, ClientProtocol, SystemSpec};
 use adapter::AdapterPipes;
 use lock_workload::{LockChecker, LockWorkload};
 pub use lock_workload::{LockRequest, LockResponse, LockSession};
-use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue};
+use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, Program};
 use schism::host::Host;
-use schism::kv::{Key, Op, Response, Value};
+use schism::kv::{Key, Op, RequestId, Response, Value};
 use schism::systems::OperationText;
-use schism::trace::{HostId, Role};
-use std::cell::Cell;
+use schism::trace::{HostId, KeyScope, Role};
+use schism_core::network::ip_address::host_address;
+use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::io;
 use std::net::Ipv4Addr;
@@ -41,7 +42,7 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> ByteStream for T {}
 
-/// The hosts on which store clients run. In a simulation, the caller must be a task of the host concerned.
+/// The hosts on which store clients and commands run. In a simulation, the caller must be a task of the host concerned.
 pub trait ClientHosts {
     /// Opens a TCP connection from one host to another, or to itself.
     fn connect(&self, from: HostId, to: HostId, port: u16) -> LocalBoxFuture<'_, io::Result<Box<dyn ByteStream>>>;
@@ -54,6 +55,17 @@ pub trait ClientHosts {
     /// # Errors
     /// Returns an error if its process cannot be started.
     fn start_adapter(&self, host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes>;
+
+    /// Runs a program on `node` as [`Program::run_once`] does.
+    fn run_program<'a>(
+        &'a self,
+        node: HostId,
+        program: &'a Program,
+        timeout: Duration,
+    ) -> LocalBoxFuture<'a, Result<(), String>>;
+
+    /// Adds a line to the output of `node`, if the run keeps that.
+    fn log(&self, _node: HostId, _line: &str) {}
 }
 
 /// An operation that a client sends to a store.
@@ -72,9 +84,16 @@ pub struct StoreInvocation {
     pub is_sent: Cell<bool>,
     /// The error that the store or the network gave, for the log of the run.
     pub error: Cell<Option<String>>,
+    /// The request and its response as they were sent, if a user has described them.
+    pub exchange: Cell<Option<String>>,
 }
 
 impl StoreInvocation {
+    fn new(client_index: u32, client_host: HostId, node: HostId, op: Op, timeout: Duration) -> StoreInvocation {
+        let (is_sent, error, exchange) = Default::default();
+        StoreInvocation { client_index, client_host, node, op, timeout, is_sent, error, exchange }
+    }
+
     /// Records the `cause` of `error`, and returns `error`.
     fn fail(&self, error: StoreError, cause: impl std::fmt::Display) -> StoreError {
         self.error.set(Some(Vec::from_iter(cause.to_string().split_whitespace()).join(" ")));
@@ -134,8 +153,15 @@ pub struct NodeStatus {
     pub role: Option<Role>,
     /// The term or epoch of the role, or 0 if the node reports none.
     pub term: u64,
+    /// The keys to which the role applies.
+    pub scope: KeyScope,
     /// Whether the node knows all the others, so that faults can start.
     pub is_ready: bool,
+}
+
+impl NodeStatus {
+    /// The status of a node that is ready and has no role.
+    const READY: NodeStatus = NodeStatus { role: None, term: 0, scope: KeyScope::All, is_ready: true };
 }
 
 /// A client for the protocol of a third-party store.
@@ -147,6 +173,11 @@ pub trait StoreClient {
 
     /// Sends one operation and waits for the response. The caller enforces the deadline by dropping the future.
     fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>>;
+
+    /// Returns `false` if the store is known to lack this kind of operation.
+    fn supports(&self, _op: Op) -> bool {
+        true
+    }
 
     /// Queries the status of a node, connecting from that node's own host.
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>>;
@@ -195,18 +226,25 @@ pub fn is_idempotent(protocol: &ClientProtocol, op: &Op) -> bool {
     !op.is_write() && !protocol.is_queue()
 }
 
-/// Replaces an operation that the protocol does not have. A lock and a queue have no keys, so their operations all use
-/// the first.
-pub fn adapt_operation(protocol: &ClientProtocol, op: Op) -> Op {
-    let (key, is_lock) = (Key(0), protocol.lock_session().is_some());
-    match (protocol, op.written_value()) {
-        (ClientProtocol::Http(http), _) => http.adapt_operation(op),
-        _ if !is_lock && !protocol.is_queue() => op,
+/// Replaces an operation that the store does not have. A lock and a queue have no keys, so their operations all use the
+/// first. `store` is `None` before the run has started.
+pub fn adapt_operation(protocol: &ClientProtocol, store: Option<&dyn StoreClient>, op: Op) -> Op {
+    let is_lock = protocol.lock_session().is_some();
+    let is_key_value = !is_lock && !protocol.is_queue();
+    let key = if is_key_value { op.key() } else { Key(0) };
+    match op.written_value() {
+        _ if is_key_value && store.is_none_or(|store| store.supports(op)) => op,
         // Like a compare-and-set, an attempt to acquire a lock can complete without an effect.
-        (_, value) if is_lock && op.is_write() => Op::Cas { key, expected: None, new: value.unwrap_or(0) },
-        (_, Some(value)) => Op::Put { key, value },
-        (_, None) => Op::Get { key },
+        value if is_lock && op.is_write() => Op::Cas { key, expected: None, new: value.unwrap_or(0) },
+        Some(value) => Op::Put { key, value },
+        None => Op::Get { key },
     }
+}
+
+/// Returns the one of `nodes` that is the host of `url`.
+pub(crate) fn find_node(nodes: impl IntoIterator<Item = HostId>, url: &hyper::Uri) -> Option<HostId> {
+    let is_host = |name: String| Some(name.as_str()) == url.host();
+    nodes.into_iter().find(|node| is_host(node.to_string()) || is_host(host_address(*node).to_string()))
 }
 
 /// Describes the operation on a lock or queue that `op` encodes. Returns `None` for a key-value store.
@@ -249,26 +287,28 @@ pub struct StoreClients {
     pub store: Rc<dyn StoreClient>,
     /// The contenders, if clients compete for a lock instead of reading and writing keys.
     locks: Option<LockWorkload>,
+    serving_nodes: Vec<HostId>,
+    /// The last request and response of each operation of the warm-up.
+    pub warm_up_exchanges: RefCell<Vec<(RequestId, String)>>,
 }
 
 impl StoreClients {
     /// Creates the clients without starting or connecting them.
     pub fn new(spec: &SystemSpec, layout: &ClusterLayout, hosts: Rc<dyn ClientHosts>) -> StoreClients {
+        let serving_nodes = spec.serving_nodes(layout);
         let store: Rc<dyn StoreClient> = match &spec.protocol {
             ClientProtocol::Http(http) => {
                 Rc::new(http::HttpClient::new(hosts.clone(), http, &spec.definitions, layout))
             }
             ClientProtocol::Etcd(etcd) => Rc::new(etcd::EtcdClient::new(hosts.clone(), etcd.port, etcd.local_reads)),
             ClientProtocol::Redis(redis) => {
-                Rc::new(redis_client::RedisClient::new(hosts.clone(), redis.port, redis.sentinel, layout.nodes().len()))
+                Rc::new(redis_client::RedisClient::new(hosts.clone(), redis.port, redis.sentinel, serving_nodes.len()))
             }
-            ClientProtocol::Nats(config) => {
-                Rc::new(nats::NatsClient::new(hosts.clone(), *config, layout.nodes().len()))
-            }
+            ClientProtocol::Nats(config) => Rc::new(nats::NatsClient::new(hosts.clone(), *config, serving_nodes.len())),
             ClientProtocol::Adapter(config) => Rc::new(adapter::AdapterClient::new(hosts.clone(), config, layout)),
         };
         let locks = spec.protocol.lock_session().map(|session| LockWorkload::new(store.clone(), hosts, session));
-        StoreClients { store, locks }
+        StoreClients { store, locks, serving_nodes, warm_up_exchanges: RefCell::default() }
     }
 
     /// Implements [`Service::call`](schism::harness::Service::call).
@@ -277,21 +317,27 @@ impl StoreClients {
     /// Panics if `call` names a node of another run.
     pub async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
         let sim_state = client.sim_state();
-        let invocation = StoreInvocation {
-            client_index: call.client_id,
-            client_host: client.id(),
-            node: sim_state.host_by_name(call.node).expect("the node should exist"),
-            op: *call.op,
-            timeout: call.timeout,
-            is_sent: Cell::new(false),
-            error: Cell::default(),
-        };
+        let node = sim_state.host_by_name(call.node).expect("the node should exist");
+        if !self.serving_nodes.contains(&node) {
+            let next = self.serving_nodes.get(call.client_id as usize % self.serving_nodes.len().max(1));
+            return CallResult::Refused { leader_hint: next.map(HostId::to_string) };
+        }
+        let invocation = StoreInvocation::new(call.client_id, client.id(), node, *call.op, call.timeout);
         let result = match &self.locks {
             Some(locks) => Box::pin(locks.perform(client, &invocation)),
             None => self.store.perform(&invocation),
         };
         let name = |node| sim_state.host_name(node).to_owned();
         let result = tokio::time::timeout(call.timeout, result).await;
+        if client.scenario_ns() == 0 {
+            let exchange = invocation.exchange.take().unwrap_or_else(|| match &result {
+                Ok(Ok(response)) => format!("{} returned {} for `{}`", response.responder, response.outcome, call.op),
+                _ => format!("{node} returned no result for `{}`", call.op),
+            });
+            let mut exchanges = self.warm_up_exchanges.borrow_mut();
+            exchanges.pop_if(|(request_id, _)| *request_id == call.request_id);
+            exchanges.push((call.request_id, exchange));
+        }
         invocation
             .error
             .take()

@@ -100,7 +100,11 @@ impl NatsClient {
         // Only the leader knows whether the replicas are current.
         let is_current = group["replicas"].as_array().into_iter().flatten().all(|replica| replica["current"] == true);
         let is_ready = has_stream && report["disabled"] != true && leader.is_some() && (!is_leader || is_current);
-        Ok(NodeStatus { role: Some(if is_leader { Role::Leader } else { Role::Follower }), term: 0, is_ready })
+        Ok(NodeStatus {
+            role: Some(if is_leader { Role::Leader } else { Role::Follower }),
+            is_ready,
+            ..NodeStatus::READY
+        })
     }
 
     /// Returns whether the stream is available. If it does not exist, requests its creation.
@@ -266,9 +270,8 @@ mod tests {
         let output = format!("INFO {{}}\r\n{}", String::from_iter(replies.iter().map(frame)));
         server.write_all(output.as_bytes()).await.unwrap();
         server.shutdown().await.unwrap();
-        let (op, node, timeout) = (Op::Cas { key: Key(0), expected: Some(1), new: 2 }, HostId(1), Duration::ZERO);
-        let (client_index, is_sent, error) = Default::default();
-        let invocation = StoreInvocation { client_index, client_host: node, node, op, timeout, is_sent, error };
+        let op = Op::Cas { key: Key(0), expected: Some(1), new: 2 };
+        let invocation = StoreInvocation::new(0, HostId(1), HostId(1), op, Duration::ZERO);
         Connection::open(Box::new(client), 0).await.unwrap().perform(&invocation).await
     }
 

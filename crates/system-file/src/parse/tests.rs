@@ -25,7 +25,9 @@ fn parse(text: &str) -> Checked<SystemSpec> {
 
 fn expand(spec: &SystemSpec, node: u16) -> schism::harness::ExpandedProgram {
     let layout = ClusterLayout::new(&find_built_in("split-brain").unwrap());
-    spec.programs()[0].expand(HostId(node), &layout, |node| format!("/data/{node}")).unwrap()
+    spec.programs(HostId(node), &layout, &spec.definitions)[0]
+        .expand(HostId(node), &layout, |node| format!("/data/{node}"))
+        .unwrap()
 }
 
 #[test]

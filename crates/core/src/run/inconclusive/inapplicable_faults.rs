@@ -8,7 +8,7 @@
 use super::reason::{InconclusiveReason, UnmetRequirement};
 use crate::fault::active_faults::affected_links;
 use crate::fault::definition::{FaultDefinition, FaultFamily};
-use crate::fault::kinds::{FaultKind, LeadershipTransfer, Messages, Reset};
+use crate::fault::kinds::{Command, FaultKind, LeadershipTransfer, Messages, Reset};
 use crate::fault::schedule::{Fault, IneffectiveFault};
 use crate::fault::topology::TargetRole;
 use crate::scenario::Scenario;
@@ -116,10 +116,13 @@ pub(super) fn is_excused(
 ) -> bool {
     let is_same_kind = |name: &str| reason.fault_kind.as_deref() == Some(name);
     let family = FaultKind::DESCRIPTORS.iter().find(|kind| is_same_kind(kind.name)).map(|kind| kind.family);
-    // Whether the fault found no traffic, no connection or no leader to act on.
+    // Whether the fault found no traffic, no connection or no leader to act on, or its command never succeeded.
     let is_idle = reason.requirement == UnmetRequirement::FaultEffective
-        && (family.is_some_and(FaultFamily::affects_links)
-            || [Reset::DESCRIPTOR.name, LeadershipTransfer::DESCRIPTOR.name].into_iter().any(is_same_kind));
+        && (family
+            .is_some_and(|family| family.affects_links() || family == FaultFamily::Members && capabilities.members)
+            || [Reset::DESCRIPTOR, LeadershipTransfer::DESCRIPTOR, Command::DESCRIPTOR]
+                .iter()
+                .any(|kind| is_same_kind(kind.name)));
     let is_unsupported = match reason.requirement {
         UnmetRequirement::RoleReported => !capabilities.leader,
         // A system that declares disks may use them too rarely for one run to show it.

@@ -65,6 +65,16 @@ impl CheckInput<'_> {
         must_fail_over && scenario.nemesis.is_some() && nodes > 1 && !is_exempt
     }
 
+    /// Returns a reason if a node does not serve because it is still outside the cluster. The command that should add it
+    /// may be wrong, so that is not a violation.
+    fn find_absent_node(&self) -> Option<InconclusiveReason> {
+        let (node, _) =
+            self.clients.unserving_nodes.iter().find(|(node, _)| self.clients.absent_nodes.contains(*node))?;
+        let message =
+            format!("{node} was not added to the cluster again, so its recovery was not tested; --log shows why");
+        Some(InconclusiveReason::new(UnmetRequirement::FaultEffective, message))
+    }
+
     /// Returns `true` if the nodes are external programs that use the node protocol.
     pub(super) fn uses_node_protocol(&self) -> bool {
         self.properties.observability == Observability::NodeProtocol
@@ -132,18 +142,15 @@ pub(super) fn find_reasons(
         let not_fired = no_effect_faults::find(&plan.spec, output, is_external);
         reasons.extend(unexercised_faults::check(scenario, plan, history, target.checker.is_none(), &not_fired));
     }
-    reasons.extend(required_leader::check(input).or_else(|| required_leader::check_replay(input)));
+    let wrong_leader = required_leader::check(input).or_else(|| required_leader::check_replay(input));
+    reasons.extend(wrong_leader.into_iter().chain(input.find_absent_node()));
 
     for point in scenario.coverage.iter().filter(|point| coverage.get(*point).is_none_or(|hits| *hits == 0)) {
         let message = format!("required coverage point {} was not hit", point.name());
         reasons.push(InconclusiveReason::new(UnmetRequirement::Coverage(*point), message));
     }
-    reasons.extend(
-        target
-            .cluster
-            .find_nondeterminism()
-            .map(|message| InconclusiveReason::new(UnmetRequirement::Determinism, message)),
-    );
+    let nondeterminism = target.cluster.find_nondeterminism();
+    reasons.extend(nondeterminism.map(|message| InconclusiveReason::new(UnmetRequirement::Determinism, message)));
     if clients.is_scripted {
         let is_started = |kind: &String| plan.faults().iter().any(|fault| fault.kind.name() == kind);
         reasons.retain(|reason| match reason.requirement {

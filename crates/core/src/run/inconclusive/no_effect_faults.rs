@@ -122,5 +122,8 @@ fn are_equivalent(left: &ActiveFaults, right: &ActiveFaults) -> bool {
     let mut used = links().filter(|(from, to)| from != to && (nodes.contains(*from) || nodes.contains(*to)));
     left.voters() == right.voters()
         && nodes.iter().all(|host| node(left, host) == node(right, host))
+        && nodes
+            .iter()
+            .all(|host| is_crashed(host) || left.named_process_states(host) == right.named_process_states(host))
         && used.all(|(from, to)| is_same_link(from, to))
 }

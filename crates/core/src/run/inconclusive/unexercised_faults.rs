@@ -107,7 +107,8 @@ impl ExerciseCheck<'_> {
         // exposed by any operation.
         let affects_links = fault.kind.descriptor().family.affects_links();
         // Whether the fault has an effect however short it is.
-        let is_immediate = !affects_links && !matches!(fault.kind, FaultKind::Pause(_) | FaultKind::SlowDisk(_));
+        let is_immediate = !affects_links
+            && !matches!(fault.kind, FaultKind::Pause(_) | FaultKind::PauseProcess(_) | FaultKind::SlowDisk(_));
         // The effective duration of a flapping fault is a single down period. If the up periods are shorter than a
         // heartbeat interval, the fault is treated as continuous instead.
         let flaps = fault.kind.flap_intervals().filter(|flaps| flaps.up_ms >= *heartbeat_ms);

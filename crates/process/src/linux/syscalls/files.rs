@@ -6,8 +6,8 @@ use crate::error::cannot;
 use crate::linux::descriptor::Descriptor;
 use crate::linux::file_times::special_file;
 use crate::linux::input_files::is_machine_path;
-use crate::linux::proc_files;
 use crate::linux::thread::{SyscallError, Thread, Wait};
+use crate::linux::{proc_files, socket_table};
 use nix::errno::Errno;
 use nix::libc;
 use schism_trace::EventKind;
@@ -50,7 +50,8 @@ impl Thread {
         let path = self.tracee.read_path(path)?;
         let absolute = self.absolute_path(dir_fd, &path);
         if let Some(entry) = absolute.as_ref().and_then(|path| path.strip_prefix("/proc").ok()?.to_str()) {
-            if let Some(contents) = proc_files::contents(entry, &self.machine.clock, &self.process, self.tracee) {
+            let contents = proc_files::contents(entry, &self.machine.clock, &self.process, self.tracee);
+            if let Some(contents) = contents.or_else(|| socket_table::contents(entry, &self.machine)) {
                 return self.open_copy(&contents, flags);
             }
             let is_directory =
@@ -258,7 +259,9 @@ impl Thread {
             None => {
                 self.execute_call(call)?;
                 let mut stat = self.tracee.read(address)?;
-                self.machine.file_times.normalize(&mut stat);
+                self.machine
+                    .file_times
+                    .normalize(&mut stat, self.process.credentials.get().map(|ids| ids.map(|[_, id, _]| id)));
                 stat
             }
         };

@@ -28,6 +28,9 @@ const CONTROL_LENGTH_OFFSET: u64 = 40;
 const FLAGS_OFFSET: u64 = 48;
 const MESSAGE_LENGTH_OFFSET: u64 = 56;
 
+/// The length of a control message with a `struct in_pktinfo`, without its padding.
+const PACKET_INFO_BYTES: u64 = 28;
+
 /// The arguments of a call that reads or writes.
 #[derive(Default)]
 struct Transfer {
@@ -178,6 +181,12 @@ impl Thread {
             self.write_sized(transfer.name, transfer.name_length, &sender)?;
             received += if transfer.has_flag(MSG_TRUNC) { bytes.len() } else { length };
             flags = if bytes.len() > capacity { MSG_TRUNC } else { 0 };
+            if let Some(info) = self.packet_info(&file, &sender) {
+                let [address, capacity] = transfer.control;
+                control_bytes = capacity.min(info.len() as u64);
+                self.tracee.write_slice(address, &info[..control_bytes as usize])?;
+                flags |= if control_bytes < PACKET_INFO_BYTES { MSG_CTRUNC } else { 0 };
+            }
             if !files.is_empty() {
                 let is_truncated;
                 (control_bytes, is_truncated) =
@@ -200,6 +209,18 @@ impl Thread {
             self.tracee.write(header + FLAGS_OFFSET, flags)?;
         }
         self.finish_transfer(call, &transfer, received)
+    }
+
+    /// Returns the `IP_PKTINFO` control message of a datagram from the `sockaddr_in` `sender`, if `file` asks for it.
+    fn packet_info(&self, file: &OpenFile, sender: &[u8]) -> Option<Vec<u8>> {
+        let Object::Udp(_) = file.object else { return None };
+        file.options
+            .borrow()
+            .get(&(libc::SOL_IP, libc::IP_PKTINFO))
+            .filter(|value| value.iter().any(|byte| *byte != 0))?;
+        let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender[4] == 127);
+        let header = [PACKET_INFO_BYTES as u32, 0, libc::SOL_IP as u32, libc::IP_PKTINFO as u32, index];
+        Some([bytemuck::cast_slice(&header), &address.octets(), &address.octets(), &[0; 4]].concat())
     }
 
     /// Waits for a signal, and has the kernel read it from the placeholder.

@@ -2,7 +2,9 @@
 //!
 //! The handlers follow section 2 of the Linux manual. A handler of several calls decodes their arguments itself.
 
+mod aio;
 mod arguments;
+mod credentials;
 mod descriptors;
 mod files;
 mod io;
@@ -25,7 +27,10 @@ use arguments::{Call, ClockId, Fd, Ptr, decode, match_call};
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use schism_sim::executor::process_table::RefusedCall;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
+use std::task::Poll;
 use syscalls::Sysno;
 
 /// The kernel's internal error for a call that restarts if the signal handler has `SA_RESTART`.
@@ -50,7 +55,7 @@ const SUCCESS: SyscallResult = Ok(Outcome::Return(0));
 pub(super) fn start_thread(machine: &Rc<Machine>, process: &Rc<Process>, tracee: Tracee) {
     let mut thread = Thread::new(machine, process, tracee);
     let task = machine.host.spawn(async move {
-        match thread.run().await {
+        match thread.run_unless_stopped().await {
             Ok(()) | Err(SyscallError::Errno(_) | SyscallError::Restartable) => {}
             Err(SyscallError::Exit(status)) => thread.machine.end_process(&thread.process, Some(status)),
             Err(SyscallError::Fatal(error)) => {
@@ -62,6 +67,20 @@ pub(super) fn start_thread(machine: &Rc<Machine>, process: &Rc<Process>, tracee:
 }
 
 impl Thread {
+    /// Like [`Thread::run`], but makes no progress between a `SIGSTOP` and a `SIGCONT`.
+    async fn run_unless_stopped(&mut self) -> Result<(), SyscallError> {
+        let (process, signals) = (self.process.clone(), self.machine.signals.clone());
+        let mut run = pin!(self.run());
+        poll_fn(|context| {
+            if !process.is_stopped.get() {
+                return run.as_mut().poll(context);
+            }
+            signals.events.register(context.waker());
+            Poll::Pending
+        })
+        .await
+    }
+
     /// Runs the thread until it or its process exits.
     async fn run(&mut self) -> Result<(), SyscallError> {
         let mut pending_signal = 0;
@@ -72,7 +91,7 @@ impl Thread {
                         return Ok(());
                     }
                 }
-                Stop::Signal(libc::SIGSTOP | libc::SIGTSTP) => return Err(unsupported("signals that stop a process")),
+                Stop::Signal(libc::SIGSTOP | libc::SIGTSTP) => return Err(unsupported("job control")),
                 Stop::Signal(signal) => pending_signal = self.handle_signal(signal).await?,
                 Stop::Cloned(child) => self.on_clone(child).await?,
                 Stop::Exec => self.machine.on_exec(&self.process)?,
@@ -105,8 +124,9 @@ impl Thread {
     async fn handle_syscall(&mut self) -> Result<bool, SyscallError> {
         let registers = *self.registers.insert(self.tracee.registers()?);
         let (syscall, args) = (Sysno::new(registers.orig_rax as usize), syscall_args(&registers));
-        // Whether `mmap` stops a thread depends on the processor.
-        if syscall != Some(Sysno::mmap) {
+        // Whether `mmap` stops a thread depends on the processor, and libraries differ in how often they ask for IDs.
+        use Sysno::{getegid, geteuid, getgid, getuid, mmap};
+        if !matches!(syscall, Some(mmap | getuid | geteuid | getgid | getegid)) {
             self.schedule_call(syscall.is_some_and(|number| self.is_lookup(Call { number, registers: args }))).await;
         }
         let started_ns = self.machine.host.now_ns();
@@ -197,6 +217,8 @@ impl Thread {
             fsync() | fdatasync() | msync() | sync() | syncfs() => self.sync(call).await,
             ftruncate() | fallocate() => self.resize(call),
             flock(_fd: Fd, operation: i32) => self.lock_file(call, operation | libc::LOCK_NB, 0).await,
+            io_setup() | io_destroy() | io_submit() | io_cancel() | io_getevents() => self.asynchronous_io(call).await,
+            chown() | fchown() | lchown() | fchownat() => self.change_owner(call),
             rename() | renameat() | renameat2() => self.rename(),
             utimensat(dir_fd: Fd, path: Ptr) => self.set_times(dir_fd, path),
             utime(path: Ptr) | utimes(path: Ptr) => self.set_times(libc::AT_FDCWD, path),
@@ -254,6 +276,9 @@ impl Thread {
             rt_sigsuspend(mask: Ptr) => self.suspend(mask).await,
             rt_sigtimedwait(set: Ptr, _info: Ptr, timeout: Ptr) => self.wait_for_signal(set, timeout).await,
 
+            getuid() | geteuid() | getresuid() | getgid() | getegid() | getresgid() | setuid() | setreuid()
+            | setresuid() | setgid() | setregid() | setresgid() | setgroups() => self.credentials(call),
+
             getrandom(buffer: Ptr, length: usize) => self.read_random(&[io::buffer(buffer, length)]),
             sched_getaffinity() | getcpu() | getrusage() | sysinfo() | getpriority() | sched_getparam() =>
                 self.describe_machine(call),
@@ -272,7 +297,7 @@ impl Thread {
             // Older kernels lack these calls, so libraries use others instead.
             clone3() | rseq() | statx() | openat2() | fchmodat2() | pkey_alloc() | get_mempolicy() | set_mempolicy()
             | mbind() => self.refuse(call.number.name(), Errno::ENOSYS, true),
-            copy_file_range() | io_uring_setup() | io_setup() | pidfd_open() | inotify_init() | inotify_init1()
+            copy_file_range() | io_uring_setup() | io_pgetevents() | pidfd_open() | inotify_init() | inotify_init1()
             | sched_getattr() | sched_setattr() | perf_event_open() | mincore() =>
                 self.refuse(call.number.name(), Errno::ENOSYS, false),
             _ => Err(unsupported(format!("the system call `{}`", call.number.name()))),

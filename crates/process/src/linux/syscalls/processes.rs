@@ -96,10 +96,7 @@ impl Thread {
 
     pub(super) fn send_signal(&self, call: Call, signal: i32) -> SyscallResult {
         let result = self.execute_call(call)?;
-        self.machine.signals.events.notify();
-        if signal == libc::SIGKILL {
-            self.machine.end_killed_processes();
-        }
+        self.machine.on_signal_sent(signal);
         Ok(Outcome::Return(result))
     }
 

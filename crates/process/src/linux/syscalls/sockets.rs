@@ -160,9 +160,8 @@ impl Thread {
         let bytes = match (key, &file.object) {
             ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
             ((libc::SOL_SOCKET, libc::SO_PEERCRED), Object::Unix(socket)) => {
-                // All processes belong to one user, whose ID depends on the namespace.
-                let map = std::fs::read_to_string(self.tracee.proc_path("uid_map")).unwrap_or_default();
-                let user = map.split_whitespace().next().and_then(|id| id.parse().ok()).unwrap_or(0);
+                // Every peer appears to be the caller's own user.
+                let user = self.process.credentials.get().map_or_else(|| self.user_in_namespace(), |ids| ids[0][1]);
                 [socket.peer().map_or(0, |(_, process)| process), user, user].map(u32::to_ne_bytes).concat()
             }
             ((libc::SOL_TCP, libc::TCP_INFO), Object::Tcp(socket)) => {

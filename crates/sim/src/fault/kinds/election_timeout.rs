@@ -33,7 +33,7 @@ impl FaultDefinition for ElectionTimeout {
         &[MenuAction::Node("expire election timer", |target| ElectionTimeout { target })];
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        FaultEffect::Election(resolver.resolve(&self.target))
+        FaultEffect::Request(resolver.resolve(&self.target))
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {

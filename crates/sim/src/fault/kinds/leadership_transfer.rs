@@ -30,7 +30,7 @@ impl FaultDefinition for LeadershipTransfer {
     };
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        FaultEffect::Election(resolver.resolve(&self.target))
+        FaultEffect::Request(resolver.resolve(&self.target))
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {

@@ -5,9 +5,11 @@
 
 mod bridge;
 mod clock;
+mod command;
 mod corrupt_file;
 mod corrupt_reads;
 mod crash;
+mod crash_process;
 mod disk_errors;
 mod election_timeout;
 mod flapping;
@@ -23,6 +25,7 @@ mod messages;
 mod one_way;
 mod partition;
 mod pause;
+mod pause_process;
 mod power_loss;
 mod prelude;
 mod reset;
@@ -207,8 +210,8 @@ impl FaultKind {
     /// Returns the duration in milliseconds of a fault that has no `for_ms`, or `None` if it then lasts until the end
     /// of the run. A fault that acts only when it starts has the shortest possible duration.
     pub fn default_duration_ms(&self) -> Option<u64> {
-        matches!(self, FaultKind::ElectionTimeout(_) | FaultKind::LeadershipTransfer(_) | FaultKind::Reset(_))
-            .then_some(1)
+        use FaultKind::{Command, ElectionTimeout, LeadershipTransfer, Reset};
+        matches!(self, ElectionTimeout(_) | LeadershipTransfer(_) | Reset(_) | Command(_)).then_some(1)
     }
 
     /// Returns whether the fault affects disks.
@@ -253,6 +256,9 @@ kinds! {
     reset::Reset,
     corrupt_file::CorruptFile,
     leadership_transfer::LeadershipTransfer,
+    command::Command,
+    crash_process::CrashProcess,
+    pause_process::PauseProcess,
 }
 
 #[cfg(test)]

@@ -98,10 +98,14 @@ fn for_each_string(value: &mut Value, visit: &mut dyn FnMut(&mut String)) {
     }
 }
 
+fn holds_targets(field: &FieldDescriptor) -> bool {
+    !matches!(field.field_type, FieldType::MessageKinds | FieldType::Text)
+}
+
 /// Returns the target names in a fault.
 fn target_names(kind: &FaultKind) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for field in kind.descriptor().fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
+    for field in kind.descriptor().fields.iter().filter(|field| holds_targets(field)) {
         if let Some(value) = to_json_object(kind).get_mut(field.name) {
             for_each_string(value, &mut |name| {
                 names.insert(name.clone());
@@ -131,7 +135,7 @@ fn every_kind_is_validated() {
                 assert_eq!(validate_kind(&kind, &topology), Ok(()), "{kind:?}");
                 let unknown_target = {
                     let mut object = to_json_object(&kind);
-                    for field in descriptor.fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
+                    for field in descriptor.fields.iter().filter(|field| holds_targets(field)) {
                         if let Some(value) = object.get_mut(field.name) {
                             for_each_string(value, &mut |name| *name = "nobody".into());
                         }
@@ -210,7 +214,7 @@ fn roles_are_accepted_where_declared() {
         let examples = examples(descriptor, &two_sites());
         let plain = examples.iter().find(|kind| target_names(kind).iter().all(|name| !name.starts_with('@')));
         let plain = plain.unwrap_or_else(|| panic!("{}: no example without a role", descriptor.name));
-        for field in descriptor.fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
+        for field in descriptor.fields.iter().filter(|field| holds_targets(field)) {
             let mut object = to_json_object(plain);
             let mut is_changed = false;
             if let Some(value) = object.get_mut(field.name) {

@@ -54,14 +54,14 @@ impl<'a> Steps<'a, '_> {
     }
 
     /// Samples the name of a kind of fault. Flapping and membership changes must be known before a run starts.
-    fn any_kind(&mut self) -> Option<&'static str> {
+    pub(super) fn any_kind(&mut self) -> Option<&'static str> {
         let mut kinds = self.context.schedule.kinds.clone();
         kinds.retain(|kind| !["flapping", "membership"].contains(kind));
         (!kinds.is_empty()).then(|| self.sampler.choose(&kinds))
     }
 
     /// Starts a fault of the kind called `name` that involves `node`.
-    fn start(&mut self, name: &str, node: HostId) -> FaultGuard<'a> {
+    pub(super) fn start(&mut self, name: &str, node: HostId) -> FaultGuard<'a> {
         let mut kind = FaultKind::sample(name, self.sampler).with_target(&self.target(node));
         let (own, others) = (vec![self.target(node)], self.any_hosts_except(node));
         let max_delay_ms = MAX_WAIT_FAILOVERS * self.context.schedule.failover_ms;

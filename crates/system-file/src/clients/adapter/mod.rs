@@ -18,7 +18,7 @@ use crate::spec::{AdapterConfig, DataModel};
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
 use schism::harness::ClusterLayout;
 use schism::kv::{Op, Response};
-use schism::trace::{HostId, Role};
+use schism::trace::{HostId, KeyScope, Role};
 use schism_core::network::ip_address::host_address;
 use schism_process::last_lines;
 use serde::Deserialize;
@@ -52,6 +52,8 @@ pub(crate) struct AdapterClient {
     timeout_ms: u64,
     processes: RefCell<BTreeMap<HostId, Rc<AdapterProcess>>>,
     next_session: Cell<u64>,
+    /// The operations that the adapter has, if it has listed them.
+    operations: RefCell<Option<Vec<String>>>,
 }
 
 /// The fields of a response to an operation, other than its value.
@@ -67,6 +69,7 @@ struct Acknowledgement {
 struct StatusResponse {
     leader: Option<bool>,
     ready: Option<bool>,
+    shard: Option<u16>,
     #[serde(default)]
     term: u64,
 }
@@ -81,6 +84,7 @@ impl AdapterClient {
             timeout_ms: layout.attempt_timeout_ms,
             processes: RefCell::default(),
             next_session: Cell::new(0),
+            operations: RefCell::default(),
         }
     }
 
@@ -110,6 +114,9 @@ impl AdapterClient {
         let (process, f) = (self.process(host), request["f"].clone());
         let limit = limit.max(Duration::from_millis(self.timeout_ms));
         match timeout(limit, call(&process, request)).await {
+            Ok(Ok(response)) if f == "init" && response.fields.contains_key("operations") => {
+                self.operations.replace(required_field(&process, &response, "operations").ok());
+            }
             Ok(Ok(_)) => {}
             Ok(Err(error)) => process.fail(format!("refused {f}: {error}")),
             Err(_) => process.fail(format!("did not respond to {f} within {} s", limit.as_secs_f64())),
@@ -120,11 +127,18 @@ impl AdapterClient {
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
         let process = &self.process(invocation.client_host);
         let mut request = build_request(self.config.model, invocation.op);
+        // Without a warm-up, a client can choose its first operation before any adapter has listed its own.
+        if !self.supports(invocation.op) {
+            return Err(invocation.fail(StoreError::Refused, "the adapter does not have this operation"));
+        }
         request["client"] = invocation.client_index.into();
         request["node"] = json!(host_address(invocation.node));
         request["timeout_ms"] = json!(invocation.timeout.as_millis() as u64);
         invocation.is_sent.set(true);
+        let sent = request.to_string();
         let completion = process.call(request).await.ok_or(StoreError::Indeterminate)?;
+        let returned = format!("{} {:.200}", json!(completion.status), json!(completion.fields).to_string());
+        invocation.exchange.set(Some(format!("the adapter got {sent} and returned {returned}")));
         let cause = completion.fields.get("error").and_then(|error| error.as_str()).unwrap_or("no details");
         match completion.status {
             CompletionStatus::Fail => Err(invocation.fail(StoreError::Refused, cause)),
@@ -189,15 +203,29 @@ impl StoreClient for AdapterClient {
         Box::pin(self.execute(invocation))
     }
 
+    fn supports(&self, op: Op) -> bool {
+        let name = match op {
+            Op::Delete { .. } => "delete",
+            Op::Cas { .. } => "cas",
+            Op::Get { .. } | Op::Put { .. } => return true,
+        };
+        self.operations.borrow().as_ref().is_none_or(|operations| operations.iter().any(|known| known == name))
+    }
+
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
         Box::pin(async move {
             let process = &self.process(node);
             let completion = call(process, json!({ "f": "status", "node": host_address(node) })).await?;
             let has_value = completion.fields.get("value").is_some_and(|value| !value.is_null());
-            let StatusResponse { leader, ready, term } =
+            let StatusResponse { leader, ready, shard, term } =
                 if has_value { required_field(process, &completion, "value")? } else { StatusResponse::default() };
             let role = leader.map(|is_leader| if is_leader { Role::Leader } else { Role::Follower });
-            Ok(NodeStatus { role, term, is_ready: ready.unwrap_or(true) })
+            Ok(NodeStatus {
+                role,
+                term,
+                scope: shard.map_or(KeyScope::All, KeyScope::Shard),
+                is_ready: ready.unwrap_or(true),
+            })
         })
     }
 

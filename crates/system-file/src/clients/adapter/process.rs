@@ -2,7 +2,7 @@
 //! ID.
 
 use crate::clients::LocalBoxFuture;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 const MAX_LINE_BYTES: u64 = 64 << 10;
 
 /// The outcome of a request, in Jepsen's terms.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CompletionStatus {
     /// The request took effect.

@@ -1,0 +1,103 @@
+//! The values that the commands and files of a node can refer to.
+
+use super::cluster_layout::{ClusterLayout, InitialLeader, NodeSelection};
+use crate::trace::{HostId, HostSet};
+use schism_core::network::ip_address::host_address;
+use schism_process::{PlaceholderError, Placeholders};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// A placeholder whose value has an item for each of some nodes.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListDefinition {
+    /// The text that is expanded for each node.
+    pub item: String,
+    /// The text between two items. The default is a comma.
+    pub separator: Option<String>,
+    /// The nodes that have an item.
+    #[serde(default)]
+    pub nodes: NodeSelection,
+}
+
+impl From<String> for ListDefinition {
+    fn from(item: String) -> ListDefinition {
+        ListDefinition { item, separator: None, nodes: NodeSelection::default() }
+    }
+}
+
+/// The definitions from which the placeholders of a node are computed.
+#[derive(Debug, Clone, Default)]
+pub struct PlaceholderDefinitions {
+    /// Placeholders with a fixed value, by name.
+    pub parameters: BTreeMap<String, String>,
+    /// The lists, by name.
+    pub lists: BTreeMap<String, ListDefinition>,
+    /// The rule that determines `{first}`.
+    pub initial_leader: InitialLeader,
+    /// The value of `{dir}`, to which the paths of the program and its script are relative. `None` is the working
+    /// directory.
+    pub directory: Option<PathBuf>,
+    /// The nodes that have been removed from the cluster. Lists omit them.
+    pub removed: HostSet,
+    /// Whether the node joins a cluster that already exists. `{first}` is then never the node itself.
+    pub is_joining: bool,
+}
+
+impl PlaceholderDefinitions {
+    /// Returns the placeholders of `node`. `data_dir` returns the data directory of any node.
+    ///
+    /// # Errors
+    /// Returns an error if a list uses an unknown placeholder.
+    pub fn placeholders(
+        &self,
+        node: HostId,
+        layout: &ClusterLayout,
+        data_dir: fn(HostId) -> String,
+    ) -> Result<Placeholders, PlaceholderError> {
+        let (members, first) = (self.members(layout), self.first(node, layout));
+        let without_lists = |node: HostId| {
+            let built_in = Placeholders::new(node, &data_dir(node))
+                .with("dir", self.directory().display())
+                .with("first", host_address(first))
+                .with("node_count", members.len())
+                .with("quorum", members.len() / 2 + 1)
+                .with("heartbeat_ms", layout.heartbeat_ms)
+                .with("election_ms", layout.election_ms)
+                .with("takeover_ms", layout.takeover_ms);
+            self.parameters.iter().fold(built_in, |placeholders, (name, value)| placeholders.with(name, value))
+        };
+        self.lists.iter().try_fold(without_lists(node), |placeholders, (name, list)| {
+            let nodes = members.iter().filter(|node| self.selects(&list.nodes, **node, layout));
+            let items: Result<Vec<_>, _> = nodes.map(|node| without_lists(*node).expand(&list.item)).collect();
+            Ok(placeholders.with(name, items?.join(list.separator.as_deref().unwrap_or(","))))
+        })
+    }
+
+    /// Returns whether `selection` contains `node`.
+    pub fn selects(&self, selection: &NodeSelection, node: HostId, layout: &ClusterLayout) -> bool {
+        selection.contains(node, layout.initial_leader(self.initial_leader))
+    }
+
+    fn members(&self, layout: &ClusterLayout) -> Vec<HostId> {
+        layout.nodes().into_iter().filter(|node| !self.removed.contains(*node)).collect()
+    }
+
+    /// Returns the node that `{first}` stands for on `node`.
+    pub(super) fn first(&self, node: HostId, layout: &ClusterLayout) -> HostId {
+        let initial = layout.initial_leader(self.initial_leader);
+        let is_in_cluster = |other: &HostId| !(self.removed.contains(*other) || self.is_joining && *other == node);
+        [initial].into_iter().chain(layout.nodes()).find(is_in_cluster).unwrap_or(initial)
+    }
+
+    /// Returns `true` if `word` is only a list whose items are separate arguments.
+    pub(super) fn is_argument_list(&self, word: &str) -> bool {
+        let list = word.strip_prefix('{').and_then(|word| self.lists.get(word.strip_suffix('}')?));
+        list.is_some_and(|list| list.separator.as_deref() == Some(" "))
+    }
+
+    pub(super) fn directory(&self) -> PathBuf {
+        self.directory.clone().or_else(|| std::env::current_dir().ok()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,68 @@
+//! The `command` fault: an operator runs a command that the system declares.
+
+use super::prelude::*;
+
+/// A command of an operator, such as a compaction or the move of a shard. The fault only starts it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Command {
+    /// The name under which the system declares the command.
+    pub name: String,
+    /// The node or role on which the command runs.
+    pub target: Target,
+    /// A second node that the command concerns. The default is the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<Target>,
+}
+
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "command `{}` on {}", self.name, self.target.0)?;
+        self.peer.iter().try_for_each(|peer| write!(f, " for {}", peer.0))
+    }
+}
+
+impl FaultDefinition for Command {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
+        name: "command",
+        family: FaultFamily::Process,
+        title: "command",
+        summary: "an operator starts a command that the system declares",
+        fields: &[
+            FieldDescriptor::new("name", FieldType::Text, "the name of the command"),
+            FieldDescriptor::TARGET,
+            FieldDescriptor::new("peer", FieldType::NodeOrRole, "a second node that the command concerns").optional(),
+        ],
+        nemesis_policy: NemesisPolicy::Never("only the pattern `fault_during_command` knows a system's commands"),
+        min_nodes: 1,
+        impact: NodeImpact::Available,
+    };
+
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
+        validator.validate_node_or_role(&self.target)?;
+        let validate_peer =
+            |peer| validator.validate_node_or_role(peer).map_err(|(_, problem, help)| ("peer", problem, help));
+        self.peer.iter().try_for_each(validate_peer)
+    }
+
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Request(resolver.resolve(&self.target))
+    }
+
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
+        Command { name: "compact".to_owned(), target: sampler.random_node_or_role(), peer: Some(sampler.random_node()) }
+    }
+
+    fn target(&self) -> Option<&Target> {
+        Some(&self.target)
+    }
+
+    fn role_targets(&self) -> Vec<&Target> {
+        [&self.target].into_iter().chain(&self.peer).collect()
+    }
+
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        let peer = self.peer.as_ref().and_then(|peer| remaining.map_target(peer));
+        Some(Command { name: self.name.clone(), target: remaining.map_target(&self.target)?, peer })
+    }
+}

@@ -1,0 +1,119 @@
+//! Changes the members of a cluster with the commands of a system file, one node at a time.
+//!
+//! As an operator would, this stops a node once it has been removed, and gives it an empty disk. To add the node, it
+//! starts the node and runs the command at the same time. Some systems need the one first, and others the other, so both
+//! are repeated until they succeed.
+
+use schism::host::Host;
+use schism::systems::{ReconfigureRequest, ReconfigureResult};
+use schism::trace::{HostId, HostSet};
+use schism_core::fault::active_faults::ProcessState;
+use schism_core::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The delay after a command has failed. Each attempt starts a program.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The state of a node that is not known to be a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Absence {
+    /// Its removal has an unknown outcome.
+    Leaving,
+    /// It has been removed, and still has its data.
+    Removed,
+    /// It has an empty disk, and runs nothing.
+    Spare,
+    /// It runs, and its addition has an unknown outcome.
+    Joining,
+}
+
+/// What the operator knows of the members.
+#[derive(Default)]
+pub(crate) struct Members {
+    /// The nodes that are not known to be members.
+    absent: watch::Sender<BTreeMap<HostId, Absence>>,
+    /// The nodes that have been removed at any time.
+    former: Cell<HostSet>,
+}
+
+impl Members {
+    /// Returns the nodes that are certainly not members.
+    pub(crate) fn removed(&self) -> HostSet {
+        let absent = self.absent.borrow();
+        absent
+            .iter()
+            .filter(|(_, state)| matches!(state, Absence::Removed | Absence::Spare))
+            .map(|(node, _)| *node)
+            .collect()
+    }
+
+    /// Returns whether the node with this name may not be a member.
+    pub(crate) fn is_absent(&self, node: &str) -> bool {
+        self.absent.borrow().keys().any(|known| known.to_string() == node)
+    }
+
+    /// Returns whether `node` has ever been removed. It then has to join the cluster instead of founding it.
+    pub(crate) fn has_left(&self, node: HostId) -> bool {
+        self.former.get().contains(node)
+    }
+
+    fn set(&self, node: HostId, state: Option<Absence>) {
+        self.absent.send_modify(|absent| {
+            absent.remove(&node);
+            absent.extend(state.map(|state| (node, state)));
+        });
+    }
+
+    /// Waits until `node` should run its processes.
+    pub(crate) async fn wait_until_needed(&self, node: HostId) {
+        let is_needed = |absent: &BTreeMap<_, _>| !matches!(absent.get(&node), Some(Absence::Removed | Absence::Spare));
+        drop(self.absent.subscribe().wait_for(is_needed).await);
+    }
+
+    /// Waits until `host` has been removed, and then ends its processes and replaces its disk.
+    pub(crate) async fn erase_when_removed(&self, host: &Host) {
+        drop(self.absent.subscribe().wait_for(|absent| absent.get(&host.id()) == Some(&Absence::Removed)).await);
+        self.set(host.id(), Some(Absence::Spare));
+        self.former.update(|former| former.union(HostSet::singleton(host.id())));
+        host.replace_disk("the node was removed from the cluster")
+    }
+
+    /// Takes steps towards the requested voters until one fails. A step with an unknown outcome is completed first, so at
+    /// most one node is ever in doubt.
+    pub(crate) async fn reconfigure(&self, request: ReconfigureRequest<'_>, nodes: Vec<HostId>) -> ReconfigureResult {
+        let (ReconfigureRequest { client, node, voters, .. }, sim_state) = (request, request.client.sim_state());
+        loop {
+            let absent = self.absent.borrow().clone();
+            let find = |wanted: &dyn Fn(HostId, Option<Absence>) -> bool| {
+                nodes.iter().copied().find(|node| wanted(*node, absent.get(node).copied()))
+            };
+            let in_doubt = find(&|_, state| matches!(state, Some(Absence::Leaving | Absence::Joining)));
+            let missing = || find(&|node, state| state.is_some() && voters.contains(node));
+            let Some(peer) =
+                in_doubt.or_else(missing).or_else(|| find(&|node, state| state.is_none() && !voters.contains(node)))
+            else {
+                return ReconfigureResult::Done;
+            };
+            let is_running = sim_state.with_active_faults(|active| active.process_state(node) == ProcessState::Running);
+            let (name, during, after) = match absent.get(&peer) {
+                // A command runs on a member that stays one.
+                _ if node == peer || absent.contains_key(&node) || !is_running => {
+                    return ReconfigureResult::Refused { hint: None };
+                }
+                None | Some(Absence::Leaving) => (REMOVE_MEMBER, Absence::Leaving, Some(Absence::Removed)),
+                Some(Absence::Spare | Absence::Joining) => (ADD_MEMBER, Absence::Joining, None),
+                Some(Absence::Removed) => return ReconfigureResult::Refused { hint: None },
+            };
+            self.set(peer, Some(during));
+            // There is no timeout here. A command that was still waiting on a paused node could undo a later step.
+            if sim_state.start_command("membership", node, name, peer).await != Ok(true) {
+                client.sleep(RETRY_DELAY).await;
+                return ReconfigureResult::Unknown;
+            }
+            self.set(peer, after);
+        }
+    }
+}
