@@ -448,6 +448,33 @@ mod tests {
     }
 
     #[test]
+    fn only_declared_replacements_and_patterns_are_sampled() {
+        let declared = |profile: SystemProfile| {
+            let service = Scenario::parse("service", include_str!("../../../sims/service.toml")).unwrap();
+            let assumptions = FaultAssumptions { nodes: vec![3], ..profile.assumptions };
+            let service = service.with_profile(Some(SystemProfile { assumptions, ..profile }));
+            let samples = Vec::from_iter((0..40).map(|seed| service.sample_for_seed(seed)));
+            (0..).zip(&samples).for_each(|(seed, sample)| sample.to_explicit("raft", seed).validate().unwrap());
+            let has_fault =
+                |name| samples.iter().flat_map(|sample| &sample.faults).any(|fault| fault.kind.name() == name);
+            let has_pattern = |pattern| {
+                samples.iter().flat_map(|sample| &sample.nemesis).any(|nemesis| nemesis.patterns.contains(&pattern))
+            };
+            let [command, outage] = [FaultPattern::FaultDuringCommand, FaultPattern::ProcessOutage].map(has_pattern);
+            [has_fault("membership"), has_fault("wipe"), command, outage]
+        };
+        let with_command = |name: &str| SystemProfile { commands: vec![name.to_owned()], ..SystemProfile::default() };
+        let assumptions = FaultAssumptions { tolerates_disk_loss: true, ..FaultAssumptions::default() };
+        assert_eq!(declared(SystemProfile::default()), [false; 4]);
+        assert_eq!(declared(with_command(ADD_MEMBER)), [true, false, false, false]);
+        assert_eq!(declared(SystemProfile { assumptions, ..with_command("compact") }), [false, true, true, false]);
+        assert_eq!(
+            declared(SystemProfile { has_named_processes: true, ..SystemProfile::default() }),
+            [false, false, false, true]
+        );
+    }
+
+    #[test]
     fn samples_respect_the_assumptions() {
         let excluded_faults = vec!["power_loss".to_owned(), "slow_disk".to_owned()];
         let assumptions = FaultAssumptions {

@@ -1,9 +1,9 @@
 //! Changes the members of a cluster with the commands of a system file, one node at a time.
 //!
 //! As an operator would, this stops a node once it has been removed, and gives it an empty disk. To add the node, it
-//! starts the node and runs the command at the same time. Some systems need the one first, and others the other, so both
-//! are repeated until they succeed.
+//! starts the node and repeats the command until that succeeds, or does the two in the opposite order.
 
+use schism::harness::ClusterLayout;
 use schism::host::Host;
 use schism::systems::{ReconfigureRequest, ReconfigureResult};
 use schism::trace::{HostId, HostSet};
@@ -26,8 +26,8 @@ enum Absence {
     Removed,
     /// It has an empty disk, and runs nothing.
     Spare,
-    /// It runs, and its addition has an unknown outcome.
-    Joining,
+    /// Its addition has an unknown outcome.
+    Joining { is_started: bool },
 }
 
 /// What the operator knows of the members.
@@ -69,7 +69,9 @@ impl Members {
 
     /// Waits until `node` should run its processes.
     pub(crate) async fn wait_until_needed(&self, node: HostId) {
-        let is_needed = |absent: &BTreeMap<_, _>| !matches!(absent.get(&node), Some(Absence::Removed | Absence::Spare));
+        let is_needed = |absent: &BTreeMap<_, _>| {
+            matches!(absent.get(&node), None | Some(Absence::Leaving | Absence::Joining { is_started: true }))
+        };
         drop(self.absent.subscribe().wait_for(is_needed).await);
     }
 
@@ -82,15 +84,16 @@ impl Members {
     }
 
     /// Takes steps towards the requested voters until one fails. A step with an unknown outcome is completed first, so at
-    /// most one node is ever in doubt.
-    pub(crate) async fn reconfigure(&self, request: ReconfigureRequest<'_>, nodes: Vec<HostId>) -> ReconfigureResult {
+    /// most one node is ever in doubt. With `adds_first`, a node starts only once it has been added.
+    pub(crate) async fn reconfigure(&self, request: ReconfigureRequest<'_>, adds_first: bool) -> ReconfigureResult {
+        let nodes = ClusterLayout::from_host(request.client).nodes();
         let (ReconfigureRequest { client, node, voters, .. }, sim_state) = (request, request.client.sim_state());
         loop {
             let absent = self.absent.borrow().clone();
             let find = |wanted: &dyn Fn(HostId, Option<Absence>) -> bool| {
                 nodes.iter().copied().find(|node| wanted(*node, absent.get(node).copied()))
             };
-            let in_doubt = find(&|_, state| matches!(state, Some(Absence::Leaving | Absence::Joining)));
+            let in_doubt = find(&|_, state| matches!(state, Some(Absence::Leaving | Absence::Joining { .. })));
             let missing = || find(&|node, state| state.is_some() && voters.contains(node));
             let Some(peer) =
                 in_doubt.or_else(missing).or_else(|| find(&|node, state| state.is_none() && !voters.contains(node)))
@@ -104,7 +107,9 @@ impl Members {
                     return ReconfigureResult::Refused { hint: None };
                 }
                 None | Some(Absence::Leaving) => (REMOVE_MEMBER, Absence::Leaving, Some(Absence::Removed)),
-                Some(Absence::Spare | Absence::Joining) => (ADD_MEMBER, Absence::Joining, None),
+                Some(Absence::Spare | Absence::Joining { .. }) => {
+                    (ADD_MEMBER, Absence::Joining { is_started: !adds_first }, None)
+                }
                 Some(Absence::Removed) => return ReconfigureResult::Refused { hint: None },
             };
             self.set(peer, Some(during));

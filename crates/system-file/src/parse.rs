@@ -311,7 +311,8 @@ impl<'v, 'a> Parser<'v, 'a> {
             .fold(placeholders.clone(), |all, (name, value)| all.with(&name, value));
         for (key, table) in entries(field(self.root, "commands")) {
             let name = key.get_ref().as_ref();
-            self.reject_fields(table, &["per", "before_start"], "an operator's command")?;
+            let unused: &[_] = if name == ADD_MEMBER { &["per"] } else { &["per", "before_start"] };
+            self.reject_fields(table, unused, &format!("the command `{name}`"))?;
             self.validate_command(table, &spec.commands[name], &with_peer)?;
             let missing = [ADD_MEMBER, REMOVE_MEMBER].into_iter().find(|other| !spec.commands.contains_key(*other));
             let (problem, help) = match missing.filter(|_| [ADD_MEMBER, REMOVE_MEMBER].contains(&name)) {

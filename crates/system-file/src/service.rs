@@ -20,6 +20,7 @@ use schism::scenario::{Scenario, is_system_file};
 use schism::systems::{
     Deployment, FaultAssumptions, KnownFailure, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties,
 };
+use schism_core::host::operator_commands::ADD_MEMBER;
 use std::cell::OnceCell;
 use std::path::Path;
 use std::rc::Rc;
@@ -245,9 +246,8 @@ impl Service for SystemFile {
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
-        let (members, nodes) =
-            (&self.run_state(request.client).members, ClusterLayout::from_host(request.client).nodes());
-        self.properties().capabilities.members.then(|| Box::pin(members.reconfigure(request, nodes)) as _)
+        let adds_first = self.spec.commands.get(ADD_MEMBER)?.before_start;
+        Some(Box::pin(self.run_state(request.client).members.reconfigure(request, adds_first)))
     }
 
     fn describe_unserved(&self) -> Option<String> {

@@ -65,7 +65,7 @@ pub(crate) struct CommandSpec {
     /// The nodes on which it runs.
     pub nodes: NodeSelection,
     pub per: SetupScope,
-    /// Whether a node's processes wait for this step of the set-up.
+    /// Whether a node's processes wait for this step of the set-up, or for the command that adds the node.
     pub before_start: bool,
 }
 

@@ -138,3 +138,15 @@ fn system_that_does_not_work_is_an_error() {
     edit(&dir, "store/fake.toml", "title", "titel");
     assert_prints(&dir, &run, 65, "error: store/fake.toml:4:1: unknown field `titel`");
 }
+
+#[test]
+fn operations_that_the_adapter_lacks_are_replaced() {
+    let dir = write_store("none", "", &SCENARIO.replace("delete = 0, cas = 0", "delete = 1, cas = 1"));
+    let operations = || {
+        let log = assert_prints(&dir, &format!("run calm.toml {SYSTEM} --log"), 0, "");
+        [" cas k0", " delete k0"].map(|name| log.contains(name))
+    };
+    assert_eq!(operations(), [true, true]);
+    edit(&dir, "store/fake_store.py", "def cas(", "def unused(");
+    assert_eq!(operations(), [false, true]);
+}

@@ -50,7 +50,7 @@ fn only_a_listed_status_is_definite() {
     let dir = write_store();
     assert_run(&dir, "--set bug=error-after-write", 0, "pass");
     edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
-    assert_run(&dir, "--set bug=error-after-write", 1, "remove the status from `refused`");
+    assert_run(&dir, "--set bug=error-after-write", 1, "remove its response from `refused`");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn requests_that_do_not_fit_the_store_are_explained() {
     edit(&dir, SYSTEM, "/item/value", "/item/typo");
     assert_run(&dir, "", 70, "which has no field `/item/typo`");
     edit(&dir, SYSTEM, r#"typo""#, r#"typo", optional = true"#);
-    assert_run(&dir, "", 1, "lost_write");
+    assert_run(&dir, "", 1, "the description of the system may be at fault");
     edit(&dir, SYSTEM, r#", value = "/item/typo", optional = true"#, "");
     assert_run(&dir, "", 70, "`get` needs a JSON pointer");
     edit(&dir, SYSTEM, "{node}/", "{node}:81/");

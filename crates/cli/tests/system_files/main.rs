@@ -5,6 +5,7 @@ mod adapter;
 mod debugging;
 mod fake_store;
 mod http;
+mod operator;
 mod replays;
 mod search;
 mod verdicts;

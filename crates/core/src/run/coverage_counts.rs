@@ -9,7 +9,7 @@ use crate::fault::schedule::FaultKind;
 use crate::history::History;
 use crate::scenario::CoveragePoint;
 use crate::sim::SimulationSpec;
-use crate::trace::{Event, EventKind, HostId, HostSet, MessageKind, Role, Trace};
+use crate::trace::{Event, EventKind, HostId, HostSet, KeyScope, MessageKind, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The coverage points that only the events of a replicated log can reveal.
@@ -58,6 +58,8 @@ pub(crate) fn count_coverage_points(
 #[derive(Clone, Default)]
 struct NodeState {
     is_leader: bool,
+    /// The keys for which the node last became leader.
+    scope: Option<KeyScope>,
     /// The last log index.
     last_index: u64,
     commit_index: u64,
@@ -156,15 +158,16 @@ impl CoverageTracker<'_> {
     fn observe_node(&mut self, event: &Event) {
         let index = event.host.index();
         match event.kind {
-            EventKind::Role { role, term, .. } => {
+            EventKind::Role { role, term, scope } => {
                 if role == Role::Candidate {
                     let candidates = self.candidates.entry(term).or_default();
                     let is_second = candidates.insert(event.host) && candidates.len() == 2;
                     self.hit_if(is_second, CoveragePoint::SplitVote);
                 }
-                if role == Role::Leader && !self.nodes[index].is_leader {
-                    let other = self.nodes.iter().any(|node| node.is_leader);
-                    self.hit_if(other, CoveragePoint::TwoLeadersAtOnce);
+                let leads_scope = |node: &NodeState| node.is_leader && node.scope == Some(scope);
+                if role == Role::Leader && !leads_scope(&self.nodes[index]) {
+                    self.hit_if(self.nodes.iter().any(leads_scope), CoveragePoint::TwoLeadersAtOnce);
+                    self.nodes[index].scope = Some(scope);
                     let receiving = self.nodes.iter().any(|node| node.is_receiving_snapshot);
                     self.hit_if(receiving, CoveragePoint::ElectionDuringSnapshotInstall);
                 }

@@ -55,6 +55,7 @@ pub fn check_run(
     } else {
         inconclusive::find_reasons(&input, results.is_model_checked, &coverage)
     };
+    reasons.extend(warm_up_trial::skipped_checks(&results.violations));
     if !results.is_majority_checked {
         let message = "not checked: the search for a connected majority reached its limit; use fewer nodes or fewer \
                        simultaneous link faults";

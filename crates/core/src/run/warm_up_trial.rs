@@ -1,12 +1,14 @@
 //! Checks the operations of the warm-up, for a system whose requests a user has described. No fault has occurred yet and
 //! no operations overlap, so a violation more often lies in the description than in the system.
 
+use super::inconclusive::{InconclusiveReason, UnmetRequirement};
 use crate::check::{Certificate, CheckName, SearchBudget, Violation, linearizability};
 use crate::history::{History, Operation, OperationStatus};
 use crate::kv::RequestId;
 
 /// The number of exchanges that an explanation shows.
 const MAX_EXCHANGES: usize = 8;
+const SYMPTOM: &str = "wrong result before any fault";
 
 /// Returns a violation if the operations for which there are `exchanges` are not linearizable.
 pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget: SearchBudget) -> Option<Violation> {
@@ -31,9 +33,18 @@ pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget
         Vec::from_iter(cited.iter().map(describe)).join(", "),
         explain(shown[shown.len().saturating_sub(MAX_EXCHANGES)..].iter().copied())
     );
-    let (symptom, at_ns) = ("wrong result before any fault".to_owned(), Some(0));
+    let (symptom, at_ns) = (SYMPTOM.to_owned(), Some(0));
     let certificate = Certificate { explanation, symptom, operations, at_ns, ..Certificate::default() };
     Some(Violation { check: CheckName::Linearizability, certificate })
+}
+
+/// Returns a reason for each check that is left out if one of the `violations` is that of [`check`].
+pub(super) fn skipped_checks(violations: &[Violation]) -> Vec<InconclusiveReason> {
+    let has_failed = violations.iter().any(|violation| violation.certificate.symptom == SYMPTOM);
+    let reason = |check| {
+        InconclusiveReason::new(UnmetRequirement::Evidence(check), "the warm-up already had a wrong result".into())
+    };
+    [CheckName::LostWrite, CheckName::SplitBrain].into_iter().filter(|_| has_failed).map(reason).collect()
 }
 
 /// Returns the lines that follow a violation in the warm-up. They are empty if there are no `exchanges`.
@@ -43,7 +54,7 @@ pub(super) fn explain<'a>(exchanges: impl IntoIterator<Item = &'a (RequestId, St
         return lines;
     }
     format!(
-        "\nThis happened before any fault, so the description of the system may be at fault: check its commands, and \
-         what [protocol] makes of these responses.{lines}"
+        ". No fault had occurred, so the description of the system may be at fault. Check its commands, and what \
+         [protocol] makes of these responses:{lines}"
     )
 }

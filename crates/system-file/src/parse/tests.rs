@@ -62,6 +62,35 @@ fn placeholders_are_expanded_for_each_node() {
 }
 
 #[test]
+fn node_that_joins_sees_only_the_members_and_is_not_the_first() {
+    let mut spec = parse(&SYSTEM_FILE.replace("env =", "join_args = ['${data:-x', '{node: {}}']\nenv =")).unwrap();
+    (spec.definitions.is_joining, spec.definitions.removed) = (true, [2, 3].map(HostId).into_iter().collect());
+    let command = expand(&spec, 1).command.join(" ");
+    let expected = "n1=10.0.0.1,n4=10.0.0.4,n5=10.0.0.5 --dir /data/n1 --follow 10.0.0.4 ${data:-x {node: {}}";
+    assert!(command.ends_with(expected), "{command}");
+}
+
+#[test]
+fn condition_on_the_body_takes_precedence_over_a_status() {
+    use crate::http_spec::ResponseMeaning::{Refused, Success, Unknown};
+    let conditions = "[503, { field = '/error', contains = 'leader' }]\nunknown = [{ field = '/error' }, { status = 503, equals = 'late' }]";
+    let ClientProtocol::Http(http) = parse(&SYSTEM_FILE.replace("[503]", conditions)).unwrap().protocol else {
+        panic!()
+    };
+    for (status, body, meaning) in [
+        (200, r#"{"error": null}"#, Success),
+        (200, r#"{"error": "no leader"}"#, Refused),
+        (200, r#"{"error": "timeout", "hint": "leader"}"#, Unknown),
+        (503, "", Refused),
+        (503, r#""late""#, Unknown),
+        (200, r#""late""#, Success),
+    ] {
+        let response = hyper::Response::builder().status(status).body(body.to_owned()).unwrap();
+        assert_eq!(http.classify(&http.put, Op::Put { key: Key(0), value: 1 }, &response), meaning, "{status} {body}");
+    }
+}
+
+#[test]
 fn only_the_program_and_its_script_are_relative_to_the_file() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["server.py", "data.db", "n1", "store.conf"] {
@@ -121,6 +150,34 @@ fn each_error_has_a_line_and_a_remedy() {
         ("put = {", "put = { method = 'P T',", 16, "is not an HTTP method"),
         ("put = {", "put = { absent = [404],", 16, "does not apply to a put"),
         (put, &format!("{put}\n{}", put.replace("put", "cas")), 17, "lacks {expected}"),
+        ("{address}:{port}", "{address:{port}", 15, "the placeholder {address lacks its closing brace"),
+        ("\"{data}\"", "\"{data\"", 7, "write {data}"),
+        ("\"{node}={address}\"", "{ item = '{node}', seperator = ' ' }", 3, "did you mean `separator`?"),
+        ("\"{node}={address}\"", "{ item = '{node}', nodes = [] }", 3, "selects no node"),
+        ("initial_leader", "serving_nodes = 'some'\ninitial_leader", 2, r#"expected "all", "first""#),
+        ("initial_leader", "assumptions.tolerates_disk_loss = 1\ninitial_leader", 2, "expected a boolean"),
+        ("follower_args", "nodes = [0]\nfollower_args", 8, "list numbers from 1"),
+        ("follower_args", "name = 'a b'\nfollower_args", 8, "invalid name of a process"),
+        ("follower_args", "join_args = ['{peer_node}']\nfollower_args", 8, "unknown placeholder {peer_node}"),
+        ("[503]", "[{ feld = '/error' }]", 14, r#"a table such as { field = "/error" }"#),
+        ("[503]", "[{ field = 'error' }]", 14, "is not a JSON pointer"),
+        ("[503]", "[{ status = 200 }]", 14, "needs `field`, `equals` or `contains`"),
+        ("refused", "unknown = [503]\nrefused", 14, "503 is listed twice"),
+        (put, &format!("{put}\n[[setup]]\nper = 'cluster'"), 17, "no program"),
+        (put, &format!("{put}\n[[setup]]\nper = 'site'"), 18, "allowed: node, cluster"),
+        (put, &format!("{put}\n[[setup]]\ncommand = ['a']\nok = [200]"), 19, "`ok` does not apply to a program"),
+        (put, &format!("{put}\n[[setup]]\nurl = 'http://{{peer_node}}/'"), 18, "unknown placeholder {peer_node}"),
+        (put, &format!("{put}\n[commands.a]\nurl = 'http://b/'"), 18, "is not a node"),
+        (put, &format!("{put}\n[commands.a]\nurl = 'http://n1/'\ncommand = ['a']"), 19, "does not apply to a request"),
+        (put, &format!("{put}\n[commands.a]\ncommand = ['a']\ntimeout_ms = 0"), 19, "`timeout_ms` is out of range"),
+        (
+            put,
+            &format!("{put}\n[commands.a]\ncommand = ['a']\nbefore_start = true"),
+            19,
+            "does not apply to the command `a`",
+        ),
+        (put, &format!("{put}\n[commands.'a b']\ncommand = ['a']"), 17, "is not a valid name"),
+        (put, &format!("{put}\n[commands.add_member]\ncommand = ['a']"), 17, "needs the command `remove_member`"),
         (put, "", 12, "missing field `put`"),
     ] {
         assert!(SYSTEM_FILE.contains(from), "{from}");

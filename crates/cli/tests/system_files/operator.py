@@ -1,0 +1,69 @@
+"""A store in which one node, the owner, serves, and the programs that operate it. The first argument selects one.
+
+The others refuse with status 200. An owner serves only while its agent keeps renewing its lease.
+"""
+
+import http.server, json, os, sys, time, urllib.request
+
+program, *arguments = sys.argv[1:]
+
+
+def post(node, path, body=None):
+    with urllib.request.urlopen(f"http://{node}/{path}", json.dumps(body).encode(), timeout=0.3) as response:
+        return json.load(response)
+
+
+def serve(founder, *flags):
+    state = {"values": None, "lease": 0, "members": None}
+    os.path.exists("formatted") or sys.exit("not formatted")
+    print("joins" if "--join" in flags else "founds", founder, *flags, flush=True)
+
+    def respond(verb, argument, body):
+        if verb in ("init", "take"):
+            state["values"] = body or {}
+        elif verb == "renew":
+            state["lease"] = time.monotonic() + 0.5
+        elif state["values"] is None or time.monotonic() > state["lease"] and "ignore-lease" not in flags:
+            return {"error": {"code": 7, "text": "not the owner"}}
+        elif verb == "get":
+            return {"value": state["values"].get(argument)}
+        elif verb == "put":
+            state["values"][argument] = body
+        elif verb == "copy":
+            return {"values": state["values"]}
+        elif verb == "give":
+            values, state["values"] = state["values"], None
+            return {"values": values}
+        return {}
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
+            reply = json.dumps(respond(*(self.path + "/").split("/")[1:3], body)).encode()
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + reply)
+
+        do_GET = do_PUT = do_POST
+
+    http.server.ThreadingHTTPServer(("0.0.0.0", 80), Handler).serve_forever()
+
+
+def agent():
+    while True:
+        try:
+            post("localhost", "renew")
+        except OSError:
+            pass
+        time.sleep(0.2)
+
+
+def move(peer, *flags):
+    """Moves the data to `peer`. With a bug, two nodes serve until the last step."""
+    if "copy-first" in flags:
+        post(peer, "take", post("localhost", "copy")["values"])
+        time.sleep(0.6)
+        post("localhost", "give")
+    else:
+        post(peer, "take", post("localhost", "give")["values"])
+
+
+globals()[program](*arguments)

@@ -1,0 +1,135 @@
+//! The set-up, the operator's commands and faults of one process, with the store in `operator.py`.
+
+use super::{assert_prints, edit};
+use tempfile::TempDir;
+
+const SCENARIO: &str = r#"
+version = 1
+name = "operated"
+title = "Three servers and a node without one"
+sites = [{ name = "here", nodes = 4, clients = 3 }]
+timing = { duration_ms = 3500, heartbeat_ms = 50, election_min_ms = 200, election_max_ms = 300 }
+workload = { operations = 60, start_ms = 100, keys = 1, cas = 0, clients = { pinned = 3 } }
+"#;
+const RUN: &str = "run faults.toml --system store.toml";
+const REMOVE_N3: &str = "{ fault = 'membership', voters = ['n1', 'n2', 'n4'], at_ms = 500, for_ms = 500 }";
+
+fn write_store(faults: &str) -> TempDir {
+    let (dir, scenario) = (tempfile::tempdir().unwrap(), format!("{SCENARIO}faults = [{faults}]"));
+    let files = [("store.toml", include_str!("operator.toml")), ("operator.py", include_str!("operator.py"))];
+    for (name, text) in files.into_iter().chain([("faults.toml", scenario.as_str())]) {
+        std::fs::write(dir.path().join(name), text).unwrap();
+    }
+    dir
+}
+
+fn command(name: &str, target: &str, peer: &str) -> String {
+    format!("{{ fault = 'command', name = '{name}', target = '{target}', peer = '{peer}', at_ms = 500 }}")
+}
+
+#[test]
+fn setup_runs_once_and_processes_run_only_on_their_nodes() {
+    let dir = write_store("{ fault = 'power_loss', target = 'n2', at_ms = 500, for_ms = 100 }");
+    let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "founds 10.0.0.1 --member n1 --member n2 --member n3");
+    assert_eq!((log.matches("| founds").count(), log.matches("/init returned 200").count()), (4, 1), "{log}");
+    edit(&dir, "store.toml", r#""mkdir", "#, r#""rmdir", "#);
+    assert_prints(&dir, RUN, 70, "step 1 of its set-up fails: `rmdir` ended with exit status: 1");
+}
+
+#[test]
+fn command_is_logged_replayed_and_kept_by_shrinking_only_if_it_matters() {
+    let dir = write_store(&[command("probe", "n2", "n1"), command("move", "n1", "n2")].join(", "));
+    let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "command `move` succeeded");
+    assert!(log.contains("POST http://10.0.0.1/get/k0 returned 200 OK"), "{log}");
+    let broken = "--system store.toml:bug=copy-first";
+    assert_prints(&dir, &format!("run faults.toml {broken} --out run.toml"), 1, "linearizability");
+    assert_prints(&dir, &format!("replay run.toml {broken}"), 1, "identical");
+    assert_prints(&dir, &format!("shrink run.toml {broken} --budget 8 --jobs 1 --out small.toml"), 0, "");
+    let shrunk = std::fs::read_to_string(dir.path().join("small.toml")).unwrap();
+    assert!(shrunk.contains("\"move\"") && !shrunk.contains("\"probe\""), "{shrunk}");
+}
+
+#[test]
+fn command_that_never_succeeds_is_not_tested() {
+    for (fault, reason) in [
+        (command("probe", "n1", "n2"), "not the owner"),
+        (command("stuck", "n1", "n2"), "it did not end within 100ms"),
+        (command("mvoe", "n1", "n2"), "n1 accepts only: add_member, move, probe, remove_member, stuck"),
+    ] {
+        let output = assert_prints(&write_store(&fault), RUN, 2, "was not tested, because it never succeeded");
+        assert!(output.contains(reason), "{output}");
+    }
+    assert_prints(
+        &write_store(&command("move", "n1", "n2")),
+        "run faults.toml --system raft",
+        2,
+        "accepts no commands",
+    );
+}
+
+#[test]
+fn search_draws_commands_and_lists_those_that_never_succeed() {
+    let (dir, search) = (write_store(""), "fuzz --determinism-samples 0 --seeds 2..6 --system store.toml");
+    edit(&dir, "store.toml", r#""membership","#, r#""membership", "crash_process", "pause_process","#);
+    let output = assert_prints(&dir, search, 0, "(commands that never succeeded) add_member, remove_member, stuck");
+    assert!(output.contains("(successes) move"), "{output}");
+    assert_prints(&dir, &format!("{search}:bug=copy-first --until-failure"), 1, "linearizability");
+}
+
+#[test]
+fn removed_node_joins_again_with_an_empty_disk() {
+    let dir = write_store(REMOVE_N3);
+    for (order, start_follows) in [("", false), ("before_start = true, ", true)] {
+        edit(
+            &dir,
+            "store.toml",
+            r#"{ command = ["{add}", "{peer_node}"]"#,
+            r#"{ command = ["sleep", "2"], env.A = "{add}""#,
+        );
+        edit(&dir, "store.toml", "add_member = { ", &format!("add_member = {{ {order}"));
+        let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "n3 loses all data on its disk");
+        let position = |text| log.find(text).unwrap_or_else(|| panic!("{text}: {log}"));
+        assert_eq!(position("| joins") > position("command `add_member` succeeded"), start_follows, "{log}");
+    }
+}
+
+#[test]
+fn membership_change_that_never_completes_is_inconclusive() {
+    let dir = write_store(REMOVE_N3);
+    assert_prints(&dir, &format!("{RUN} --set remove=false"), 2, "the command `remove_member` was not tested");
+    assert_prints(&dir, &format!("{RUN} --set add=false"), 2, "n3 was not added to the cluster again");
+    assert_prints(&dir, &format!("{RUN} --set add=absent"), 70, "program `absent` not found");
+}
+
+#[test]
+fn fault_of_one_process_leaves_the_others_running() {
+    for kind in ["crash_process", "pause_process"] {
+        let dir = write_store(&format!(
+            "{{ fault = '{kind}', target = 'n1', process = 'agent', at_ms = 500, for_ms = 2000 }}"
+        ));
+        let refusals = |options| {
+            let log = assert_prints(&dir, &format!("{RUN} --log {options}"), 0, "");
+            log.matches("<- n1: refused: 200 OK").count()
+        };
+        assert!(refusals("") > 10 && refusals("--set bug=ignore-lease") == 0, "{kind}");
+        edit(&dir, "faults.toml", "'agent'", "'agnet'");
+        assert_prints(&dir, RUN, 2, "n1 has no process `agnet`; it has: agent");
+    }
+}
+
+#[test]
+fn wrong_description_is_shown_with_the_responses() {
+    let dir = write_store("");
+    assert_prints(&dir, RUN, 0, "pass");
+    edit(&dir, "store.toml", "equals = 7", "equals = 8");
+    let output = assert_prints(&dir, RUN, 1, "the description of the system may be at fault");
+    assert!(output.contains(r#"/get/k0 returned 200 OK with the body `{"error": {"code": 7"#), "{output}");
+    assert!(output.contains("not checked lost_write, split_brain"), "{output}");
+}
+
+#[test]
+fn program_that_cannot_start_gets_the_refused_calls() {
+    let dir = write_store("");
+    edit(&dir, "operator.py", "program, *arguments", "import ctypes; sys.exit(-ctypes.CDLL(None).inotify_init())\n_");
+    assert_prints(&dir, RUN, 70, "refused these system calls, which it does not implement: inotify_init");
+}
