@@ -68,17 +68,20 @@ pub(crate) struct BodyCondition {
 }
 
 impl BodyCondition {
-    fn matches(&self, response: &Response<String>) -> bool {
+    fn matches(&self, response: &Response<String>, placeholders: &Placeholders) -> bool {
+        let expand = |text: &str| placeholders.expand(text).expect("the condition should have been validated");
         let json = serde_json::from_str::<serde_json::Value>(response.body()).ok();
-        let value = json.as_ref().and_then(|json| json.pointer(self.field.as_deref().unwrap_or_default()));
+        let value = json.as_ref().and_then(|json| json.pointer(&expand(self.field.as_deref().unwrap_or_default())));
         let text = match (&self.field, value) {
             (None, _) => response.body().clone(),
             (Some(_), None | Some(serde_json::Value::Null)) => return false,
             (Some(_), Some(value)) => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
         };
+        let wanted =
+            self.equals.as_ref().map(|wanted| wanted.as_str().map_or(wanted.clone(), |text| expand(text).into()));
         self.status.is_none_or(|status| status == response.status())
-            && self.equals.as_ref().is_none_or(|wanted| value == Some(wanted))
-            && self.contains.as_ref().is_none_or(|part| text.contains(part))
+            && wanted.is_none_or(|wanted| value == Some(&wanted))
+            && self.contains.as_ref().is_none_or(|part| text.contains(&expand(part)))
     }
 }
 
@@ -86,11 +89,12 @@ impl BodyCondition {
 pub(crate) fn matches_any(
     conditions: &[ResponseCondition],
     response: &Response<String>,
+    placeholders: &Placeholders,
     by_body: Option<bool>,
 ) -> bool {
     conditions.iter().any(|condition| match condition {
         ResponseCondition::Status(status) => by_body != Some(true) && *status == response.status(),
-        ResponseCondition::Body(condition) => by_body != Some(false) && condition.matches(response),
+        ResponseCondition::Body(condition) => by_body != Some(false) && condition.matches(response, placeholders),
     })
 }
 
@@ -151,7 +155,13 @@ impl HttpSpec {
     }
 
     /// Returns the meaning of the `response` to `op`. A condition on the body takes precedence over a status code.
-    pub(crate) fn classify(&self, template: &RequestTemplate, op: Op, response: &Response<String>) -> ResponseMeaning {
+    pub(crate) fn classify(
+        &self,
+        template: &RequestTemplate,
+        op: Op,
+        response: &Response<String>,
+        placeholders: &Placeholders,
+    ) -> ResponseMeaning {
         let lists = [
             (template.absent.as_ref(), ResponseMeaning::Absent),
             (template.mismatch.as_ref(), ResponseMeaning::Mismatch),
@@ -161,7 +171,9 @@ impl HttpSpec {
             (template.ok.as_ref(), ResponseMeaning::Success),
         ];
         let find = |by_body| {
-            lists.iter().find(|(list, _)| list.is_some_and(|list| matches_any(list, response, Some(by_body))))
+            lists
+                .iter()
+                .find(|(list, _)| list.is_some_and(|list| matches_any(list, response, placeholders, Some(by_body))))
         };
         if let Some((_, meaning)) = find(true).or_else(|| find(false)) {
             return *meaning;

@@ -80,7 +80,7 @@ impl Members {
         drop(self.absent.subscribe().wait_for(|absent| absent.get(&host.id()) == Some(&Absence::Removed)).await);
         self.set(host.id(), Some(Absence::Spare));
         self.former.update(|former| former.union(HostSet::singleton(host.id())));
-        host.replace_disk("the node was removed from the cluster")
+        host.replace_disk("the node was removed from the cluster, and runs nothing until it is added again")
     }
 
     /// Takes steps towards the requested voters until one fails. A step with an unknown outcome is completed first, so at

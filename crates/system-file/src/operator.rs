@@ -131,8 +131,8 @@ impl Operator {
         definitions: &PlaceholderDefinitions,
     ) -> Result<(), String> {
         let placeholders = definitions.placeholders(node, &self.layout, |_| DATA_DIR.to_owned());
-        let (request, url) =
-            parts.build(&placeholders.expect("lists were validated")).map_err(|(_, problem)| problem)?;
+        let placeholders = placeholders.expect("lists were validated");
+        let (request, url) = parts.build(&placeholders).map_err(|(_, problem)| problem)?;
         let server = find_node(self.layout.nodes(), &url).ok_or_else(|| format!("the host of {url} is not a node"))?;
         let sent = format!("{} {url}", request.method());
         let response = async {
@@ -143,7 +143,7 @@ impl Operator {
         let response = response.await.map_err(|error| format!("{sent} failed: {error}"))?;
         let text = format!("{sent} returned {} with the body `{:.500}`", response.status(), response.body().trim());
         self.hosts.log(node, &text);
-        let matches = |list: &Vec<_>| crate::http_spec::matches_any(list, &response, None);
+        let matches = |list: &Vec<_>| crate::http_spec::matches_any(list, &response, &placeholders, None);
         if command.ok.as_ref().map_or(response.status().is_success(), matches) { Ok(()) } else { Err(text) }
     }
 }

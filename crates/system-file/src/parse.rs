@@ -337,7 +337,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         };
         self.reject_fields(table, &["command", "env"], "a request")?;
         self.check_nodes(table, "nodes")?;
-        self.check_conditions(table, "ok", &mut Vec::new())?;
+        self.check_conditions(table, "ok", placeholders, &mut Vec::new())?;
         self.check_request(table, table, &parts, placeholders)
     }
 
@@ -519,7 +519,14 @@ impl<'v, 'a> Parser<'v, 'a> {
     fn validate_http(&self, http: &HttpSpec, placeholders: &Placeholders) -> Checked {
         let key = Key(0);
         let mut common = Vec::new();
-        ["refused", "unknown"].iter().try_for_each(|list| self.check_conditions(self.protocol(), list, &mut common))?;
+        for list in ["refused", "unknown"] {
+            self.check_conditions(
+                self.protocol(),
+                list,
+                &with_operation(placeholders.clone(), Op::Get { key }),
+                &mut common,
+            )?;
+        }
         for (name, op, unused_fields) in [
             ("get", Op::Get { key }, &["mismatch"][..]),
             ("put", Op::Put { key, value: 1 }, &["absent", "mismatch", "value", "optional"]),
@@ -528,18 +535,26 @@ impl<'v, 'a> Parser<'v, 'a> {
         ] {
             let Some((table, template)) = field(self.protocol(), name).zip(http.template(op)) else { continue };
             self.reject_fields(table, unused_fields, &format!("a {name}"))?;
-            let mut seen = common.clone();
-            ["ok", "absent", "mismatch"].iter().try_for_each(|list| self.check_conditions(table, list, &mut seen))?;
-            self.validate_request(table, http, template, op, &with_operation(placeholders.clone(), op))?;
+            let (mut seen, placeholders) = (common.clone(), with_operation(placeholders.clone(), op));
+            for list in ["ok", "absent", "mismatch"] {
+                self.check_conditions(table, list, &placeholders, &mut seen)?;
+            }
+            self.validate_request(table, http, template, op, &placeholders)?;
         }
         Ok(())
     }
 
     /// Checks a list of conditions on responses. None of its status codes may be in `seen`, to which they are added.
-    fn check_conditions(&self, table: &Value<'_>, name: &str, seen: &mut Vec<u16>) -> Checked {
+    fn check_conditions(
+        &self,
+        table: &Value<'_>,
+        name: &str,
+        placeholders: &Placeholders,
+        seen: &mut Vec<u16>,
+    ) -> Checked {
         for element in elements(field(table, name)) {
             if element.get_ref().is_table() {
-                self.check_body_condition(element)?;
+                self.check_body_condition(element, placeholders)?;
                 continue;
             }
             let status: u16 = self.document.deserialize(element)?;
@@ -556,7 +571,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(())
     }
 
-    fn check_body_condition(&self, table: &Value<'_>) -> Checked {
+    fn check_body_condition(&self, table: &Value<'_>, placeholders: &Placeholders) -> Checked {
         self.check_range(table, "status", 200, 599)?;
         let help = r#"for the body {"error": "not the leader"}, write { field = "/error", contains = "leader" }"#;
         match self.document.deserialize(table)? {
@@ -566,7 +581,10 @@ impl<'v, 'a> Parser<'v, 'a> {
             BodyCondition { field: Some(pointer), .. } if !pointer.starts_with('/') => {
                 self.error_at(table, "field", "`field` is not a JSON pointer", help)
             }
-            _ => Ok(()),
+            _ => {
+                let values = ["field", "equals", "contains"].into_iter().filter_map(|name| field(table, name));
+                values.filter(|value| value.get_ref().is_str()).try_for_each(|text| self.check_text(text, placeholders))
+            }
         }
     }
 

@@ -398,8 +398,8 @@ mod tests {
             include_str!("page/main.mjs"),
             include_str!("page/network_diagram.mjs"),
         ];
-        // The exceptions are also the names of a field and of two buttons.
-        for name in FaultKind::NAMES.iter().filter(|name| !["messages", "reset", "stop"].contains(name)) {
+        // The exceptions are also the names of two fields and of two buttons.
+        for name in FaultKind::NAMES.iter().filter(|name| !["command", "messages", "reset", "stop"].contains(name)) {
             assert!(page.iter().all(|module| !module.contains(&format!("\"{name}\""))), "the page hard-codes {name}");
         }
     }

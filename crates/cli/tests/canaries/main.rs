@@ -13,7 +13,7 @@ use schism::run::{PropertyTable, RunOptions, RunTarget, Verdict, run_target};
 use serde_json::Value as Json;
 
 /// The number of seeds that a cell may use, starting with the default. In some seeds, the faults do not expose a defect.
-const SEEDS: u64 = 4;
+const SEEDS: u64 = 8;
 /// A value that no client writes.
 const GARBAGE: u64 = 987_654_321;
 /// A defect in an operation occurs once in this many opportunities.

@@ -98,7 +98,7 @@ mod maelstrom {
             ("./missing", 64, "no such executable file"),
             ("python3 missing.py", 64, "exited with status 2 at `init`; stderr:"),
             ("./node", 64, "flushes standard output"),
-            ("sh -c 'kill -STOP $$'", 70, "does not support signals that stop a process"),
+            ("sh -c 'kill -TSTP $$'", 70, "does not support job control"),
         ] {
             let output = run_with_system(&dir, "run nodes.toml", &format!("maelstrom/echo:{command}"), exit_code);
             assert!(output.contains(expected), "{command}: {output}");

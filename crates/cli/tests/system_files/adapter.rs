@@ -93,9 +93,9 @@ fn status_that_takes_seconds_is_accepted() {
 
 #[test]
 fn limit_of_the_simulator_stops_every_command_without_a_verdict() {
-    let dir = write_store("none", "import signal; signal.raise_signal(signal.SIGSTOP)", SCENARIO);
+    let dir = write_store("none", "import signal; signal.raise_signal(signal.SIGTSTP)", SCENARIO);
     for command in ["run", "shrink", "sweep"] {
-        let output = assert_prints(&dir, &format!("{command} calm.toml {SYSTEM}"), 70, "does not support signals");
+        let output = assert_prints(&dir, &format!("{command} calm.toml {SYSTEM}"), 70, "does not support job control");
         assert_eq!(output.matches("cannot simulate").count(), 1, "{output}");
     }
 }

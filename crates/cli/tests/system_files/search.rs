@@ -67,8 +67,8 @@ fn known_failure_is_counted_and_does_not_fail_the_search() {
     let list = ["linearizability", "lost_write", "split_brain"].map(known).join(", ");
     edit(&dir, "store.toml", "failover", &format!("known_failures = [{list}]\nfailover"));
     assert_prints(&dir, &search, 0, "): n5 is misconfigured.");
-    edit(&dir, "store.toml", "'split_brain'", "'panic'");
-    assert_prints(&dir, &search, 1, "failed split_brain (");
+    edit(&dir, "store.toml", "'linearizability'", "'panic'");
+    assert_prints(&dir, &search, 1, "failed linearizability (");
     edit(&dir, "store.toml", "'panic'", "'stale read'");
     assert_prints(&dir, &search, 65, "unknown check `stale read`");
 }

@@ -28,7 +28,8 @@ if mode == "dead" and is_restart:
 
 
 def respond(method, key, value):
-    if mode != "independent" and address != "10.0.0.1":
+    # The warm-up uses only k0.
+    if (mode, key) != ("independent", "k1") and address != "10.0.0.1":
         return 503, ""
     if (method, key, mode) == ("GET", "k1", "unreadable-key") and is_restart:
         return 500, ""

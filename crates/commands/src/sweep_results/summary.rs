@@ -82,7 +82,6 @@ pub(crate) struct SweepSummary {
     /// The number of processes that met each assertion that should be met, by message.
     pub sometimes: BTreeMap<String, u64>,
     /// The number of times that each of the system's operator commands succeeded.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub commands: BTreeMap<String, u64>,
     /// Pairs of fault kinds that both occurred in the sweep, but never in the same run. The sweep cannot have found a
     /// bug that requires both kinds.

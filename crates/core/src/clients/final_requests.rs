@@ -11,9 +11,12 @@ use crate::history::Operation;
 use crate::kv::{Key, Op, Response, Value};
 use crate::trace::HostId;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The shortest delay between two attempts of an unscripted operation.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The total time for which the warm-up waits for nodes that have never responded.
+const LATE_START_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first value of unscripted writes. It is larger than any scripted value.
 const FIRST_VALUE: Value = 1 << 40;
 
@@ -37,22 +40,36 @@ impl Client {
 
     /// Sends a get and each kind of write to each node, one at a time. A get follows each write.
     pub(super) async fn try_operations(&mut self, has_delete: bool, has_cas: bool) {
-        let key = self.probe_key();
+        let (key, deadline) = (self.probe_key(), Instant::now() + LATE_START_TIMEOUT);
         for node in self.nodes.clone() {
+            let mut is_serving = self.try_on(node, Op::Get { key }).await;
+            // A majority may serve before the last node listens.
+            while Instant::now() < deadline && self.has_never_responded(node) {
+                self.host.sleep(RETRY_DELAY).await;
+                is_serving = self.try_on(node, Op::Get { key }).await;
+            }
             let (value, new) = (self.next_warm_up_value(), self.next_warm_up_value());
             let (delete, cas) = (Op::Delete { key }, Op::Cas { key, expected: Some(value), new });
-            let writes = [has_delete.then_some(delete), Some(Op::Put { key, value }), has_cas.then_some(cas)];
-            // In a lock workload, each get releases the lock.
-            for op in
-                [Op::Get { key }].into_iter().chain(writes.into_iter().flatten().flat_map(|op| [op, Op::Get { key }]))
-            {
-                self.prefer(node);
+            for write in [has_delete.then_some(delete), Some(Op::Put { key, value }), has_cas.then_some(cas)] {
                 // A node that does not respond would take a timeout for each operation.
-                if self.probe(op, None).await.outcome().is_none() && !op.is_write() {
-                    break;
+                if let Some(write) = write.filter(|_| is_serving) {
+                    self.try_on(node, write).await;
+                    // In a lock workload, this releases the lock.
+                    is_serving = self.try_on(node, Op::Get { key }).await;
                 }
             }
         }
+    }
+
+    /// Performs `op` once, starting at `node`. Returns whether it had a result.
+    async fn try_on(&mut self, node: HostId, op: Op) -> bool {
+        self.prefer(node);
+        self.probe(op, None).await.outcome().is_some()
+    }
+
+    fn has_never_responded(&self, node: HostId) -> bool {
+        let traffic = self.host.sim_state().client_traffic(node);
+        traffic.contacts > 0 && traffic.responses == 0
     }
 
     /// Returns a value that no client writes at any other time.
@@ -79,7 +96,7 @@ impl Client {
         }
         shared.recovery.begin(&self.host, &shared.history());
         for node in self.final_read_nodes.clone() {
-            self.read_replica(node, shared.final_reads_from_ns + shared.recovery_ns.get()).await;
+            self.read_replica(node).await;
         }
         shared.mark_ready();
         self.wait_until_all_ready().await;
@@ -165,10 +182,13 @@ impl Client {
         }
     }
 
-    /// Reads every key through `node`, again and again until that node serves requests or `deadline_ns` has passed.
-    async fn read_replica(&mut self, node: HostId, deadline_ns: u64) {
+    /// Reads every key through `node`, again and again until that node serves requests or its time to recover has
+    /// passed. That time starts again when a membership change completes.
+    async fn read_replica(&mut self, node: HostId) {
         let shared = self.shared.clone();
         loop {
+            let deadline_ns = shared.final_reads_from_ns.max(shared.reconfigured_ns.get()) + shared.recovery_ns.get();
+            shared.record_progress(deadline_ns);
             let is_last_pass = self.host.scenario_ns() >= deadline_ns;
             let unread = self.read_every_key(node, deadline_ns).await;
             let problem = shared.recovery.describe_unserving(node, &self.host, &*shared.cluster, &shared.attempts);

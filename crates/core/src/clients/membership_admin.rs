@@ -44,7 +44,10 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         target = match response.await {
             ReconfigureResult::Done => {
                 confirmed = Some(voters);
-                shared.absent_nodes.set(all.difference(voters));
+                shared.reconfigured_ns.set(host.scenario_ns());
+                // A node whose time to recover has passed while it was absent is not tested again.
+                let failed = shared.recovery.failed_nodes();
+                shared.absent_nodes.update(|absent| all.difference(voters).union(absent.intersection(failed)));
                 continue;
             }
             ReconfigureResult::Refused { hint: Some(leader) } => {

@@ -117,6 +117,10 @@ impl NodeRecovery {
         self.failures.borrow_mut().push((node, problem));
     }
 
+    pub(super) fn failed_nodes(&self) -> HostSet {
+        self.failures.borrow().iter().map(|(node, _)| *node).collect()
+    }
+
     /// Takes the nodes that did not serve in time, each with its problem.
     pub(super) fn take_failures(&self) -> Vec<(HostId, String)> {
         self.failures.take()

@@ -41,8 +41,9 @@ pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget
 /// Returns a reason for each check that is left out if one of the `violations` is that of [`check`].
 pub(super) fn skipped_checks(violations: &[Violation]) -> Vec<InconclusiveReason> {
     let has_failed = violations.iter().any(|violation| violation.certificate.symptom == SYMPTOM);
-    let reason = |check| {
-        InconclusiveReason::new(UnmetRequirement::Evidence(check), "the warm-up already had a wrong result".into())
+    let reason = |check: CheckName| {
+        let message = format!("{} was not checked, because the warm-up already had a wrong result", check.name());
+        InconclusiveReason::new(UnmetRequirement::Evidence(check), message)
     };
     [CheckName::LostWrite, CheckName::SplitBrain].into_iter().filter(|_| has_failed).map(reason).collect()
 }

@@ -17,7 +17,7 @@ fn assert_aborts(run: &Run, reason: &str) {
 fn unsupported_features_are_named() {
     let program = Executable::compile("limits.c", &[]);
     assert_aborts(&Run::new(&[&program.path(), "syscall"]), "the system call `kcmp`");
-    assert_aborts(&Run::new(&[&program.path(), "stop"]), "signals that stop a process");
+    assert_aborts(&Run::new(&[&program.path(), "stop"]), "job control");
     assert_aborts(&Run::new(&["missing-program"]), "`missing-program` on n1 at 0.000 s: no such executable");
 }
 

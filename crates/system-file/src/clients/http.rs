@@ -176,7 +176,7 @@ impl HttpClient {
         self.record_progress(op, Stage::Responded, describe);
         invocation.exchange.set(Some(format!("{sent}{} {returned}", body.unwrap_or_default())));
         let status = || format!("{} {:.200}", response.status(), response.body());
-        let outcome = match (self.spec.classify(template, op, &response), op) {
+        let outcome = match (self.spec.classify(template, op, &response, &placeholders), op) {
             (ResponseMeaning::Unknown, _) => return Err(invocation.fail(StoreError::Indeterminate, status())),
             (ResponseMeaning::Refused, _) => {
                 self.record_write(op, |write| {

@@ -319,8 +319,7 @@ impl StoreClients {
         let sim_state = client.sim_state();
         let node = sim_state.host_by_name(call.node).expect("the node should exist");
         if !self.serving_nodes.contains(&node) {
-            let next = self.serving_nodes.get(call.client_id as usize % self.serving_nodes.len().max(1));
-            return CallResult::Refused { leader_hint: next.map(HostId::to_string) };
+            return CallResult::refused();
         }
         let invocation = StoreInvocation::new(call.client_id, client.id(), node, *call.op, call.timeout);
         let result = match &self.locks {

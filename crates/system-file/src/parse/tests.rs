@@ -73,7 +73,7 @@ fn node_that_joins_sees_only_the_members_and_is_not_the_first() {
 #[test]
 fn condition_on_the_body_takes_precedence_over_a_status() {
     use crate::http_spec::ResponseMeaning::{Refused, Success, Unknown};
-    let conditions = "[503, { field = '/error', contains = 'leader' }]\nunknown = [{ field = '/error' }, { status = 503, equals = 'late' }]";
+    let conditions = "[503, { field = '/error', contains = 'leader' }]\nunknown = [{ field = '/error' }, { field = '/{key}' }, { status = 503, equals = 'late' }]";
     let ClientProtocol::Http(http) = parse(&SYSTEM_FILE.replace("[503]", conditions)).unwrap().protocol else {
         panic!()
     };
@@ -81,13 +81,18 @@ fn condition_on_the_body_takes_precedence_over_a_status() {
         (200, r#"{"error": null}"#, Success),
         (200, r#"{"error": "no leader"}"#, Refused),
         (200, r#"{"error": "timeout", "hint": "leader"}"#, Unknown),
+        (200, r#"{"k0": "busy"}"#, Unknown),
         (503, "", Refused),
         (503, r#""late""#, Unknown),
         (200, r#""late""#, Success),
     ] {
         let response = hyper::Response::builder().status(status).body(body.to_owned()).unwrap();
-        assert_eq!(http.classify(&http.put, Op::Put { key: Key(0), value: 1 }, &response), meaning, "{status} {body}");
+        let (op, placeholders) =
+            (Op::Put { key: Key(0), value: 1 }, Placeholders::new(HostId(1), "").with("key", "k0"));
+        assert_eq!(http.classify(&http.put, op, &response, &placeholders), meaning, "{status} {body}");
     }
+    let error = parse(&SYSTEM_FILE.replace("[503]", "[{ field = '/{kye}' }]")).unwrap_err();
+    assert!(error.line == 14 && error.to_plain_text().contains("unknown placeholder {kye}"), "{error:?}");
 }
 
 #[test]

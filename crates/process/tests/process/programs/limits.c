@@ -14,7 +14,7 @@ int main(int count, char **args) {
     if (!fork()) idle(NULL);
     if (!strcmp(args[1], "syscall")) syscall(SYS_kcmp);
     if (!strcmp(args[1], "spin")) for (;;) {}
-    if (!strcmp(args[1], "stop")) raise(SIGSTOP);
+    if (!strcmp(args[1], "stop")) raise(SIGTSTP);
     // Keep a file open, and tell the test that the program is running.
     write(creat("file", 0600), "x", 1), write(1, "ready\n", 6);
     for (;;) usleep(10000), kill(getpid(), 0);
