@@ -38,15 +38,15 @@ fn setup_runs_once_and_processes_run_only_on_their_nodes() {
 
 #[test]
 fn command_is_logged_replayed_and_kept_by_shrinking_only_if_it_matters() {
-    let dir = write_store(&[command("probe", "n2", "n1"), command("move", "n1", "n2")].join(", "));
+    let dir =
+        write_store(&[command("probe", "n2", "n1").replace("500", "300"), command("move", "n1", "n2")].join(", "));
     let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "command `move` succeeded");
     assert!(log.contains("POST http://10.0.0.1/get/k0 returned 200 OK"), "{log}");
     let broken = "--system store.toml:bug=copy-first";
     assert_prints(&dir, &format!("run faults.toml {broken} --out run.toml"), 1, "linearizability");
     assert_prints(&dir, &format!("replay run.toml {broken}"), 1, "identical");
-    assert_prints(&dir, &format!("shrink run.toml {broken} --budget 8 --jobs 1 --out small.toml"), 0, "");
-    let shrunk = std::fs::read_to_string(dir.path().join("small.toml")).unwrap();
-    assert!(shrunk.contains("\"move\"") && !shrunk.contains("\"probe\""), "{shrunk}");
+    let shrunk = assert_prints(&dir, &format!("shrink run.toml {broken} --budget 8 --jobs 1"), 0, "command `move`");
+    assert!(!shrunk.contains("command `probe`"), "{shrunk}");
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn known_failure_is_counted_and_does_not_fail_the_search() {
     edit(&dir, "store.toml", "failover", &format!("known_failures = [{list}]\nfailover"));
     assert_prints(&dir, &search, 0, "): n5 is misconfigured.");
     edit(&dir, "store.toml", "'linearizability'", "'panic'");
-    assert_prints(&dir, &search, 1, "failed linearizability (");
+    assert_prints(&dir, &search, 1, "failed linearizability: wrong result");
     edit(&dir, "store.toml", "'panic'", "'stale read'");
     assert_prints(&dir, &search, 65, "unknown check `stale read`");
 }
