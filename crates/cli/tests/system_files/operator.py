@@ -17,6 +17,7 @@ def serve(founder, *flags):
     state = {"values": None, "lease": 0, "members": None}
     os.path.exists("formatted") or sys.exit("not formatted")
     print("joins" if "--join" in flags else "founds", founder, *flags, flush=True)
+    time.sleep(3 if "--join" in flags else 0)
 
     def respond(verb, argument, body):
         if verb in ("init", "take"):

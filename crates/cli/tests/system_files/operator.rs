@@ -79,13 +79,9 @@ fn search_draws_commands_and_lists_those_that_never_succeed() {
 #[test]
 fn removed_node_joins_again_with_an_empty_disk() {
     let dir = write_store(REMOVE_N3);
+    // A node that starts after this command serves only after the usual deadline for recovery.
+    edit(&dir, "store.toml", r#"["{add}", "{peer_node}"]"#, r#"["sleep", "6"], env.A = "{add}""#);
     for (order, start_follows) in [("", false), ("before_start = true, ", true)] {
-        edit(
-            &dir,
-            "store.toml",
-            r#"{ command = ["{add}", "{peer_node}"]"#,
-            r#"{ command = ["sleep", "2"], env.A = "{add}""#,
-        );
         edit(&dir, "store.toml", "add_member = { ", &format!("add_member = {{ {order}"));
         let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "n3 loses all data on its disk");
         let position = |text| log.find(text).unwrap_or_else(|| panic!("{text}: {log}"));

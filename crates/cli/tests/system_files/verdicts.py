@@ -14,6 +14,9 @@ log.seek(0)
 data = dict(line.rstrip("\n").split(" ") for line in log)
 if mode == "slow-start":
     time.sleep(20)
+if (mode, address) == ("late-second-owner", "10.0.0.3"):
+    time.sleep(2)
+    mode = "second-owner"
 if mode == "never-ready":
     print("waiting for a licence", flush=True)
     time.sleep(1000)
@@ -29,7 +32,7 @@ if mode == "dead" and is_restart:
 
 def respond(method, key, value):
     # The warm-up uses only k0.
-    if (mode, key) != ("independent", "k1") and address != "10.0.0.1":
+    if (mode, key) != ("independent", "k1") and mode != "second-owner" and address != "10.0.0.1":
         return 503, ""
     if (method, key, mode) == ("GET", "k1", "unreadable-key") and is_restart:
         return 500, ""

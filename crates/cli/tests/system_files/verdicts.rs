@@ -110,6 +110,11 @@ fn split_brain_is_certified_without_roles() {
 }
 
 #[test]
+fn warm_up_tries_a_node_that_starts_late() {
+    assert_run(&write_store(""), "late-second-owner", 1, "GET http://10.0.0.3/k0 returned 404");
+}
+
+#[test]
 fn system_file_and_its_programs_are_protected_from_mistakes() {
     let dir = write_store("");
     assert_run(&dir, "correct --html verdicts.py", 64, "would overwrite");
