@@ -67,6 +67,8 @@ def serve_redis(line, stream):
     command, *args = [stream.read(int(stream.readline()[1:]) + 2)[:-2].decode() for _ in range(int(line[1:]))]
     if command == "ROLE":
         return "*1\r\n+master\r\n" if store.is_owner else "*1\r\n+slave\r\n"
+    if command == "INFO":
+        return "-ERR unknown command\r\n"
     key, expected, value = args[2:] if command == "EVAL" else (args[0], "", "".join(args[1:]))
     f = {"GET": "get", "SET": "put", "DEL": "delete", "EVAL": "cas"}[command]
     response = execute({"f": f, "key": key, "value": number(value), "expected": number(expected)})

@@ -30,7 +30,7 @@ def run_server(bug):
         with lock:
             number, found = next(operations), data.get(key)
             is_write = f in ("put", "delete") or f == "cas" and found == expected
-            if is_write and not (bug == "loses-writes" and number % 3 == 0):
+            if is_write and not (bug == "loses-writes" and number > WARM_UP_OPERATIONS and number % 3 == 0):
                 data[key] = value
         if number > WARM_UP_OPERATIONS and os.access(here, os.W_OK):  # It is read-only in a simulation.
             (here / "serving").touch()

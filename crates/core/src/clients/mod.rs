@@ -198,8 +198,13 @@ impl ClusterSimulation {
         async move {
             let started = tokio::time::Instant::now();
             let (result, cluster) = (tokio::time::timeout(timeout, client.warm_up()).await, &shared.cluster);
+            let mut duration = Duration::ZERO;
             if result.is_ok() {
-                client.try_operations(has_delete, has_cas).await;
+                duration = started.elapsed();
+                // On the wall clock, no operation times out before the run's clock has started.
+                if tokio::time::timeout(timeout, client.try_operations(has_delete, has_cas)).await.is_ok() {
+                    duration = started.elapsed();
+                }
             }
             // An invalid response or a panic is a violation, which the run must report.
             let has_panic = |events: &[Event]| events.iter().any(|event| event.kind == EventKind::Panic);
@@ -207,7 +212,7 @@ impl ClusterSimulation {
                 || cluster.invalid_response().is_some()
                 || sim_state.recorder().with_events_since(0, has_panic)
             {
-                shared.record_warm_up(result.map_or(0, |()| started.elapsed().as_nanos() as u64));
+                shared.record_warm_up(duration.as_nanos() as u64);
                 is_warmed_up.set(true);
                 return Ok(());
             }
