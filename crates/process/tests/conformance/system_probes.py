@@ -9,6 +9,7 @@ import signal
 import socket
 import struct
 import subprocess
+import threading
 import time
 
 from probe import at, attempt, events, fault, keep, probe, receive
@@ -238,6 +239,14 @@ def submit_writes(fd, flags=0, event_fd=None):
 def kernel_aio():
     fd, event_fd = os.open("file", os.O_RDWR | os.O_CREAT), os.eventfd(0)
     return *submit_writes(fd, event_fd=event_fd), os.eventfd_read(event_fd), os.read(fd, 9), attempt(submit_writes, 99)
+
+
+@probe()
+def wait_for_destroyed_aio_context():
+    context = ctypes.c_ulong()
+    checked(LIBC.syscall(206, 1, ctypes.byref(context)))
+    threading.Timer(0.2, LIBC.syscall, [207, context]).start()
+    return attempt(lambda: checked(LIBC.syscall(208, context, 1, 1, ctypes.create_string_buffer(32), None)))
 
 
 @probe(POWER_LOSS, variants={"write": 0, "RWF_DSYNC": os.RWF_DSYNC})

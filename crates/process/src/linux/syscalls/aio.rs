@@ -31,7 +31,7 @@ impl Thread {
                 SUCCESS
             },
             io_destroy(id: u64) => {
-                self.process.aio_contexts.borrow_mut().remove(&id).ok_or(Errno::EINVAL)?;
+                self.process.aio_contexts.borrow_mut().remove(&id).ok_or(Errno::EINVAL)?.waiters.notify();
                 self.execute(Sysno::munmap, &[id, CONTEXT_BYTES]).and(SUCCESS)
             },
             // Every request has already completed.
@@ -52,11 +52,17 @@ impl Thread {
             },
             io_getevents(id: u64, min: usize, max: usize, result: Ptr, timeout: Ptr) => {
                 let (context, wait) = (context(id)?, Wait::until(self.read_timeout(timeout, Unit::Nanos)?));
+                // MariaDB ends the thread that waits here by destroying the context.
+                let process = self.process.clone();
+                let is_destroyed = || !process.aio_contexts.borrow().contains_key(&id);
                 let has_enough = |waker: &_| {
                     context.waiters.register(waker);
-                    (context.events.borrow().len() >= min).then_some(())
+                    (context.events.borrow().len() >= min || is_destroyed()).then_some(())
                 };
                 self.block(wait, has_enough).await?;
+                if is_destroyed() {
+                    return Err(Errno::EINVAL.into());
+                }
                 let count = max.min(context.events.borrow().len());
                 self.tracee.write_slice(result, &Vec::from_iter(context.events.borrow_mut().drain(..count)))?;
                 Ok(Outcome::Return(count as u64))
