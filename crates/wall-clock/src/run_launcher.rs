@@ -91,12 +91,10 @@ pub(crate) fn run_on_real_processes(
     Ok(RealRun { run, delivery_lag, scheduling_delay, skipped_faults })
 }
 
-/// Adds what the machine lacks to an error in setting up the namespaces or the network.
+/// Adds what the machine lacks, if anything, to an error of the supervisor.
 fn with_diagnosis(error: RealRunError) -> RealRunError {
-    match ["setpriv", "unshare", "cannot set up the network"].iter().any(|words| error.to_string().contains(words)) {
-        true => RealRunError::Harness(Diagnosis::new(Feature::Real).explain(error)),
-        false => error,
-    }
+    let diagnosis = Diagnosis::new(Feature::Real);
+    if diagnosis.is_met() == Some(true) { error } else { RealRunError::Harness(diagnosis.explain(error)) }
 }
 
 /// Performs a run in a new supervisor process.
