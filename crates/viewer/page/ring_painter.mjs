@@ -254,8 +254,8 @@ function strokeVerticalBar(context, x, y, half) {
   context.stroke();
 }
 
-/** Paints a node's name and term. */
-function paintNodeLabel(paint, { node, term: known }, colour) {
+/** Paints a node's name and term, or the range of its shards' terms. */
+function paintNodeLabel(paint, { node, term: known, lowestTerm }, colour) {
   const { context, ring, run } = paint;
   // In a sale, terms matter only in elections.
   const term = run.scene.featured && !run.isRaft ? null : known;
@@ -266,7 +266,7 @@ function paintNodeLabel(paint, { node, term: known }, colour) {
   context.fillText(name, x, y - (term === null ? 0 : ring.unit * 0.2));
   if (term === null) return;
   setFont(paint, Math.max(9, ring.unit * 0.4), 500);
-  context.fillText(`term ${term}`, x, y + ring.unit * 0.42, ring.unit * 1.75);
+  context.fillText(`term ${lowestTerm < term ? `${lowestTerm}–` : ""}${term}`, x, y + ring.unit * 0.42, ring.unit * 1.75);
 }
 
 /** Paints a leader's crown, animated to drop into place. The crown is filled only if the node leads all shards. */

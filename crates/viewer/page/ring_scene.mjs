@@ -3,12 +3,14 @@ import { claimsOf, renderClaim } from "./captions.mjs";
 import { lowerBound } from "./decode.mjs";
 import { isBlockingAt, missingQuorum, partitionSides } from "./run_model.mjs";
 import { indexSale, isSaleMessage, isSold, saleSceneAt } from "./seat_sale.mjs";
-import { capitalizeSentence, formatCheckName, formatCount, formatList, formatReceipt } from "./format.mjs";
+import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "./format.mjs";
 
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;
 /** Minimum simulated time in ms for which a pair of conflicting receipts stays visible. */
 const MIN_CONFLICT_DISPLAY_MS = 900;
+/** The largest number of seats that the summary of a sale names. */
+const MAX_NAMED_SEATS = 3;
 
 /** Builds the lookup tables that `sceneAt` needs. Call it once per run. */
 export function indexScene(run) {
@@ -138,7 +140,9 @@ function nodesAt(run, t) {
       node, leaderFraction,
       since: Math.max(-Infinity, ...leaderSpans.map(({ from }) => from)),
       isCandidate: now.some(({ role }) => role === "candidate"),
+      // A sharded node has a term for each shard.
       term: now.length ? Math.max(...now.map(({ term }) => term)) : null,
+      lowestTerm: Math.min(...now.map(({ term }) => term)),
       stop: stop?.kind ?? null,
     }];
   }));
@@ -228,12 +232,11 @@ export function summarizeRuns(title, runs) {
 }
 
 function describeSaleOutcome({ scene: { sale, featured } }) {
-  // Name the featured seat first, then count the others.
-  const seen = sale.doubleSales.find(({ key }) => key === featured?.key);
-  const others = sale.doubleSales.length - 1;
-  if (seen) return `sold seat ${seen.operations[0].seat} twice${others ? `, and ${formatCount(others, "other seat")} too` : ""}`;
-  if (sale.doubleSales.length) return `sold ${formatCount(sale.doubleSales.length, "seat")} twice`;
-  return sale.purchases.some(isSold) ? "sold no seat twice" : "sold nothing";
+  if (!sale.doubleSales.length) return sale.purchases.some(isSold) ? "sold no seat twice" : "sold nothing";
+  const isFeatured = ({ key }) => key === featured?.key;
+  const seats = [...sale.doubleSales].sort((a, b) => isFeatured(b) - isFeatured(a)).map(({ operations }) => operations[0].seat);
+  const others = seats.splice(MAX_NAMED_SEATS).length;
+  return `sold ${seats.length > 1 ? "seats" : "seat"} ${formatList(others ? [...seats, `${others} more`] : seats)} twice`;
 }
 
 function describeOutcome({ outcome, minorityOutages, safetyViolations, stalls }) {

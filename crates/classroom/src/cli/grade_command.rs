@@ -9,7 +9,6 @@ use crate::report::class_report;
 use crate::report::student_submission::Submission;
 use clap::Args;
 use schism::history::text_escaping::escape_spreadsheet_cell;
-use schism::trace::digest::Digest;
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::recording_files;
@@ -21,6 +20,7 @@ use schism_viewer::text_table::{Column, format_rows};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use strum::VariantArray;
 
 /// Arguments of `schism lesson grade`.
 #[derive(Args)]
@@ -36,7 +36,7 @@ pub(crate) struct GradeArgs {
 }
 
 /// The status of a submission file.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, strum::IntoStaticStr)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, strum::Display, VariantArray)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 enum SubmissionStatus {
@@ -44,6 +44,8 @@ enum SubmissionStatus {
     Ok,
     /// The file was modified after it was written.
     Edited,
+    /// The file does not have the name under which it was written.
+    Renamed,
     /// The directory contains another submission by the same student for the same lesson.
     Duplicate,
     /// The submission is for a different version of the lesson.
@@ -51,12 +53,6 @@ enum SubmissionStatus {
     /// The file is not a valid submission.
     #[default]
     Unreadable,
-}
-
-impl SubmissionStatus {
-    fn name(self) -> &'static str {
-        self.into()
-    }
 }
 
 /// The graded answers of a valid submission, or the status and reason of an invalid one.
@@ -167,21 +163,14 @@ impl GradeArgs {
                     .as_ref()
                     .is_ok_and(|candidate| is_same_student_and_lesson(candidate) && !is_copy(candidate))
         });
-        let (state, grades, reason) = match duplicate {
-            Some((_, (other, _))) => (
-                SubmissionStatus::Duplicate,
-                None,
-                Some(format!("the same student also submitted {}", self.display_path(other))),
-            ),
-            None if !has_expected_name(file) => (
-                SubmissionStatus::Edited,
-                None,
-                Some(format!("expected the file to be named {}", submission.file_name())),
-            ),
-            None => match self.verify(submission, lessons)? {
-                Ok(grades) => (SubmissionStatus::Ok, Some(grades), None),
-                Err((state, reason)) => (state, None, Some(reason)),
-            },
+        let result = match duplicate.map(|(_, (other, _))| self.display_path(other)) {
+            Some(other) => Err((SubmissionStatus::Duplicate, format!("the same student also submitted {other}"))),
+            None if has_expected_name(file) => self.verify(submission, lessons)?,
+            None => Err((SubmissionStatus::Renamed, format!("expected the name {}", submission.file_name()))),
+        };
+        let (state, grades, reason) = match result {
+            Ok(grades) => (SubmissionStatus::Ok, Some(grades), None),
+            Err((state, reason)) => (state, None, Some(reason)),
         };
         Ok(GradeRow {
             file: display_path,
@@ -224,8 +213,9 @@ impl GradeArgs {
             return edited("the answers do not match the questions");
         }
         let comparison = lessons::compare_variants(&*lesson_file.model, lesson_file.model.variants(), submission.seed)?;
-        if comparison.digest() != submission.digest {
-            return edited(&digest_mismatch(comparison.digest()));
+        let digest = comparison.digest();
+        if digest != submission.digest {
+            return edited(&format!("expected digest {digest}; the file was edited or created by a different build"));
         }
         Ok(Ok(grade_answers(&lesson_file.lesson, &submission.answer, &comparison.claims)))
     }
@@ -240,15 +230,8 @@ impl GradeArgs {
             for row in rows {
                 terminal.line(&json_lines::to_json_line("grade", row));
             }
-            let states = [
-                SubmissionStatus::Ok,
-                SubmissionStatus::Edited,
-                SubmissionStatus::Duplicate,
-                SubmissionStatus::WrongVersion,
-                SubmissionStatus::Unreadable,
-            ];
-            let mut summary = BTreeMap::from(states.map(|state| (state.name(), count(state))));
-            summary.insert("files", rows.len());
+            let counts = SubmissionStatus::VARIANTS.iter().map(|state| (state.to_string(), count(*state)));
+            let summary = BTreeMap::from_iter(counts.chain([("files".to_owned(), rows.len())]));
             terminal.line(&json_lines::to_json_line("grades", summary));
             return Ok(());
         }
@@ -256,7 +239,7 @@ impl GradeArgs {
             let score = row
                 .score
                 .zip(row.max_score)
-                .map_or(row.state.name().to_string(), |(score, total)| format!("{score} of {total}"));
+                .map_or(row.state.to_string(), |(score, total)| format!("{score} of {total}"));
             let reason = row.reason.as_ref().map_or(String::new(), |reason| format!(": {reason}"));
             [row.file.clone(), score + &reason]
         });
@@ -265,12 +248,6 @@ impl GradeArgs {
         terminal.line(&format!("{}, {ok} scored, {} rejected", pluralize(rows.len() as u64, "file"), rows.len() - ok));
         Ok(())
     }
-}
-
-/// Returns the error message for a digest mismatch. A mismatch means that a different build created the file, or that
-/// the file was edited and its checksum was recomputed.
-fn digest_mismatch(expected: Digest) -> String {
-    format!("expected digest {expected}; the file was edited or created by a different build")
 }
 
 /// Returns every JSON file under `dir`, listing a directory's files before those of its subdirectories.
@@ -312,7 +289,7 @@ fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
             number(row.score),
             number(row.max_score),
             text(&row.answer),
-            row.state.name().into(),
+            row.state.to_string(),
             text(&row.reason),
             row.file.clone(),
         ];

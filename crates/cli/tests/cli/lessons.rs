@@ -421,12 +421,13 @@ fn grading_reports_scores_and_tampered_submissions() {
     dir.write("class/late/two-retry-storm.json", &read("two"));
     dir.write(&file("mal"), &read("ada"));
     dir.write("class/notes.json", "{}");
+    run(&dir, &format!("lesson retry-storm --student zoe --out class --answer {}", answers[0].1), 0);
+    std::fs::rename(dir.path(&file("zoe")), dir.path("class/homework.json")).unwrap();
 
     let output = run(&dir, "lesson grade class --format json", 1);
     let summary = output.last();
-    for (state, count) in
-        [("files", 8), ("ok", 3), ("edited", 1), ("duplicate", 2), ("wrong_version", 1), ("unreadable", 1)]
-    {
+    let rejected = [("edited", 1), ("renamed", 1), ("duplicate", 2), ("wrong_version", 1), ("unreadable", 1)];
+    for (state, count) in [("files", 9), ("ok", 3)].into_iter().chain(rejected) {
         assert_eq!(summary[state], count, "{state} in {}", output.out);
     }
     let csv = run(&dir, "lesson grade class --csv", 1);

@@ -65,7 +65,7 @@ async function assertRingsAreReadable(page, times) {
     })));
     assert.deepEqual(rings.map(({ labels, nodes }) => [labels.length > 10, nodes.length]), [[true, 5], [true, 5]]);
     for (const { area, labels, nodes } of rings) {
-      const outsideNodes = labels.filter(({ text }) => !/^(n|term )\d+$/.test(text));
+      const outsideNodes = labels.filter(({ text }) => !/^(n|term (\d+–)?)\d+$/.test(text));
       const defects = [...overlappingPairs(labels), ...overlappingPairs([...outsideNodes, ...nodes]), ...labels.filter((label) => !isWithin(label, area))];
       assert.deepEqual({ ms, defects }, { ms, defects: [] });
     }

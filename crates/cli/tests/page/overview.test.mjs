@@ -10,7 +10,7 @@ const SENTENCE = /^A 12-second partition between two data centres: Raft made a m
 
 const fixture = setUpPlayground();
 
-const VERDICT = "Raft sold no seat twice. Dual-primary sold seat 14C twice, and 1 other seat too.";
+const VERDICT = "Raft sold no seat twice. Dual-primary sold seats 14C and 14D twice.";
 
 const waitUntilIdle = (page) => waitUntil(page, () => !("busy" in document.documentElement.dataset), null, 120_000);
 

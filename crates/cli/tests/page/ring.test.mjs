@@ -221,7 +221,7 @@ test("dual-primary gives two customers a receipt for one seat and keeps only one
   assert.deepEqual(ticketsOf(1, featured.until), [["Ana", "14C", "bad", true], ["Ben", "14C", "good", false]]);
   assert.equal(captionOf(saleScene(0, 10_200)), "Ana has a receipt for 14C. Ben must wait: 2 of 5 servers are not a quorum.");
   assert.deepEqual(ticketsOf(0, featured.until), [["Ana", "14C", "good", false], ["Ben", "no reply", "grey", false]]);
-  assert.equal(summarizeRuns("", sale), "Raft sold no seat twice. Dual-primary sold seat 14C twice, and 1 other seat too.");
+  assert.equal(summarizeRuns("", sale), "Raft sold no seat twice. Dual-primary sold seats 14C and 14D twice.");
 });
 
 test("a purchase of a sold seat yields no receipt in the ring or the tables", () => {

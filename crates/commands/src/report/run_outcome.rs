@@ -16,6 +16,8 @@ use std::cmp::Reverse;
 
 /// The column at which the value of a metric starts.
 const VALUE_COLUMN: usize = 17;
+/// The largest number of operations that are listed as evidence. `replay --log` marks all of them.
+const MAX_OPERATIONS_SHOWN: usize = 8;
 
 /// The report of one run. Its JSON form is the run's [`RunOutcome`].
 pub struct RunReport<'a>(pub &'a CompletedRun);
@@ -44,6 +46,7 @@ impl Report for RunReport<'_> {
         }
         outcome.inconclusive.iter().for_each(|reason| text.list_item(Highlight::Warn, reason));
         let mut metric = |name: &str, value: String| text.row(VALUE_COLUMN, &format!("  {name}"), value);
+        describe_evidence(run).into_iter().for_each(|operations| metric("evidence", operations));
         outcome.system_version.iter().for_each(|version| metric("version", version.clone()));
         for rows in format_properties(&outcome.properties).chunk_by(|(left, _), (right, _)| left == right) {
             metric(&rows[0].0, rows[0].1.clone());
@@ -90,6 +93,18 @@ impl Report for RunReport<'_> {
         }
         metric("digest", outcome.digest.to_string());
     }
+}
+
+/// Lists the operations in the first certificate of `linearizability`, whose sentence names neither keys nor nodes.
+fn describe_evidence(run: &CompletedRun) -> Option<String> {
+    let violation = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Linearizability)?;
+    let cited = run.history.operations.iter().filter(|op| violation.certificate.operations.contains(&op.id));
+    let texts = Vec::from_iter(cited.take(MAX_OPERATIONS_SHOWN).map(|operation| {
+        let request = run.requests.get(&operation.id).cloned().unwrap_or_else(|| operation.op.to_string());
+        let node = operation.acknowledger().map(|by| format!(" at {}", run.trace.name(by.node)));
+        format!("#{} {request}{}", operation.id, node.unwrap_or_default())
+    }));
+    (!texts.is_empty()).then(|| texts.join(", "))
 }
 
 /// Returns the longest outages, at most [`MAX_CERTIFICATES_SHOWN`], in chronological order.

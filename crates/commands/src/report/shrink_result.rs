@@ -161,3 +161,18 @@ fn describe_operation(op: &ScriptedOp, request: Option<String>, scenario: &Scena
     });
     format!("#{} of client {} ({site}): {description}, at {s}.{ms:03} s", op.id, op.client)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_core::history::{Operation, OperationStatus};
+
+    #[test]
+    fn replaced_operation_is_listed_as_sent() {
+        let scenario = schism_core::scenario::load("chaos").unwrap().to_explicit("raft", 0);
+        let write = explicit_run(&scenario).script.iter().position(|op| matches!(op.op, Op::Put { .. })).unwrap();
+        let ScriptedOp { id, op, .. } = explicit_run(&scenario).script[write];
+        let operations = vec![Operation::new(id, Op::Get { key: op.key() }, 0..1, OperationStatus::Fail)];
+        assert!(describe_script(&scenario, Some(&History { operations }))[write].contains(": get "));
+    }
+}
