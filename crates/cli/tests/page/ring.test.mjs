@@ -224,6 +224,19 @@ test("dual-primary gives two customers a receipt for one seat and keeps only one
   assert.equal(summarizeRuns("", sale), "Raft sold no seat twice. Dual-primary sold seats 14C and 14D twice.");
 });
 
+test("the summary of a sale names the featured seat first, and counts those beyond three", () => {
+  const doubleSales = ["A", "B", "C", "D", "E"].map((seat, key) => ({ key, operations: [{ seat }] }));
+  const run = { ...sale[1], scene: { sale: { doubleSales }, featured: { key: 3 } } };
+  assert.equal(summarizeRuns("", [run]), "Dual-primary sold seats D, A, B and 2 more twice.");
+});
+
+test("a node whose shards are in different terms has a range of terms", () => {
+  const span = (scope, term) => ({ node: 1, role: "leader", scope, term, from: 0, until: dual.end });
+  const run = { ...dual, scene: { ...dual.scene, roles: new Map(dual.scene.roles).set(1, [span("0", 2), span("1", 0)]) } };
+  const { lowestTerm, term } = sceneAt(run, 1000, 500).states.get(1);
+  assert.deepEqual([lowestTerm, term], [0, 2]);
+});
+
 test("a purchase of a sold seat yields no receipt in the ring or the tables", () => {
   assert.equal(captionOf(saleScene(0, 5950)), "Eva is told: already sold to Finn.");
   assert.deepEqual(ticketsOf(0, 5950).at(-1), ["Eva", "taken", "grey", false]);

@@ -104,7 +104,7 @@ fn describe_evidence(run: &CompletedRun) -> Option<String> {
         let node = operation.acknowledger().map(|by| format!(" at {}", run.trace.name(by.node)));
         format!("#{} {request}{}", operation.id, node.unwrap_or_default())
     }));
-    (!texts.is_empty()).then(|| texts.join(", "))
+    (!texts.is_empty()).then(|| format!("the first linearizability violation cites {}", texts.join(", ")))
 }
 
 /// Returns the longest outages, at most [`MAX_CERTIFICATES_SHOWN`], in chronological order.
