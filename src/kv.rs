@@ -1,8 +1,18 @@
 //! The replicated state machine: a key-value map, plus client sessions that give retries exactly-once semantics.
+//!
+//! # Session expiry
+//!
+//! All replicas must expire a session at the same point of the log, so expiry cannot depend on their clocks (Raft
+//! dissertation, section 6.3). The store keeps a fixed number of sessions, and expires the one with the lowest ID to make
+//! room. A command with a lower ID than any in the full table may be a retry from an expired session, and is refused.
 
 use schism_core::kv::{Command, Key, Op, Response, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+
+/// The number of sessions that a store keeps by default.
+pub const DEFAULT_MAX_SESSIONS: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
 
 /// The last command applied for a client session, and its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +32,11 @@ pub enum ApplyResult {
     Repeated(Response),
     /// The command is older than the session's last command. It is rejected because its response is no longer known.
     Stale,
+    /// The command is rejected because its session has expired. It may have been executed before that.
+    SessionExpired {
+        /// The highest ID of any session.
+        newest_session: u64,
+    },
 }
 
 /// A key-value map with client sessions.
@@ -59,16 +74,34 @@ impl KvStore {
         self.sessions.get(&session)
     }
 
+    /// Returns the lowest ID of any session that has not expired.
+    pub fn oldest_session(&self) -> Option<u64> {
+        self.sessions.keys().next().copied()
+    }
+
     /// Applies a command exactly once. A sequence number at or below the session's last one never modifies the map.
-    pub fn apply(&mut self, command: &Command) -> ApplyResult {
+    ///
+    /// `max_sessions` must be the same in every call, and on every replica.
+    pub fn apply(&mut self, command: &Command, max_sessions: NonZeroUsize) -> ApplyResult {
         let request_id = command.request_id;
         match self.sessions.get(&request_id.session) {
             Some(session) if session.last == request_id.sequence => return ApplyResult::Repeated(session.outcome),
             Some(session) if session.last > request_id.sequence => return ApplyResult::Stale,
             _ => {}
         }
+
+        if self.sessions.len() >= max_sessions.get()
+            && Some(request_id.session) < self.oldest_session()
+            && let Some((&newest_session, _)) = self.sessions.last_key_value()
+        {
+            return ApplyResult::SessionExpired { newest_session };
+        }
+
         let outcome = self.execute(&command.op);
         self.sessions.insert(request_id.session, ClientSession { last: request_id.sequence, outcome });
+        if self.sessions.len() > max_sessions.get() {
+            self.sessions.pop_first();
+        }
         ApplyResult::Fresh(outcome)
     }
 
@@ -92,14 +125,34 @@ mod tests {
         Command { request_id: RequestId { session, sequence }, op }
     }
 
+    /// Applies `command` to a store that keeps two sessions.
+    fn apply(store: &mut KvStore, command: &Command) -> ApplyResult {
+        store.apply(command, NonZeroUsize::new(2).unwrap())
+    }
+
+    #[test]
+    fn retry_from_an_expired_session_is_refused() {
+        let mut store = KvStore::default();
+        let key = Key(1);
+        let put = |session| command(session, 1, Op::Put { key, value: session });
+        for session in 1..=3 {
+            assert_eq!(apply(&mut store, &put(session)), ApplyResult::Fresh(Response::Done));
+        }
+
+        assert_eq!(apply(&mut store, &put(1)), ApplyResult::SessionExpired { newest_session: 3 });
+        assert_eq!(apply(&mut store, &put(2)), ApplyResult::Repeated(Response::Done));
+        assert_eq!(store.get(key), Some(3));
+        assert_eq!(store.sessions().len(), 2);
+    }
+
     #[test]
     fn retry_returns_cached_response_without_reapplying() {
         let mut store = KvStore::default();
         let key = Key(1);
         let cas = command(1, 1, Op::Cas { key, expected: None, new: 10 });
-        assert_eq!(store.apply(&cas), ApplyResult::Fresh(Response::Swapped));
-        assert_eq!(store.apply(&command(2, 1, Op::Put { key, value: 20 })), ApplyResult::Fresh(Response::Done));
-        assert_eq!(store.apply(&cas), ApplyResult::Repeated(Response::Swapped));
+        assert_eq!(apply(&mut store, &cas), ApplyResult::Fresh(Response::Swapped));
+        assert_eq!(apply(&mut store, &command(2, 1, Op::Put { key, value: 20 })), ApplyResult::Fresh(Response::Done));
+        assert_eq!(apply(&mut store, &cas), ApplyResult::Repeated(Response::Swapped));
         assert_eq!(store.get(key), Some(20), "the retry must not write again");
     }
 
@@ -107,9 +160,9 @@ mod tests {
     fn older_sequence_number_is_rejected() {
         let mut store = KvStore::default();
         let key = Key(1);
-        store.apply(&command(1, 1, Op::Put { key, value: 1 }));
-        store.apply(&command(1, 2, Op::Put { key, value: 2 }));
-        assert_eq!(store.apply(&command(1, 1, Op::Put { key, value: 1 })), ApplyResult::Stale);
+        apply(&mut store, &command(1, 1, Op::Put { key, value: 1 }));
+        apply(&mut store, &command(1, 2, Op::Put { key, value: 2 }));
+        assert_eq!(apply(&mut store, &command(1, 1, Op::Put { key, value: 1 })), ApplyResult::Stale);
         assert_eq!(store.get(key), Some(2));
     }
 
@@ -117,11 +170,11 @@ mod tests {
     fn failed_cas_returns_current_value() {
         let mut store = KvStore::default();
         let key = Key(1);
-        store.apply(&command(1, 1, Op::Put { key, value: 5 }));
-        let missed = store.apply(&command(1, 2, Op::Cas { key, expected: Some(4), new: 6 }));
+        apply(&mut store, &command(1, 1, Op::Put { key, value: 5 }));
+        let missed = apply(&mut store, &command(1, 2, Op::Cas { key, expected: Some(4), new: 6 }));
         assert_eq!(missed, ApplyResult::Fresh(Response::Mismatch { found: Some(5) }));
-        store.apply(&command(1, 3, Op::Delete { key }));
-        let missed = store.apply(&command(1, 4, Op::Cas { key, expected: Some(5), new: 6 }));
+        apply(&mut store, &command(1, 3, Op::Delete { key }));
+        let missed = apply(&mut store, &command(1, 4, Op::Cas { key, expected: Some(5), new: 6 }));
         assert_eq!(missed, ApplyResult::Fresh(Response::Mismatch { found: None }));
     }
 }

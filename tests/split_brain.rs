@@ -8,27 +8,32 @@
 //!
 //! ```text
 //! cargo test --test split_brain
-//! PROPTEST_CASES=300 PROPTEST_RNG_SEED=1 cargo test --test split_brain
+//! cargo test --test split_brain raft_never -- --nocapture  # also prints what the cases covered
+//! PROPTEST_CASES=5000 PROPTEST_RNG_SEED=1 cargo test --test split_brain
 //! ```
 //!
-//! The defaults are 1,500 cases and seed 0. A failing case is shrunk, persisted in `tests/split_brain.proptest-regressions`,
-//! and printed with its replay command. `docs/results/mutants.md` shows which bugs these tests detect.
+//! The defaults are seed 0 and 1,200 conclusive cases, or about 1,500 in all. A failing case is shrunk, persisted in
+//! `tests/split_brain.proptest-regressions`, and printed with its replay command.
+//! `docs/results/mutants.md` shows which bugs these tests detect.
 
 mod property_runner;
 
-use property_runner::{check_property, config, describe_failure, situations};
+use property_runner::machine_events::{MachineEvent, machine_events};
+use property_runner::{check_property, config, describe_failure, reconfiguration, situations, timed_fault};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::{RngSeed, TestError, TestRunner};
 use schism_core::check::CheckName;
-use schism_core::fault::kinds::Clock;
+use schism_core::fault::kinds::{Clock, Messages};
 use schism_core::fault::pattern::FaultPattern;
-use schism_core::fault::schedule::Fault;
-use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, System};
-use schism_core::scenario::{self, Scenario, ScheduleBound};
+use schism_core::fault::schedule::MessageChaos;
+use schism_core::run::{CompletedRun, PropertyStatus, RunOptions, SimulatorKind, System};
+use schism_core::scenario::{self, Nemesis, Scenario, ScheduleBound};
 use schism_core::shrink::{InProcessOracle, ShrinkLimits, shrink};
+use schism_core::trace::HostId;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use std::num::NonZeroUsize;
 use std::sync::LazyLock;
 use strum::VariantArray;
 
@@ -45,21 +50,45 @@ struct Case {
     pre_vote: bool,
     entries_per_message: u64,
     snapshot_entries: u64,
+    /// Without slack, a node compacts its journal several times in a case.
+    journal_slack_bytes: u32,
+    /// With fewer sessions than clients, a session can expire between a request and its retry.
+    max_sessions: usize,
     duration_ms: u64,
     clients: u16,
     operations: u32,
     /// A long timeout lets a client wait for a deposed leader until that leader has rejoined.
     attempt_timeout_ms: u64,
+    /// The percentage of all messages that are lost.
+    loss_percent: u32,
+    /// The percentage of all messages that are delayed, so that later ones overtake them.
+    reorder_percent: u32,
+    /// The percentage of all messages that arrive twice.
+    duplicate_percent: u32,
+    /// The longest delay of a reordered message or of a duplicate.
+    max_delay_ms: u64,
     /// The largest number of independent faults. Some start at a fixed time, and others at an event such as an election.
     faults: u32,
-    /// Whether most faults are membership changes, to which several rules are specific.
-    has_many_reconfigurations: bool,
+    fault_mix: FaultMix,
+    /// What happens to a machine besides those faults, such as its replacement.
+    machine_event: Option<MachineEvent>,
     /// Sequences of faults in which each step waits for the cluster to react, such as figure 8 of the Raft paper.
     patterns: Vec<FaultPattern>,
     /// Whether the clock of the first leader runs at a third of its rate. The safety of Raft must not depend on clocks.
     has_slow_clock: bool,
     /// Selects the kinds, targets and times of the faults, and every other random choice of the run.
     seed: u64,
+}
+
+/// The kinds of the independent faults. Some rules matter only after several faults of related kinds.
+#[derive(Debug, Clone, Copy)]
+enum FaultMix {
+    /// The kinds of `sims/small-cluster.toml`.
+    General,
+    /// Many membership changes, and the faults that make another node lead.
+    Membership,
+    /// Disk faults, and the restarts that show their effects.
+    Disks,
 }
 
 prop_compose! {
@@ -69,20 +98,37 @@ prop_compose! {
         pre_vote in select(&[true, false][..]),
         entries_per_message in select(&[300, 4, 1][..]),
         snapshot_entries in select(&[1000, 16, 4][..]),
+        journal_slack_bytes in select(&[32_768, 0, 0][..]),
+        max_sessions in select(&[4096, 4096, 4096, 4096, 6, 3][..]),
         duration_ms in 1300..=2500u64,
         clients in 2..=10u16,
         operations in 15..=60u32,
         attempt_timeout_ms in select(&[100, 100, 1000][..]),
+        loss_percent in select(&[0, 0, 0, 1, 2, 4, 8][..]),
+        reorder_percent in select(&[0, 0, 0, 2, 5, 10, 20][..]),
+        duplicate_percent in select(&[0, 0, 0, 3, 10][..]),
+        max_delay_ms in select(&[20, 60, 400][..]),
         faults in 0..=10u32,
-        has_many_reconfigurations in prop::bool::weighted(0.25),
+        fault_mix in prop_oneof![
+            3 => Just(FaultMix::General),
+            2 => Just(FaultMix::Membership),
+            1 => Just(FaultMix::Disks),
+        ],
+        mut machine_event in prop::option::weighted(0.5, machine_events()),
         mut patterns in vec(prop_oneof![select(raft_patterns()), select(DIVERGENT_LOGS)], 0..=3),
         has_slow_clock in prop::bool::weighted(0.1),
         seed in (0..1_000_000_000u64).no_shrink(),
     ) -> Case {
         patterns.retain(|pattern| pattern.min_nodes() <= usize::from(nodes));
+        // Two nodes have no quorum once one has lost its data.
+        if nodes < 3 {
+            machine_event = None;
+        }
+
         Case {
-            nodes, pre_vote, entries_per_message, snapshot_entries, duration_ms, clients, operations, attempt_timeout_ms,
-            faults, has_many_reconfigurations, patterns, has_slow_clock, seed,
+            nodes, pre_vote, entries_per_message, snapshot_entries, journal_slack_bytes, max_sessions, duration_ms,
+            clients, operations, attempt_timeout_ms, loss_percent, reorder_percent, duplicate_percent, max_delay_ms,
+            faults, fault_mix, machine_event, patterns, has_slow_clock, seed,
         }
     }
 }
@@ -95,33 +141,75 @@ fn raft_patterns() -> Vec<FaultPattern> {
 impl Case {
     fn run(&self, system: System) -> CompletedRun {
         let mut scenario = BASE.clone();
-        let (swarm, nemesis) = (scenario.swarm.as_mut().unwrap(), scenario.nemesis.as_mut().unwrap());
+        self.configure_cluster(&mut scenario);
+        self.configure_faults(&mut scenario);
+        run(&scenario, system, self.seed)
+    }
+
+    fn configure_cluster(&self, scenario: &mut Scenario) {
+        let swarm = scenario.swarm.as_mut().unwrap();
         swarm.nodes = [self.nodes; 2];
         swarm.clients = [self.clients; 2];
         swarm.snapshot_entries = [self.snapshot_entries; 2];
+
         scenario.retained_entries = Some(self.snapshot_entries / 4);
         scenario.pre_vote = Some(self.pre_vote);
         scenario.entries_per_message = Some(self.entries_per_message);
+        scenario.journal_slack_bytes = Some(self.journal_slack_bytes);
+        scenario.max_sessions = NonZeroUsize::new(self.max_sessions);
+
         scenario.workload.operations = self.operations;
         scenario.timing.attempt_timeout_ms = self.attempt_timeout_ms;
         scenario.timing.late_refusal_ms = Some(50);
         scenario.timing.duration_ms = self.duration_ms;
+    }
+
+    fn configure_faults(&self, scenario: &mut Scenario) {
+        let nemesis = scenario.nemesis.as_mut().unwrap();
         nemesis.until_ms = self.duration_ms - nemesis.failover_ms;
         nemesis.faults = self.faults;
         nemesis.patterns.clone_from(&self.patterns);
-        if self.has_many_reconfigurations {
-            // A node's mistake about the configuration shows only once it leads.
-            let kinds = ["membership", "leadership_transfer", "membership", "isolate", "membership", "crash"];
-            (nemesis.kinds, nemesis.faults) =
-                (kinds.repeat(2).into_iter().map(String::from).collect(), self.faults + 12);
+        self.fault_mix.configure(nemesis);
+
+        let chaos = MessageChaos {
+            loss_ppm: self.loss_percent * 10_000,
+            reorder_ppm: self.reorder_percent * 10_000,
+            duplicate_ppm: self.duplicate_percent * 10_000,
+            reorder_ms: self.max_delay_ms,
+            jitter_ms: 0,
+        };
+        if self.loss_percent + self.reorder_percent + self.duplicate_percent > 0 {
+            let all_messages = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos };
+            scenario.faults.push(timed_fault(0..self.duration_ms, all_messages));
         }
+
         if self.has_slow_clock {
-            let kind = Clock { target: "n1".into(), offset_ms: 0, drift_ppm: -667_000 }.into();
-            scenario.faults.push(Fault { at_ms: 0, for_ms: Some(nemesis.until_ms), when: None, kind });
-            // Drifts add up, and a timer that starts on a nearly stopped clock would outlast the recovery deadline.
-            nemesis.excluded_kinds.push("clock".into());
+            let slow_clock = Clock { target: "n1".into(), offset_ms: 0, drift_ppm: -667_000 };
+            scenario.faults.push(timed_fault(0..self.duration_ms, slow_clock));
         }
-        run(&scenario, system, self.seed)
+
+        if let Some(event) = &self.machine_event {
+            event.add_to(scenario, self.nodes);
+        }
+    }
+}
+
+impl FaultMix {
+    fn configure(self, nemesis: &mut Nemesis) {
+        let kinds = match self {
+            FaultMix::General => return,
+            FaultMix::Membership => {
+                nemesis.faults += 12;
+                ["membership", "leadership_transfer", "membership", "isolate", "membership", "crash"]
+            }
+            FaultMix::Disks => {
+                nemesis.faults += 4;
+                nemesis.torn_percent = 50;
+                ["disk_errors", "full_disk", "power_loss", "slow_disk", "power_loss", "crash"]
+            }
+        };
+        // Each seed enables a random part of this list, so a kind that is listed twice is rarely left out.
+        nemesis.kinds = kinds.repeat(2).into_iter().map(String::from).collect();
     }
 }
 
@@ -131,19 +219,24 @@ fn run(scenario: &Scenario, system: System, seed: u64) -> CompletedRun {
     run
 }
 
-/// Safety: no split-brain, no lost write, a linearizable history, and all invariants of the Raft paper's figure 3.
-/// Liveness: once the faults have ended, every client is served and the replicas converge within ten failover times.
+/// Safety: no split-brain, no lost write, a linearizable history, all invariants of the Raft paper's figure 3, and the
+/// rules of membership changes.
+///
+/// Liveness: a connected majority serves its clients during the faults. Once they have ended, every client is served and
+/// the replicas converge within ten failover times.
 fn is_safe_and_recovers(run: &CompletedRun) -> bool {
     let outcome = &run.outcome;
-    outcome.two_writers_s == 0.0 && outcome.safety_violations().chain(outcome.liveness_violations()).next().is_none()
+    outcome.two_writers_s == 0.0 && outcome.violations.is_empty()
 }
 
 #[test]
 fn raft_never_split_brains_in_generated_cases() {
-    let counts = check_property(config(1500), cases(), |case| case.run(RAFT), is_safe_and_recovers);
+    let coverage = check_property(config(1200), cases(), |case| case.run(RAFT), is_safe_and_recovers);
+    println!("{coverage}");
+
     // Guard against vacuity: the property would also hold if the faults had no effect.
-    let missing = Vec::from_iter(counts.iter().filter(|(_, count)| **count == 0).map(|(situation, _)| situation));
-    assert!(missing.is_empty(), "Raft was safe, but no case reached {missing:?}; use PROPTEST_CASES=300 or more");
+    let rare = coverage.rare_situations();
+    assert!(rare.is_empty(), "Raft was safe, but too few cases reached {rare:?}; use PROPTEST_CASES=1000 or more");
 }
 
 /// The guard must not be satisfied by anything but the generated faults.
@@ -152,8 +245,8 @@ fn no_guarded_situation_occurs_without_faults() {
     for nodes in 2..=7 {
         let mut scenario = Scenario { nemesis: None, ..BASE.clone() };
         scenario.swarm.as_mut().unwrap().nodes = [nodes; 2];
-        for (situation, has_occurred) in situations::find(&run(&scenario, RAFT, nodes.into())) {
-            assert!(!has_occurred, "{situation} occurred on {nodes} nodes without faults");
+        for situation in situations::find(&run(&scenario, RAFT, nodes.into())) {
+            assert!(!situation.has_occurred, "{} occurred on {nodes} nodes without faults", situation.name);
         }
     }
 }
@@ -175,6 +268,42 @@ fn raft_never_split_brains_in_any_small_schedule() {
     for (number, run) in (1..).zip(bounds.into_iter().flat_map(|bound| every_schedule(bound, RAFT))) {
         assert!(is_safe_and_recovers(&run), "case {number} {}", describe_failure(&run));
         assert!(run.outcome.is_conclusive(), "case {number} {}", describe_failure(&run));
+    }
+}
+
+/// The other runs are too short to show that a majority which stays connected is never served.
+#[test]
+fn raft_serves_a_connected_majority_whichever_links_fail() {
+    let three_nodes = every_schedule("nodes=3,phases=1,length=9,links=directed", RAFT);
+    // It takes five nodes for a leader to lose its quorum and still reach a member of the majority.
+    let five_nodes = run(&scenario::load("partial-partition").unwrap(), RAFT, 0);
+
+    let mut majorities = 0;
+    for (number, run) in (1..).zip(three_nodes.chain([five_nodes])) {
+        assert!(is_safe_and_recovers(&run), "case {number} {}", describe_failure(&run));
+        if let PropertyStatus::Held { .. } = run.outcome.properties.0[&CheckName::ConnectedMajority] {
+            majorities += 1;
+        }
+    }
+
+    // Of the 64 schedules of three nodes, 27 disconnect every pair, and one has no fault.
+    assert_eq!(majorities, 36 + 1);
+}
+
+#[test]
+fn raft_stays_available_while_any_node_is_removed_and_added() {
+    let removals = (2..=4).flat_map(|voters| (1..=voters).map(move |removed| (voters, HostId(removed))));
+    for (number, (voters, removed)) in (1..).zip(removals) {
+        let mut scenario = reconfiguration::remove_and_add(&BASE, voters, removed);
+        let undisturbed = run(&scenario, RAFT, number);
+        assert!(is_safe_and_recovers(&undisturbed), "case {number} {}", describe_failure(&undisturbed));
+        if let Some(rule) = reconfiguration::find_broken_rule(&undisturbed, removed) {
+            panic!("case {number} fails: {rule}\n{removed} of {voters} voters was removed");
+        }
+
+        reconfiguration::interrupt_removal(&mut scenario);
+        let interrupted = run(&scenario, RAFT, number);
+        assert!(is_safe_and_recovers(&interrupted), "case {number} {}", describe_failure(&interrupted));
     }
 }
 
@@ -201,6 +330,8 @@ fn generated_cases_find_a_dual_primary_split_brain_and_shrink_it_to_one_fault() 
     let run = case.run(DUAL_PRIMARY);
     // `--nocapture` shows how a failure is reported.
     println!("{case:?} {}", describe_failure(&run));
+    Scenario::parse("recording", &run.to_recording().to_toml()).expect("the printed replay command should work");
+
     let oracle = InProcessOracle { system: DUAL_PRIMARY, options: RunOptions::default() };
     let limits = ShrinkLimits { jobs: 1, simulated_ms: 1_000_000 };
     let minimal = shrink(&run.to_recording(), CheckName::SplitBrain.name(), &oracle, &limits).unwrap();

@@ -64,7 +64,7 @@ impl Node {
         }
         match applied {
             ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => Some(outcome),
-            ApplyResult::Stale => None,
+            ApplyResult::Stale | ApplyResult::SessionExpired { .. } => None,
         }
     }
 

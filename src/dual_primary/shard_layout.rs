@@ -106,6 +106,9 @@ mod tests {
             retained_entries: None,
             entries_per_message: None,
             pre_vote: None,
+            max_sessions: None,
+            journal_slack_bytes: None,
+            bootstrap: Default::default(),
             disk_bytes: None,
         })
     }

@@ -83,13 +83,13 @@ mod tests {
     use tokio::sync::oneshot;
 
     fn log_id(index: u64) -> Option<LogId> {
-        Some(openraft::testing::log_id::<TypeConfig>(1, 1, index))
+        Some(openraft::testing::log_id::<TypeConfig>(1, 1.into(), index))
     }
 
     fn request(indexes: Range<u64>) -> Request {
         let prev_log_id = log_id(indexes.start - 1);
         let entries = indexes.filter_map(log_id).map(Entry::new_blank).collect();
-        Request { vote: Vote::new_committed(1, 1), prev_log_id, entries, leader_commit: prev_log_id }
+        Request { vote: Vote::new_committed(1, 1.into()), prev_log_id, entries, leader_commit: prev_log_id }
     }
 
     #[test]

@@ -83,6 +83,7 @@ impl<M: StateMachine> RaftClientService<M> {
                 Some(ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome)) => {
                     self.acknowledge(command, outcome, written.log_id.leader_id.term)
                 }
+                Some(ApplyResult::SessionExpired { newest_session }) => ClientReply::SessionExpired { newest_session },
                 Some(ApplyResult::Stale) | None => ClientReply::Unknown,
             },
             // Only this error means that the command was not appended. `RaftError::forward_to_leader` also matches an

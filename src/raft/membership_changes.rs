@@ -1,42 +1,118 @@
-//! Membership changes by joint consensus (Raft paper, section 6), requested by an administrator.
+//! Membership changes, requested by an administrator (Raft dissertation, chapter 4).
 //!
-//! A new node first becomes a learner, which receives entries but does not vote. A node that is no longer a voter is
-//! removed from the cluster. It learns of its removal only if it receives the corresponding entry. A leader that is
-//! removed transfers its leadership to the voter with the longest log (Raft dissertation, sections 3.10 and 4.2.2).
+//! A new node first becomes a learner, which receives entries but does not vote. The voters change only once it has
+//! caught up (section 4.2.1). openraft changes them in a single step if every old majority overlaps every new one, as when
+//! one voter is added or removed (section 4.1), and by joint consensus otherwise (section 4.3).
+//!
+//! A node learns of its removal only if it receives the corresponding entry. A leader that is removed transfers its
+//! leadership to the voter with the longest log (sections 3.10 and 4.2.2).
 
-use super::type_config::{NodeId, Raft, StateMachine, TypeConfig, host_id, node_id};
-use openraft::EmptyNode;
+use super::rpc_network::request_node_id;
+use super::type_config::{LogId, NodeId, Raft, StateMachine, TypeConfig, host_id};
+use futures_util::future::join_all;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::rt::WatchReceiver;
-use schism_core::systems::ReconfigureResult;
+use openraft::{ChangeMembers, EmptyNode, Precondition, RaftMetrics};
+use schism_core::host::Host;
 use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::HostSet;
-use std::collections::BTreeSet;
+use schism_core::systems::{MembershipChange, ReconfigureResult};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-/// Handles an encoded request to change the set of voters. Returns `None` if the request cannot be decoded.
-pub async fn handle_reconfigure_request(raft: &Raft<impl StateMachine>, payload: &[u8]) -> Option<Vec<u8>> {
-    let voters: HostSet = decode(payload)?;
-    let voters: BTreeSet<NodeId> = voters.iter().map(node_id).collect();
-    let response = change_voters(raft, voters).await.unwrap_or_else(|error| match error.forward_to_leader() {
+type ChangeError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
+
+/// Handles an encoded [`MembershipChange`]. Returns `None` if the request cannot be decoded.
+pub async fn handle_reconfigure_request(
+    host: &Host,
+    raft: &Raft<impl StateMachine>,
+    payload: &[u8],
+) -> Option<Vec<u8>> {
+    let change = decode(payload)?;
+    let timeout = Duration::from_millis(raft.config().election_timeout_max);
+    let result = Reconfiguration { host, raft, change, timeout }.run().await;
+
+    let response = result.unwrap_or_else(|error| match error.forward_to_leader() {
         Some(forward) => ReconfigureResult::Refused { hint: forward.leader_id.map(host_id) },
         None => ReconfigureResult::Unknown,
     });
     Some(encode(&response))
 }
 
-type ChangeError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
+/// One attempt at a change. The administrator repeats its request until an attempt completes.
+struct Reconfiguration<'a, M: StateMachine> {
+    host: &'a Host,
+    raft: &'a Raft<M>,
+    change: MembershipChange,
+    /// The time for which each step waits for a new node.
+    timeout: Duration,
+}
 
-async fn change_voters(
-    raft: &Raft<impl StateMachine>,
-    voters: BTreeSet<NodeId>,
-) -> Result<ReconfigureResult, ChangeError> {
-    let membership = raft.metrics().borrow_watched().membership_config.membership().clone();
-    let known: BTreeSet<NodeId> = membership.nodes().map(|(id, _)| *id).collect();
-    for id in voters.difference(&known) {
-        raft.add_learner(*id, EmptyNode {}, false).await?;
+impl<M: StateMachine> Reconfiguration<'_, M> {
+    async fn run(&self) -> Result<ReconfigureResult, ChangeError> {
+        if let Err(forward) = self.raft.as_leader() {
+            return Err(RaftError::APIError(forward.into()));
+        }
+        let current = self.raft.metrics().borrow_watched().membership_config.clone();
+        let current_voters: BTreeSet<NodeId> = current.voter_ids().collect();
+        let mut configuration = *current.log_id();
+
+        let nodes = self.identify_nodes(&current_voters).await;
+        if nodes.keys().any(|id| current.membership().get_node(id).is_none()) {
+            configuration = self.commit(ChangeMembers::AddNodes(nodes.clone()), configuration).await?;
+        }
+        if nodes.len() < self.change.members.nodes().len() {
+            return Ok(ReconfigureResult::Unknown);
+        }
+
+        let is_voter = |id: &NodeId| self.change.members.voters.contains(id.host);
+        let voters: BTreeSet<NodeId> = nodes.keys().copied().filter(is_voter).collect();
+        if !self.wait_for_catch_up(&voters - &current_voters).await {
+            return Ok(ReconfigureResult::Unknown);
+        }
+
+        // If the membership is already in effect, this commits it again in a new entry. A successful commit proves that
+        // this node is still the leader, because a deposed leader cannot commit entries.
+        let changes = vec![ChangeMembers::ReplaceAllVoters(voters), ChangeMembers::ReplaceAllNodes(nodes)];
+        self.commit(ChangeMembers::Batch(changes), configuration).await?;
+        Ok(ReconfigureResult::Done)
     }
-    // If the membership is already in effect, this commits it again in a new entry. A successful commit proves that
-    // this node is still the leader, because a deposed leader cannot commit entries.
-    raft.change_membership(voters, false).await?;
-    Ok(ReconfigureResult::Done)
+
+    /// Returns the IDs of the requested members. A node that is not a voter, or that has a new disk, is asked for its
+    /// ID, and is omitted if it does not respond.
+    async fn identify_nodes(&self, voters: &BTreeSet<NodeId>) -> BTreeMap<NodeId, EmptyNode> {
+        let identify = async |node| {
+            let known: Vec<NodeId> = voters.iter().copied().filter(|voter| voter.host == node).collect();
+            match known[..] {
+                _ if node == self.host.id() => Some(*self.raft.node_id()),
+                [voter] if !self.change.replaced.contains(node) => Some(voter),
+                _ => request_node_id(self.host, node, self.timeout).await,
+            }
+        };
+
+        let ids = join_all(self.change.members.nodes().iter().map(identify)).await;
+        ids.into_iter().flatten().map(|id| (id, EmptyNode {})).collect()
+    }
+
+    /// Waits until `learners` have every entry that is committed now. Returns `false` after the timeout.
+    async fn wait_for_catch_up(&self, learners: BTreeSet<NodeId>) -> bool {
+        let committed = self.raft.metrics().borrow_watched().local_committed;
+        let have_caught_up = |metrics: &RaftMetrics<TypeConfig>| {
+            let matched = |learner| *metrics.replication.as_ref()?.get(learner)?;
+            learners.iter().all(|learner| matched(learner) >= committed)
+        };
+        self.raft.wait(Some(self.timeout)).metrics(have_caught_up, "learners catch up").await.is_ok()
+    }
+
+    /// Commits `change` if `expected` is still the latest configuration, and returns the new one. The condition keeps an
+    /// attempt that has waited for long from undoing a later request.
+    async fn commit(
+        &self,
+        change: ChangeMembers<NodeId, EmptyNode>,
+        expected: Option<LogId>,
+    ) -> Result<Option<LogId>, ChangeError> {
+        let is_unchanged = Precondition::LastMembershipLogId { last_membership_log_id: expected };
+        let keeps_former_voters_as_learners = true;
+        let response = self.raft.change_membership_if(change, keeps_former_voters_as_learners, [is_unchanged]).await?;
+        Ok(Some(response.log_id))
+    }
 }

@@ -2,12 +2,22 @@
 //!
 //! openraft's log starts at index 0, so the index and term before the first entry are `null`.
 
-use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote, host_id};
+use super::type_config::{LogId, NodeId, SnapshotMeta, TypeConfig, Vote, host_id};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+
+/// A request from one node to another.
+#[derive(Serialize, Deserialize)]
+pub struct Envelope<T> {
+    /// The member for which the request is meant. A node with a new disk has the address of its predecessor, but must
+    /// not vote or acknowledge entries in its place.
+    pub recipient: NodeId,
+    /// The request.
+    pub request: T,
+}
 
 /// A request for a vote or a pre-vote.
 #[derive(Serialize, Deserialize)]
@@ -72,6 +82,12 @@ pub(super) trait MessageFields: Serialize + Sync {
 fn position(prefix: &str, id: Option<LogId>) -> String {
     let (index, term) = (json!(id.map(|id| id.index)), json!(id.map(|id| id.leader_id.term)));
     format!(r#""{prefix}_index":{index},"{prefix}_term":{term}"#)
+}
+
+impl<T: MessageFields> MessageFields for Envelope<&T> {
+    fn to_json(&self) -> String {
+        self.request.to_json()
+    }
 }
 
 impl MessageFields for VoteCall {

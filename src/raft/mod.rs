@@ -3,6 +3,7 @@
 //! The store consists of these modules:
 //!
 //! * [`node`]: node startup and request dispatch.
+//! * [`node_id`]: the ID of a member, which changes with its disk.
 //! * [`client_requests`]: the client protocol.
 //! * [`membership_changes`]: membership changes.
 //! * [`rpc_network`]: RPCs over the host's transport.
@@ -21,31 +22,35 @@ pub mod log_store;
 pub mod membership_changes;
 pub mod messages;
 pub mod node;
+pub mod node_id;
 pub mod rpc_network;
 pub mod runtime;
 pub mod state_machine;
 pub mod state_types;
 pub mod type_config;
 
+use crate::kv::DEFAULT_MAX_SESSIONS;
 use crate::storage::node_supervisor;
 use crate::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use client_requests::ReadMode;
 use node::{RaftClusterConfig, SharedNodeState, StorageMedium};
+use node_id::NodeId;
 use openraft::network::RPCOption;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
 use schism_core::host::{Host, lock};
 use schism_core::kv::{Key, Value};
 use schism_core::systems::client_protocol;
+use schism_core::systems::row_database::JournalOptions;
 use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
 };
 use schism_core::trace::HostId;
+use state_machine::StateMachineOptions;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use type_config::node_id;
 
 /// The options that distinguish the Raft systems from each other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -71,6 +76,7 @@ impl RaftCluster {
     /// Panics if the deployment's timeouts are not a valid Raft configuration. Scenario validation rules this out.
     pub fn new(deployment: &Deployment, variant: RaftVariant) -> RaftCluster {
         let millis = |span: Duration| span.as_millis() as u64;
+        let snapshot_entries = deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT);
         let defaults = Config::default();
         let config = Config {
             cluster_name: "schism".to_owned(),
@@ -81,9 +87,10 @@ impl RaftCluster {
             ),
             election_timeout_min: millis(deployment.election_timeout.0),
             election_timeout_max: millis(deployment.election_timeout.1),
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
+            snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries),
             max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
             max_payload_entries: deployment.entries_per_message.unwrap_or(defaults.max_payload_entries),
+            // A snapshot is sent again at this interval, but may take much longer to arrive.
             install_snapshot_timeout: millis(deployment.election_timeout.0),
             // A node that cannot win an election does not depose the leader (Raft dissertation, section 9.6).
             enable_pre_vote: deployment.pre_vote.or(Some(true)),
@@ -97,11 +104,17 @@ impl RaftCluster {
             ..defaults
         };
         let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
-        let members = deployment.nodes().map(|node| (node_id(node), EmptyNode {})).collect();
+        let members = deployment.nodes().map(|node| (NodeId::founder(node), EmptyNode {})).collect();
+
+        let max_sessions = deployment.max_sessions.unwrap_or(DEFAULT_MAX_SESSIONS);
+        let state_machine = StateMachineOptions::new(snapshot_entries, max_sessions);
+        let mut journal = JournalOptions::default();
+        journal.slack_bytes = deployment.journal_slack_bytes.unwrap_or(journal.slack_bytes);
+
         let RaftVariant { medium, read_mode } = variant;
         RaftCluster {
-            config: Rc::new(RaftClusterConfig { config, members, medium, read_mode }),
-            nodes: deployment.nodes().map(|node| (node, SharedNodeState::default())).collect(),
+            config: Rc::new(RaftClusterConfig { config, members, medium, read_mode, state_machine, journal }),
+            nodes: deployment.nodes().map(|node| (node, SharedNodeState::new(deployment.bootstrap))).collect(),
         }
     }
 }

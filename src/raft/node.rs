@@ -3,13 +3,16 @@
 use super::client_requests::{RaftClientService, ReadMode};
 use super::log_store::LogStore;
 use super::rpc_network::HostNetworkFactory;
-use super::state_machine::KvStateMachine;
+use super::state_machine::{KvStateMachine, StateMachineOptions};
 use super::state_types::{RaftAppliedState, RaftPersistentState, RaftStateChange};
-use super::type_config::{Entry, NodeId, Raft, StateMachine, TypeConfig, entry_command, node_id};
+use super::type_config::{Entry, NodeId, Raft, StateMachine, TypeConfig, entry_command};
 use super::{membership_changes, rpc_network};
+use crate::storage::bootstrap::{BootstrapFlag, Incarnation};
 use crate::storage::durability_probe::durability_probe;
+use crate::storage::state_types::EngineTypes;
 use crate::storage::write_queue::WriteQueue;
 use crate::storage::{disk_layout, node_supervisor};
+use openraft::errors::Fatal;
 use openraft::network::{NetSnapshot, RaftNetworkFactory};
 use openraft::rt::WatchReceiver;
 use openraft::storage::RaftLogStorage;
@@ -18,8 +21,10 @@ use schism_core::fault::effect::ElectionFault;
 use schism_core::host::{Host, lock};
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::rng;
+use schism_core::systems::BootstrapPolicy;
+use schism_core::systems::row_database::{Database, JournalOptions};
 use schism_core::trace::MessageKind;
-use schism_openraft::{ObservedLog, ObservedStateMachine};
+use schism_openraft::{ObservedLog, ObservedStateMachine, observe_node};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
@@ -39,25 +44,39 @@ pub enum StorageMedium {
 pub struct RaftClusterConfig {
     /// openraft's configuration.
     pub config: Arc<Config>,
-    /// The initial members, all of which are voters.
+    /// The founding members, all of which are voters.
     pub members: BTreeMap<NodeId, EmptyNode>,
     /// The storage medium for node state.
     pub medium: StorageMedium,
     /// The method used to serve reads.
     pub read_mode: ReadMode,
+    /// The options of each node's state machine.
+    pub state_machine: StateMachineOptions,
+    /// The options of each node's journal.
+    pub journal: JournalOptions,
 }
 
 /// The state that a node shares with the cluster, which outlives the node's processes.
-#[derive(Default, Clone)]
+#[derive(Clone)]
 pub struct SharedNodeState {
+    /// The option with which the operator starts the node.
+    pub bootstrap: BootstrapFlag,
     /// The node's state if the medium is [`StorageMedium::Memory`].
     pub memory: Arc<Mutex<RaftPersistentState>>,
     /// The state machine of the most recent process, for inspecting the node from outside.
     pub applied_state: Arc<Mutex<Option<Arc<Mutex<RaftAppliedState>>>>>,
 }
 
+impl SharedNodeState {
+    /// Creates the state of a node that has never started.
+    pub fn new(policy: BootstrapPolicy) -> SharedNodeState {
+        SharedNodeState { bootstrap: BootstrapFlag::new(policy), memory: Arc::default(), applied_state: Arc::default() }
+    }
+}
+
 /// A running Raft node.
 pub struct RaftNode<M: StateMachine> {
+    host: Host,
     raft: Raft<M>,
     service: RaftClientService<M>,
 }
@@ -71,47 +90,52 @@ pub async fn start_node(
     host: &Host,
     shared: &SharedNodeState,
 ) -> Result<Rc<RaftNode<KvStateMachine>>, Box<dyn Error>> {
-    let (disk, machine, queue) = match config.medium {
+    let (incarnation, disk, machine, queue) = match config.medium {
         // openraft rebuilds the state machine from the snapshot and the log.
-        StorageMedium::Memory => (shared.memory.clone(), RaftAppliedState::default(), None),
+        StorageMedium::Memory => (Incarnation::Founder, shared.memory.clone(), RaftAppliedState::default(), None),
         StorageMedium::Disk => {
-            let database = disk_layout::open_database::<TypeConfig>(host.disk())?;
-            let (disk, machine) = disk_layout::load_node_state(&database)?;
+            let database = Database::open_with_options(host.disk(), TypeConfig::FORMAT, config.journal)?;
+            let (mut disk, machine) = disk_layout::load_node_state(&database)?;
+            let incarnation = shared.bootstrap.load_or_create_incarnation(host, &database, &mut disk)?;
             let queue: WriteQueue<RaftStateChange> =
                 WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
-            (Arc::new(Mutex::new(disk)), machine, Some(queue))
+            (incarnation, Arc::new(Mutex::new(disk)), machine, Some(queue))
         }
     };
+
     let log = LogStore::new(disk.clone(), queue.clone());
-    let machine = KvStateMachine::new(host.clone(), machine, disk, queue);
+    let machine = KvStateMachine::new(host.clone(), machine, disk, queue).with_options(config.state_machine);
     let store = machine.shared_state();
     *lock(&shared.applied_state) = Some(store.clone());
+
     let network = HostNetworkFactory::new(host.clone());
-    let raft = start_raft(config, host, network, log, machine).await?;
+    let raft = start_raft(config, host, incarnation, network, log, machine).await?;
     let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
-    Ok(Rc::new(RaftNode::new(raft, service)))
+    Ok(Rc::new(RaftNode::new(host.clone(), raft, service)))
 }
 
-/// Starts Raft on the given network and storage, and records the storage calls. The first member also bootstraps the
-/// cluster.
+/// Starts Raft on the given network and storage, and records the storage calls. The first founding member also
+/// initializes the cluster.
 ///
 /// # Errors
 /// Returns an error if Raft fails to start or the cluster cannot be initialized.
 pub async fn start_raft<M: StateMachine>(
     config: &RaftClusterConfig,
     host: &Host,
+    incarnation: Incarnation,
     network: impl RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = Vec<u8>>>,
     log: impl RaftLogStorage<TypeConfig>,
     machine: M,
 ) -> Result<Raft<M>, Box<dyn Error>> {
-    let id = node_id(host.id());
+    let id = NodeId { host: host.id(), incarnation };
     let request_id = |entry: &Entry| entry_command(entry).map(|command| command.request_id);
     let log = ObservedLog::new(log, host.clone()).without_disk_faults().with_request_ids(request_id);
     let machine = ObservedStateMachine::new(machine, host.clone())
         .with_request_ids(request_id)
         .with_snapshot_hash(|data: &Vec<u8>| Some(rng::hash_bytes(0, data)));
     let raft = Raft::new(id, config.config.clone(), network, log, machine).await?;
-    // One node bootstraps the cluster. The others join when they receive its log.
+
+    // The other nodes wait for a leader to send them the log. That includes a node with a new disk on the same host.
     if config.members.keys().next() == Some(&id) && !raft.is_initialized().await? {
         raft.initialize(config.members.clone()).await?;
     }
@@ -120,8 +144,8 @@ pub async fn start_raft<M: StateMachine>(
 
 impl<M: StateMachine> RaftNode<M> {
     /// Creates a node from a Raft instance and its client service.
-    pub fn new(raft: Raft<M>, service: RaftClientService<M>) -> Self {
-        RaftNode { raft, service }
+    pub fn new(host: Host, raft: Raft<M>, service: RaftClientService<M>) -> Self {
+        RaftNode { host, raft, service }
     }
 }
 
@@ -133,7 +157,11 @@ impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
         let _ = match fault {
             // Skip the pre-vote, which openraft does not start if it has recently heard from a leader.
             ElectionFault::Timeout => self.raft.trigger().elect(false).await,
-            ElectionFault::Transfer(successor) => self.raft.trigger().transfer_leader(node_id(successor)).await,
+            ElectionFault::Transfer(successor) => {
+                // openraft would also make a learner the leader.
+                let Some(voter) = self.raft.voter_ids().find(|voter| voter.host == successor) else { return };
+                self.raft.trigger().transfer_leader(voter).await
+            }
         };
     }
 
@@ -142,17 +170,20 @@ impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
         match incoming.kind {
             MessageKind::Request => self.service.handle_request(&incoming.payload).await,
             MessageKind::Members => {
-                Box::pin(membership_changes::handle_reconfigure_request(&self.raft, &incoming.payload)).await
+                Box::pin(membership_changes::handle_reconfigure_request(&self.host, &self.raft, &incoming.payload))
+                    .await
             }
             _ => rpc_network::handle_rpc(&self.raft, &incoming).await,
         }
     }
 
-    /// Completes when openraft has stopped, which it does when its storage fails.
+    /// Records the node's role and configuration until openraft has stopped, which it does when its storage fails.
     async fn wait_for_storage_failure(&self) {
-        // This channel closes when openraft stops. Unlike `metrics`, it does not change with every entry.
-        let mut metrics = self.raft.server_metrics();
-        while metrics.changed().await.is_ok() {}
+        observe_node(&self.raft, self.host.clone()).await;
+
+        if let Err(Fatal::StorageError(error)) = &self.raft.metrics().borrow_watched().running_state {
+            self.host.record_failure(error);
+        }
     }
 
     async fn shutdown(&self) {

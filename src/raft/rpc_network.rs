@@ -1,10 +1,10 @@
 //! Raft's RPCs over the host's transport, encoded with postcard in both directions.
 
 use super::append_pipeline::{AppendResults, pipeline};
-use super::messages::{AppendResponse, MessageFields, SnapshotRequest, VoteCall};
-use super::type_config::{NodeId, Raft, RpcResult, Snapshot, StateMachine, TypeConfig, Vote, host_id};
+use super::messages::{AppendResponse, Envelope, MessageFields, SnapshotRequest, VoteCall};
+use super::type_config::{NodeId, Raft, RpcResult, Snapshot, StateMachine, TypeConfig, Vote};
 use futures_util::Stream;
-use futures_util::future::select_ok;
+use futures_util::future::{select_all, select_ok};
 use openraft::base::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
@@ -25,6 +25,12 @@ use std::time::Duration;
 pub(super) const MAX_APPEND_HEARTBEATS: u32 = 4;
 /// The number of times that a request for a vote is sent if there is no response.
 const VOTE_ATTEMPTS: u32 = 4;
+/// The number of times that a snapshot is sent before the leader stops waiting for a response to the first copy.
+const SNAPSHOT_ATTEMPTS: u32 = 64;
+/// The request for a node's ID, which is the only one without an [`Envelope`].
+const NODE_ID_REQUEST: &[u8] = &[];
+/// The response to a request that is meant for another member.
+const WRONG_RECIPIENT: &[u8] = &[];
 
 /// A factory that creates an RPC client for each peer.
 pub struct HostNetworkFactory {
@@ -42,14 +48,14 @@ impl RaftNetworkFactory<TypeConfig> for HostNetworkFactory {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> PeerClient {
-        PeerClient { host: self.host.clone(), target: host_id(target), append_timeout: Mutex::new(None) }
+        PeerClient { host: self.host.clone(), target, append_timeout: Mutex::new(None) }
     }
 }
 
 /// An RPC client for one peer.
 pub struct PeerClient {
     host: Host,
-    target: HostId,
+    target: NodeId,
     /// The timeout of the next append, or `None` before the first.
     append_timeout: Mutex<Option<Duration>>,
 }
@@ -68,10 +74,10 @@ impl PeerClient {
     ) -> RpcResult<AppendResult<TypeConfig>> {
         let timeout = lock(&self.append_timeout).unwrap_or(heartbeat);
         let timeout = timeout.clamp(heartbeat / 3, heartbeat * MAX_APPEND_HEARTBEATS);
-        let sent_ns = self.host.now_ns();
+        let sent_ns = self.host.local_ns();
         let reply = self.send(MessageKind::AppendEntries, &request, timeout).await;
         if matches!(reply, Ok(_) | Err(RpcError::Deadline)) {
-            *lock(&self.append_timeout) = Some(2 * Duration::from_nanos(self.host.now_ns() - sent_ns));
+            *lock(&self.append_timeout) = Some(2 * Duration::from_nanos(self.host.local_ns() - sent_ns));
         }
         decode_reply(reply).map(AppendResponse::into)
     }
@@ -79,15 +85,47 @@ impl PeerClient {
     /// Repeats a request until the peer responds (Raft paper, section 5.1). openraft sends it only once, so a lost message
     /// could cost an election timeout.
     async fn request_vote(&self, call: VoteCall, option: RPCOption) -> RpcResult<VoteResponse<TypeConfig>> {
-        let (call, deadline) = (&call, option.soft_ttl());
-        let attempt = |number| async move {
-            let delay = deadline * number / VOTE_ATTEMPTS;
-            if number > 0 {
-                self.host.sleep(delay).await;
+        let attempts = self.attempts(MessageKind::Vote, &call, VOTE_ATTEMPTS, option.soft_ttl());
+        select_ok(attempts).await.map(|(response, _)| response)
+    }
+
+    /// Sends a snapshot. One that is lost should be replaced soon, but one that is only slow must not be abandoned. The
+    /// leader cannot tell which is the case, so it repeats the request and accepts the response to any copy.
+    async fn send_snapshot(
+        &self,
+        request: SnapshotRequest,
+        option: RPCOption,
+    ) -> RpcResult<SnapshotResponse<TypeConfig>> {
+        let timeout = option.soft_ttl() * SNAPSHOT_ATTEMPTS;
+        let mut attempts = self.attempts(MessageKind::InstallSnapshot, &request, SNAPSHOT_ATTEMPTS, timeout);
+
+        loop {
+            match select_all(attempts).await {
+                // The peer may be installing this copy. After an error, openraft would start again with a newer snapshot.
+                (Err(RPCError::Network(_)), _, remaining) if !remaining.is_empty() => attempts = remaining,
+                (result, ..) => return result,
             }
-            decode_reply(self.send(MessageKind::Vote, call, deadline - delay).await)
+        }
+    }
+
+    /// Returns `count` calls that send `request` at equal intervals, and that all wait until `timeout` has passed.
+    fn attempts<'a, T: DeserializeOwned>(
+        &'a self,
+        kind: MessageKind,
+        request: &'a impl MessageFields,
+        count: u32,
+        timeout: Duration,
+    ) -> Vec<BoxFuture<'a, RpcResult<T>>> {
+        let attempt = |number| -> BoxFuture<'a, _> {
+            Box::pin(async move {
+                let delay = timeout * number / count;
+                if number > 0 {
+                    self.host.sleep(delay).await;
+                }
+                decode_reply(self.send(kind, request, timeout - delay).await)
+            })
         };
-        select_ok((0..VOTE_ATTEMPTS).map(attempt).map(Box::pin)).await.map(|(response, _)| response)
+        (0..count).map(attempt).collect()
     }
 
     async fn send(
@@ -96,16 +134,13 @@ impl PeerClient {
         request: &impl MessageFields,
         timeout: Duration,
     ) -> Result<Vec<u8>, RpcError> {
-        self.host.transport().call(self.target, kind, encode_described(request), timeout, None).await
-    }
+        // While a node replaces its predecessor, both are members.
+        if self.target.host == self.host.id() {
+            return Err(RpcError::NotSent);
+        }
 
-    async fn call<T: DeserializeOwned>(
-        &self,
-        kind: MessageKind,
-        request: impl MessageFields,
-        option: RPCOption,
-    ) -> RpcResult<T> {
-        decode_reply(self.send(kind, &request, option.soft_ttl()).await)
+        let payload = encode_described(&Envelope { recipient: self.target, request });
+        self.host.transport().call(self.target.host, kind, payload, timeout, None).await
     }
 }
 
@@ -116,6 +151,9 @@ fn decode_reply<T: DeserializeOwned>(reply: Result<Vec<u8>, RpcError>) -> RpcRes
         RpcError::NotSent => RPCError::Unreachable(Unreachable::new(&error)),
         RpcError::Deadline | RpcError::Broken => RPCError::Network(NetworkError::new(&error)),
     })?;
+    if bytes == WRONG_RECIPIENT {
+        return Err(Unreachable::from_string("another member has this address").into());
+    }
     postcard::from_bytes(&bytes).map_err(|error| RPCError::Network(NetworkError::new(&error)))
 }
 
@@ -166,7 +204,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            response = self.call(MessageKind::InstallSnapshot, request, option) => Ok(response?),
+            response = self.send_snapshot(request, option) => Ok(response?),
         }
     }
 
@@ -175,14 +213,28 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<TransferLeaderResponse<TypeConfig>> {
-        self.call(MessageKind::Other, request, option).await
+        decode_reply(self.send(MessageKind::Other, &request, option.soft_ttl()).await)
     }
+}
+
+/// Asks the node on `target` for its ID. Returns `None` if there is no response within `timeout`.
+pub async fn request_node_id(host: &Host, target: HostId, timeout: Duration) -> Option<NodeId> {
+    let response = host.transport().call(target, MessageKind::Other, NODE_ID_REQUEST.to_vec(), timeout, None).await;
+    decode(&response.ok()?)
 }
 
 /// Passes a peer's RPC to the Raft node and returns the encoded response. Returns `None` if the message is not a Raft
 /// RPC or cannot be decoded, or if the node has stopped.
 pub async fn handle_rpc(raft: &Raft<impl StateMachine>, incoming: &RpcRequest) -> Option<Vec<u8>> {
-    let payload = &incoming.payload;
+    if incoming.payload == NODE_ID_REQUEST {
+        return Some(encode(raft.node_id()));
+    }
+
+    let (Envelope { recipient, request: () }, payload) = postcard::take_from_bytes(&incoming.payload).ok()?;
+    if recipient != *raft.node_id() {
+        return Some(WRONG_RECIPIENT.to_vec());
+    }
+
     Some(match incoming.kind {
         MessageKind::AppendEntries => {
             let result = Box::pin(raft.append_entries(decode(payload)?)).await.ok()?;

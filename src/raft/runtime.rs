@@ -4,12 +4,16 @@
 //! host's own stream, so one node's election timeouts do not depend on other nodes. Time comes from the host's clock,
 //! which may be skewed.
 
+use futures_util::future::BoxFuture;
 use openraft::rt::{AsyncRuntime, Instant, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 use rand::{Rng, TryRng};
 use schism_core::host::{Host, current_host};
 use std::convert::Infallible;
+use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// The asynchronous runtime of a simulated (or real) host, for openraft's `AsyncRuntime` parameter.
@@ -19,10 +23,10 @@ pub struct HostRuntime;
 impl AsyncRuntime for HostRuntime {
     type JoinError = tokio::task::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = tokio::task::JoinHandle<T>;
-    type Sleep = tokio::time::Sleep;
+    type Sleep = BoxFuture<'static, ()>;
     type Instant = HostInstant;
-    type TimeoutError = tokio::time::error::Elapsed;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
+    type TimeoutError = Elapsed;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = Timeout<T>;
     type ThreadLocalRng = HostRng;
     type Mpsc = TokioMpsc;
     type Watch = TokioWatch;
@@ -38,19 +42,19 @@ impl AsyncRuntime for HostRuntime {
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        tokio::time::sleep(current_host().true_duration(duration))
+        Self::sleep_until(HostInstant::now() + duration)
     }
 
     fn sleep_until(deadline: HostInstant) -> Self::Sleep {
-        Self::sleep(deadline - HostInstant::now())
+        Box::pin(async move { current_host().sleep(deadline - HostInstant::now()).await })
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        tokio::time::timeout(current_host().true_duration(duration), future)
+        Self::timeout_at(HostInstant::now() + duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: HostInstant, future: F) -> Self::Timeout<R, F> {
-        Self::timeout(deadline - HostInstant::now(), future)
+        Timeout { future: Box::pin(future), timer: Self::sleep_until(deadline) }
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {
@@ -68,6 +72,33 @@ impl AsyncRuntime for HostRuntime {
     /// Used only by openraft's own tests.
     fn block_on<F: Future<Output = T>, T>(&mut self, _future: F) -> T {
         unreachable!("`block_on` is not supported: tasks must run on the simulated host's runtime")
+    }
+}
+
+/// A future with a deadline on the current host's clock.
+pub struct Timeout<F> {
+    future: Pin<Box<F>>,
+    timer: BoxFuture<'static, ()>,
+}
+
+impl<F: Future> Future for Timeout<F> {
+    type Output = Result<F::Output, Elapsed>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Poll::Ready(output) = self.future.as_mut().poll(context) {
+            return Poll::Ready(Ok(output));
+        }
+        self.timer.as_mut().poll(context).map(|()| Err(Elapsed))
+    }
+}
+
+/// The error of a [`Timeout`] whose deadline has passed.
+#[derive(Debug)]
+pub struct Elapsed;
+
+impl fmt::Display for Elapsed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the deadline has passed")
     }
 }
 
@@ -93,7 +124,7 @@ impl Add<Duration> for HostInstant {
     type Output = HostInstant;
 
     fn add(self, duration: Duration) -> HostInstant {
-        HostInstant(self.0 + duration)
+        HostInstant(self.0.saturating_add(duration))
     }
 }
 

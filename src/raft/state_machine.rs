@@ -5,7 +5,7 @@ use super::state_types::{RaftAppliedState, RaftApplyEffects, RaftPersistentState
 use super::type_config::{
     Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, entry_command, log_position,
 };
-use crate::kv::ApplyResult;
+use crate::kv::{ApplyResult, DEFAULT_MAX_SESSIONS};
 use crate::storage::write_queue::WriteQueue;
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -14,11 +14,35 @@ use schism_core::host::{Host, lock};
 use schism_core::kv::Command;
 use schism_core::trace::EventKind;
 use std::io;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
 
-/// The number of applied commands to batch before writing the state machine to disk, so that most commits touch fewer
-/// tables.
-const APPLY_BATCH_SIZE: usize = 64;
+/// The largest number of applied commands that are written to disk together.
+const MAX_APPLY_BATCH: usize = 64;
+
+/// The options of a [`KvStateMachine`].
+#[derive(Debug, Clone, Copy)]
+pub struct StateMachineOptions {
+    /// The number of client sessions to keep, which must be the same on every node.
+    pub max_sessions: NonZeroUsize,
+    /// The number of applied commands to batch before they are written to disk, so that most commits touch fewer rows.
+    pub apply_batch: usize,
+}
+
+impl StateMachineOptions {
+    /// Creates the options of a node that builds a snapshot every `snapshot_entries` entries. It writes its state at least
+    /// once in between.
+    pub fn new(snapshot_entries: u64, max_sessions: NonZeroUsize) -> StateMachineOptions {
+        let apply_batch = (snapshot_entries as usize / 2).clamp(1, MAX_APPLY_BATCH);
+        StateMachineOptions { max_sessions, apply_batch }
+    }
+}
+
+impl Default for StateMachineOptions {
+    fn default() -> StateMachineOptions {
+        StateMachineOptions { max_sessions: DEFAULT_MAX_SESSIONS, apply_batch: MAX_APPLY_BATCH }
+    }
+}
 
 /// An implementation of openraft's state machine on a [`RaftAppliedState`]. Snapshots are stored in a
 /// [`RaftPersistentState`].
@@ -30,6 +54,7 @@ pub struct KvStateMachine {
     queue: Option<WriteQueue<RaftStateChange>>,
     /// The effects of the entries applied since the last [`RaftStateChange::Apply`].
     unwritten: Arc<Mutex<RaftApplyEffects>>,
+    options: StateMachineOptions,
 }
 
 impl KvStateMachine {
@@ -40,7 +65,19 @@ impl KvStateMachine {
         persistent: Arc<Mutex<RaftPersistentState>>,
         queue: Option<WriteQueue<RaftStateChange>>,
     ) -> KvStateMachine {
-        KvStateMachine { host, machine: Arc::new(Mutex::new(machine)), persistent, queue, unwritten: Arc::default() }
+        KvStateMachine {
+            host,
+            machine: Arc::new(Mutex::new(machine)),
+            persistent,
+            queue,
+            unwritten: Arc::default(),
+            options: StateMachineOptions::default(),
+        }
+    }
+
+    /// Replaces the default options.
+    pub fn with_options(self, options: StateMachineOptions) -> KvStateMachine {
+        KvStateMachine { options, ..self }
     }
 
     /// Returns a shared handle to the applied state, for serving reads.
@@ -79,7 +116,7 @@ impl KvStateMachine {
         let mut unwritten = lock(&self.unwritten);
         unwritten.extend(effects);
         // Each command updates one session.
-        if unwritten.sessions.len() >= APPLY_BATCH_SIZE {
+        if unwritten.sessions.len() >= self.options.apply_batch {
             queue.push(RaftStateChange::Apply(std::mem::take(&mut *unwritten)));
         }
     }
@@ -150,7 +187,7 @@ impl RaftStateMachine<TypeConfig> for KvStateMachine {
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        self.apply_with(entries, RaftAppliedState::apply).await
+        self.apply_with(entries, |state, entry, effects| state.apply(entry, self.options.max_sessions, effects)).await
     }
 
     async fn get_snapshot_builder(&mut self) -> KvStateMachine {

@@ -9,10 +9,8 @@ use openraft::{EmptyNode, EntryPayload};
 use schism_core::kv::Command;
 use schism_openraft::ObservedStateMachine;
 
-pub use schism_openraft::{host_id, log_position, node_id};
-
-/// A Raft node's ID, which equals its host ID.
-pub type NodeId = u64;
+pub use super::node_id::NodeId;
+pub use schism_openraft::{host_id, log_position};
 
 openraft::declare_raft_types!(
     /// The store's Raft types. The response to membership and blank entries is `None`.

@@ -11,6 +11,7 @@
 //! | `session` | session | its last command |
 //! | `entry` | index | log entry |
 //! | `applied`, `committed`, `vote` | | positions; the vote |
+//! | `incarnation` | | which of the node's disks this is |
 
 use super::state_types::{AppliedState, ApplyEffects, DurableLog, EngineTypes, StateChange, StoredSnapshot};
 use crate::kv::KvStore;
@@ -39,6 +40,7 @@ enum RowKind {
     Applied,
     Committed,
     Vote,
+    Incarnation,
 }
 
 /// The key of a row: its kind and its number within that kind.
@@ -130,6 +132,7 @@ fn read_state<E: EngineTypes>(
             RowKind::Entry => drop(disk.log.insert(row.1, decode_row(row, value)?)),
             RowKind::Applied => applied_state.applied = Some(decode_row(row, value)?),
             RowKind::Committed => disk.committed = Some(decode_row(row, value)?),
+            RowKind::Incarnation => disk.incarnation = Some(decode_row(row, value)?),
             RowKind::Vote => disk.vote = Some(decode_row(row, value)?),
         }
         Ok(())
@@ -158,6 +161,7 @@ pub fn write_changes<E: EngineTypes>(database: &Database, changes: Vec<StateChan
 /// Appends the row changes that implement `change`.
 fn push_row_changes<E: EngineTypes>(change: &StateChange<E>, rows: &mut Vec<row_database::RowChange>) {
     match change {
+        StateChange::Incarnation(incarnation) => rows.push(RowKey(RowKind::Incarnation, 0).set(incarnation)),
         StateChange::Vote(vote) => rows.push(RowKey(RowKind::Vote, 0).set(vote)),
         StateChange::Committed(Some(committed)) => rows.push(RowKey(RowKind::Committed, 0).set(committed)),
         StateChange::Committed(None) => rows.push(RowKey(RowKind::Committed, 0).remove_from()),
@@ -177,6 +181,7 @@ fn push_row_changes<E: EngineTypes>(change: &StateChange<E>, rows: &mut Vec<row_
                 membership: Some(applied_state.membership.clone()),
                 values: applied_state.store.values().iter().map(|(key, value)| (*key, Some(*value))).collect(),
                 sessions: applied_state.store.sessions().iter().map(|(id, session)| (*id, *session)).collect(),
+                expired_sessions: Vec::new(),
             };
             push_effects::<E>(&effects, rows);
         }
@@ -193,6 +198,7 @@ fn push_effects<E: EngineTypes>(effects: &ApplyEffects<E>, rows: &mut Vec<row_da
         value.as_ref().map_or_else(|| row.remove_through(row.1), |value| row.set(value))
     }));
     rows.extend(effects.sessions.iter().map(|(id, session)| RowKey(RowKind::Session, *id).set(session)));
+    rows.extend(effects.expired_sessions.iter().map(|id| RowKey(RowKind::Session, *id).remove_through(*id)));
     rows.extend(effects.membership.as_ref().map(|members| RowKey(RowKind::Membership, 0).set(members)));
     rows.extend(effects.last_applied.as_ref().map(|upto| RowKey(RowKind::Applied, 0).set(upto)));
 }

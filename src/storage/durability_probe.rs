@@ -9,7 +9,7 @@
 //! If the last commit reached the disk and nothing is unsynced, the probe reads the node's own database instead, which
 //! holds the same state and is much faster to read. However, a process reads its own writes from memory. Only a copy
 //! shows whether the next process would find the records that were appended after recovery. The first few probes of
-//! each process therefore always use a copy.
+//! each process, and of each compacted journal, therefore always use a copy.
 
 use super::disk_layout;
 use super::state_types::{AppliedState, DurableLog, EngineTypes, StateChange};
@@ -23,13 +23,15 @@ use std::sync::Mutex;
 /// The interval between probes of a disk that only receives new entries.
 const ROUTINE_PROBE_INTERVAL_NS: u64 = 1_000_000_000;
 
-/// The number of probes at the start of each process that always use a disk copy. The first runs before any write, and
+/// The number of probes at the start of each process or journal that use a disk copy. The first runs before any write, and
 /// the others check the first few writes.
 const INITIAL_COPY_PROBES: u32 = 3;
 
 /// The probe's state as of the previous commit.
 struct ProbeState {
-    /// The number of probes so far.
+    /// The generation of the journal, or `None` before the first commit.
+    generation: Option<u64>,
+    /// The number of probes of that generation so far.
     probes: u32,
     /// The time of the last probe.
     probed_at_ns: u64,
@@ -48,7 +50,13 @@ pub fn durability_probe<E: EngineTypes>(
 ) -> impl Fn(&Database, &[StateChange<E>]) -> Option<[EventKind; 2]> + Send + Sync + 'static {
     let (host, last) = (
         host.clone(),
-        Mutex::new(ProbeState { probes: 0, probed_at_ns: 0, was_routine: true, synced_operations: None }),
+        Mutex::new(ProbeState {
+            generation: None,
+            probes: 0,
+            probed_at_ns: 0,
+            was_routine: true,
+            synced_operations: None,
+        }),
     );
     move |database, changes| {
         let now_ns = host.now_ns();
@@ -57,6 +65,13 @@ pub fn durability_probe<E: EngineTypes>(
             .all(|change| matches!(change, StateChange::Append(_) | StateChange::Apply(_) | StateChange::Committed(_)));
         let can_use_live_database = {
             let mut last = lock(&last);
+            let generation = database.generation();
+            if last.generation.replace(generation).is_some_and(|previous| previous != generation) {
+                host.record(EventKind::JournalCompacted);
+                last.probes = 0;
+                last.was_routine = false;
+            }
+
             let settled = host.disk_operations_if_synced();
             let before = std::mem::replace(&mut last.synced_operations, settled);
             let was_routine = std::mem::replace(&mut last.was_routine, is_routine);

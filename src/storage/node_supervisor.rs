@@ -76,7 +76,8 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
         host.record(EventKind::Crash);
         // Leftover tasks still hold a disk handle and must no longer write through it.
         host.detach_disk();
-        host.sleep(RESTART_DELAY).await;
+        // As for any other restart, the delay is true time.
+        tokio::time::sleep(RESTART_DELAY).await;
         host.record(EventKind::Start);
     }
 }

@@ -3,6 +3,7 @@
 //! The representation is the same in memory and on disk, and for every consensus engine. Engine-specific types are
 //! defined by [`EngineTypes`].
 
+use super::bootstrap::Incarnation;
 use crate::kv::ClientSession;
 use crate::kv::{ApplyResult, KvStore};
 use schism_core::kv::{Command, Key, Value};
@@ -11,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::num::NonZeroUsize;
 
 /// The number of log entries between snapshots. It is small so that a run of a few seconds builds several snapshots and
 /// purges its log.
@@ -72,6 +74,8 @@ pub enum LogPayload<E: EngineTypes> {
 /// snapshot.
 #[derive(Debug)]
 pub struct DurableLog<E: EngineTypes> {
+    /// The incarnation of the node that owns this state, or `None` if the disk is new.
+    pub incarnation: Option<Incarnation>,
     /// The most recently saved vote. For Raft, this combines `votedFor` and `currentTerm`.
     pub vote: Option<E::Vote>,
     /// The highest position known to be committed.
@@ -87,7 +91,14 @@ pub struct DurableLog<E: EngineTypes> {
 // A derived impl would require `E: Default`.
 impl<E: EngineTypes> Default for DurableLog<E> {
     fn default() -> DurableLog<E> {
-        DurableLog { vote: None, committed: None, log: BTreeMap::new(), purged: None, snapshot: None }
+        DurableLog {
+            incarnation: None,
+            vote: None,
+            committed: None,
+            log: BTreeMap::new(),
+            purged: None,
+            snapshot: None,
+        }
     }
 }
 
@@ -126,14 +137,22 @@ impl<E: EngineTypes> Default for AppliedState<E> {
 }
 
 impl<E: EngineTypes> AppliedState<E> {
-    /// Applies one entry and records its changes in `effects`.
-    pub fn apply(&mut self, entry: E::Entry, effects: &mut ApplyEffects<E>) -> Option<ApplyResult> {
+    /// Applies one entry and records its changes in `effects`. See [`KvStore::apply`] for `max_sessions`.
+    pub fn apply(
+        &mut self,
+        entry: E::Entry,
+        max_sessions: NonZeroUsize,
+        effects: &mut ApplyEffects<E>,
+    ) -> Option<ApplyResult> {
         self.applied = Some(E::position(&entry));
         effects.last_applied = self.applied;
         match E::payload(entry) {
             LogPayload::Blank => None,
             LogPayload::Command(command) => {
-                let applied = self.store.apply(&command);
+                let oldest_session = self.store.oldest_session();
+                let applied = self.store.apply(&command, max_sessions);
+
+                effects.expired_sessions.extend(oldest_session.filter(|oldest| self.store.session(*oldest).is_none()));
                 let (key, session) = (command.op.key(), command.request_id.session);
                 effects.values.push((key, self.store.get(key)));
                 effects.sessions.extend(self.store.session(session).map(|last| (session, *last)));
@@ -176,6 +195,8 @@ impl<E: EngineTypes> StoredSnapshot<E> {
 /// A change to a node's durable state. Changes take effect in order, and one commit may hold many.
 #[derive(Debug, Clone)]
 pub enum StateChange<E: EngineTypes> {
+    /// The node chose its incarnation.
+    Incarnation(Incarnation),
     /// A new vote was saved.
     Vote(E::Vote),
     /// The committed position changed.
@@ -205,6 +226,8 @@ pub struct ApplyEffects<E: EngineTypes> {
     pub values: Vec<(Key, Option<Value>)>,
     /// Sessions that advanced, with their last commands.
     pub sessions: Vec<(u64, ClientSession)>,
+    /// Sessions that expired. They never advance again.
+    pub expired_sessions: Vec<u64>,
 }
 
 impl<E: EngineTypes> ApplyEffects<E> {
@@ -214,11 +237,18 @@ impl<E: EngineTypes> ApplyEffects<E> {
         self.membership = later.membership.or(self.membership.take());
         self.values.extend(later.values);
         self.sessions.extend(later.sessions);
+        self.expired_sessions.extend(later.expired_sessions);
     }
 }
 
 impl<E: EngineTypes> Default for ApplyEffects<E> {
     fn default() -> ApplyEffects<E> {
-        ApplyEffects { last_applied: None, membership: None, values: Vec::new(), sessions: Vec::new() }
+        ApplyEffects {
+            last_applied: None,
+            membership: None,
+            values: Vec::new(),
+            sessions: Vec::new(),
+            expired_sessions: Vec::new(),
+        }
     }
 }

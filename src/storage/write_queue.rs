@@ -118,7 +118,7 @@ impl<C: 'static> WriteQueue<C> {
             let probe_events = self.probe.as_ref().and_then(|probe| probe(&self.database, &changes));
             let written =
                 failed.map_or_else(|| (self.write)(&self.database, changes), |failed| Err(io::Error::other(failed)));
-            self.host.sleep(self.host.disk_latency()).await;
+            tokio::time::sleep(self.host.disk_latency()).await;
             // After a failure, another process may own the disk by now.
             let owns_disk = written.is_ok() && self.database.is_usable();
             probe_events.filter(|_| owns_disk).into_iter().flatten().for_each(|event| self.host.record(event));

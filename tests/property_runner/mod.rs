@@ -1,14 +1,18 @@
 //! Runs a property over generated cases, and reports a failure as a minimal run.
 
+pub(crate) mod machine_events;
+pub(crate) mod reconfiguration;
 pub(crate) mod situations;
 
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed, TestError, TestRunner, contextualize_config};
+use schism_core::fault::schedule::{Fault, FaultKind};
 use schism_core::report::recording_file;
 use schism_core::run::CompletedRun;
 use schism_viewer::{command_name, shell_quote};
+use situations::Coverage;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 
@@ -31,7 +35,12 @@ pub(crate) fn config(cases: u32) -> ProptestConfig {
     ProptestConfig { max_global_rejects: config.cases / 2 + 10, ..config }
 }
 
-/// Checks that the run of each case `holds`, and returns the number of conclusive runs that reached each situation.
+/// Returns a fault that is active during `period_ms`.
+pub(crate) fn timed_fault(period_ms: Range<u64>, kind: impl Into<FaultKind>) -> Fault {
+    Fault { at_ms: period_ms.start, for_ms: Some(period_ms.end - period_ms.start), when: None, kind: kind.into() }
+}
+
+/// Checks that the run of each case `holds`, and returns the situations that the conclusive runs reached.
 ///
 /// # Panics
 /// Panics with the minimal case if one fails, even if its run is inconclusive.
@@ -40,28 +49,32 @@ pub(crate) fn check_property<S: Strategy>(
     cases: S,
     run: impl Fn(&S::Value) -> CompletedRun,
     holds: impl Fn(&CompletedRun) -> bool,
-) -> BTreeMap<&'static str, u32> {
-    let (tried, first_failure, counts) = (Cell::new(0), Cell::new(None), RefCell::new(BTreeMap::new()));
+) -> Coverage {
+    let tried = Cell::new(0);
+    let first_failure = Cell::new(None);
+    let coverage = RefCell::new(Coverage::default());
+
     let result = TestRunner::new(config).run(&cases, |case| {
-        let (run, number) = (run(&case), tried.replace(tried.get() + 1) + 1);
+        let number = tried.get() + 1;
+        tried.set(number);
+
+        let run = run(&case);
         if !holds(&run) {
             first_failure.set(first_failure.get().or(Some(number)));
             return Err(TestCaseError::fail("the property does not hold"));
         }
         prop_assume!(run.outcome.is_conclusive(), "inconclusive");
-        for (situation, has_occurred) in situations::find(&run) {
-            *counts.borrow_mut().entry(situation).or_default() += u32::from(has_occurred);
-        }
+        coverage.borrow_mut().add(&run);
         Ok(())
     });
     match (result, first_failure.get()) {
-        (Ok(()), _) => println!("{} cases, of which these reached each situation: {:#?}", tried.get(), counts.borrow()),
+        (Ok(()), _) => println!("The property holds in all {} cases.", tried.get()),
         (Err(TestError::Fail(_, case)), Some(number)) => {
             panic!("{case:?}\ncase {number} {}", describe_failure(&run(&case)))
         }
         (Err(error), _) => panic!("{error}"),
     }
-    counts.into_inner()
+    coverage.into_inner()
 }
 
 /// Records `run`, which failed a test. Returns the failed checks, the run's minimal faults and

@@ -1,4 +1,4 @@
-//! The effects of faults, and the situations in which the rules of Raft matter. A test that never reached one would pass
+//! The effects of faults, and the situations in which the rules of Raft matter. A test that rarely reached one might pass
 //! even if the corresponding rule were missing.
 
 use schism_core::fault::active_faults::affected_links;
@@ -6,30 +6,185 @@ use schism_core::fault::message_chaos::MessageFaultKind;
 use schism_core::fault::schedule::FaultKind;
 use schism_core::run::CompletedRun;
 use schism_core::scenario::CoveragePoint;
-use schism_core::trace::{DropReason, EventKind, HostId, MessageKind, Role};
+use schism_core::systems::client_protocol::ClientReply;
+use schism_core::trace::{DropReason, EventKind, HostId, HostSet, MessageKind, Role};
 use std::collections::BTreeMap;
+use std::fmt;
+
+/// A situation, and whether it occurred in a run.
+pub(crate) struct Situation {
+    pub name: &'static str,
+    /// The percentage of the cases in which it must occur.
+    required_percent: f64,
+    pub has_occurred: bool,
+}
+
+impl Situation {
+    fn new(name: &'static str, required_percent: f64, has_occurred: bool) -> Situation {
+        Situation { name, required_percent, has_occurred }
+    }
+}
+
+/// The number of cases that reached each situation.
+#[derive(Default)]
+pub(crate) struct Coverage {
+    cases: u32,
+    rows: Vec<CoverageRow>,
+}
+
+struct CoverageRow {
+    name: &'static str,
+    required_percent: f64,
+    cases: u32,
+}
+
+impl Coverage {
+    pub(crate) fn add(&mut self, run: &CompletedRun) {
+        self.cases += 1;
+        for Situation { name, required_percent, has_occurred } in find(run) {
+            let cases = u32::from(has_occurred);
+            match self.rows.iter_mut().find(|row| row.name == name) {
+                Some(row) => row.cases += cases,
+                None => self.rows.push(CoverageRow { name, required_percent, cases }),
+            }
+        }
+    }
+
+    /// Returns the names of the situations that too few cases reached.
+    pub(crate) fn rare_situations(&self) -> Vec<&'static str> {
+        self.rows.iter().filter(|row| self.percent(row) < row.required_percent).map(|row| row.name).collect()
+    }
+
+    fn percent(&self, row: &CoverageRow) -> f64 {
+        100.0 * f64::from(row.cases) / f64::from(self.cases)
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let heading = format!("situation ({} conclusive cases)", self.cases);
+        writeln!(f, "{heading:<42}{:>6}{:>10}{:>10}", "cases", "share", "required")?;
+        for row in &self.rows {
+            writeln!(f, "{:<42}{:>6}{:>8.1} %{:>8.1} %", row.name, row.cases, self.percent(row), row.required_percent)?;
+        }
+        Ok(())
+    }
+}
 
 /// Returns every situation, and whether it occurred in `run`.
-pub(crate) fn find(run: &CompletedRun) -> Vec<(&'static str, bool)> {
-    let has_event = |is_wanted: &dyn Fn(EventKind) -> bool| run.trace.events.iter().any(|event| is_wanted(event.kind));
-    let has_drop = |cause| has_event(&|kind| matches!(kind, EventKind::Drop { reason, .. } if reason == cause));
-    let is_transfer = |kind| matches!(kind, EventKind::Deliver { class: MessageKind::Other, .. });
-    let is_delayed = run.message_faults.iter().any(|fault| fault.action == MessageFaultKind::Delay);
-    let mut situations = vec![
-        ("message_dropped_by_partition", has_drop(DropReason::Partition)),
-        ("message_lost", has_drop(DropReason::Loss)),
-        ("message_reordered", is_delayed && run.outcome.counters.messages_reordered > 0),
-        ("message_duplicated", run.outcome.counters.messages_duplicated > 0),
-        ("leadership_transfer_requested", has_event(&is_transfer)),
-        ("cluster_split_in_half", is_split_in_half(run)),
-        ("append_from_earlier_term", has_stale_delivery(run, MessageKind::AppendEntries)),
-        ("vote_request_from_earlier_term", has_stale_delivery(run, MessageKind::Vote)),
-        ("leader_elected_with_uncommitted_entries", has_leader_with_backlog(run)),
-    ];
-    // A node stops by itself only after a disk error, which few cases have.
-    let points = run.outcome.coverage.iter().filter(|(point, _)| **point != CoveragePoint::NodeStopped);
-    situations.extend(points.map(|(point, hits)| (point.name(), *hits > 0)));
+pub(crate) fn find(run: &CompletedRun) -> Vec<Situation> {
+    let mut situations = network_situations(run);
+    situations.extend(machine_situations(run));
+    situations.extend(protocol_situations(run));
     situations
+}
+
+fn network_situations(run: &CompletedRun) -> Vec<Situation> {
+    let has_drop = |cause| has_event(run, |kind| matches!(kind, EventKind::Drop { reason, .. } if reason == cause));
+    let has_partition = has_drop(DropReason::Partition);
+    let has_loss = has_drop(DropReason::Loss);
+    let has_delay = run.message_faults.iter().any(|fault| fault.action == MessageFaultKind::Delay);
+    let has_reordering = has_delay && run.outcome.counters.messages_reordered > 0;
+
+    vec![
+        Situation::new("message_dropped_by_partition", 80.0, has_partition),
+        Situation::new("message_lost", 40.0, has_loss),
+        Situation::new("message_reordered", 40.0, has_reordering),
+        Situation::new("partition_loss_and_reordering", 20.0, has_partition && has_loss && has_reordering),
+        Situation::new("message_duplicated", 25.0, run.outcome.counters.messages_duplicated > 0),
+        Situation::new("cluster_split_in_half", 0.2, is_split_in_half(run)),
+    ]
+}
+
+fn machine_situations(run: &CompletedRun) -> Vec<Situation> {
+    let has_exit = |reason| run.outcome.exits.iter().any(|exit| exit.contains(reason));
+    let all_nodes = run.plan.spec.topology.all_nodes();
+    let is_removal = |kind| match kind {
+        EventKind::Members { voters, joint, learners, .. } => voters.union(joint).union(learners) != all_nodes,
+        _ => false,
+    };
+    let wipes = run.trace.events.iter().filter(|event| event.kind == EventKind::Wipe);
+    let wiped: HostSet = wipes.map(|event| event.host).collect();
+    let is_election = |kind| matches!(kind, EventKind::Role { role: Role::Leader, .. });
+
+    vec![
+        Situation::new("node_removed", 20.0, has_event(run, is_removal)),
+        Situation::new("election_with_learner", 3.0, has_election_with_learner(run)),
+        Situation::new(
+            "node_with_new_disk_rejoined",
+            5.0,
+            follows_wipe(run, |kind| matches!(kind, EventKind::Commit { .. })),
+        ),
+        Situation::new("node_with_new_disk_elected", 0.2, follows_wipe(run, is_election)),
+        Situation::new("majority_of_disks_replaced", 0.2, wiped.is_majority_of(all_nodes)),
+        Situation::new("node_stopped_by_failed_disk", 3.0, has_exit("disk failure")),
+        Situation::new("node_stopped_by_full_disk", 0.2, has_exit("no storage space")),
+        Situation::new("node_refused_damaged_journal", 1.0, has_exit("is corrupt")),
+        Situation::new("journal_compacted", 40.0, has_event(run, |kind| kind == EventKind::JournalCompacted)),
+    ]
+}
+
+fn protocol_situations(run: &CompletedRun) -> Vec<Situation> {
+    let has_expiry =
+        run.attempts.iter().any(|attempt| matches!(attempt.reply, Some((ClientReply::SessionExpired { .. }, _))));
+    let mut situations = vec![
+        Situation::new("session_expired", 8.0, has_expiry),
+        Situation::new("leadership_transfer_requested", 5.0, has_event(run, is_transfer_request)),
+        Situation::new("append_from_earlier_term", 40.0, has_stale_delivery(run, MessageKind::AppendEntries)),
+        Situation::new("vote_request_from_earlier_term", 30.0, has_stale_delivery(run, MessageKind::Vote)),
+        Situation::new("leader_elected_with_uncommitted_entries", 30.0, has_leader_with_backlog(run)),
+    ];
+    for (point, hits) in &run.outcome.coverage {
+        situations.push(Situation::new(point.name(), required_percent(*point), *hits > 0));
+    }
+    situations
+}
+
+/// Returns the required share of a coverage point. Like the others, it is low enough for any seed to reach it.
+fn required_percent(point: CoveragePoint) -> f64 {
+    use CoveragePoint::*;
+    match point {
+        LeaderReplaced | TwoLeadersAtOnce | ResponseAfterTimeout => 50.0,
+        RequestToDeposedLeader | LeaderPartitionedMidCommit | SplitVote | EntriesTruncated | SnapshotInstalled => 30.0,
+        LeaderCrashed | MembersChanged => 20.0,
+        CrashWithRequestInFlight | NodeStopped | LearnerBySnapshot | JointConfigDuringPartition => 3.0,
+        LeaderPaused | ElectionDuringSnapshotInstall | PowerLostBeforeSync => 1.0,
+        ClockWrongOnLeader | PowerLostOnMajority => 0.2,
+    }
+}
+
+fn has_event(run: &CompletedRun, is_wanted: impl Fn(EventKind) -> bool) -> bool {
+    run.trace.events.iter().any(|event| is_wanted(event.kind))
+}
+
+/// Returns whether `kind` sends a leadership transfer. The only other request of its class is empty.
+fn is_transfer_request(kind: EventKind) -> bool {
+    matches!(kind, EventKind::Send { class: MessageKind::Other, payload, .. } if payload != schism_core::rng::hash_bytes(0, &[]))
+}
+
+/// Returns whether a node had a wanted event after its disk was wiped.
+fn follows_wipe(run: &CompletedRun, is_wanted: impl Fn(EventKind) -> bool) -> bool {
+    let mut wiped = HostSet::EMPTY;
+    run.trace.events.iter().any(|event| {
+        if event.kind == EventKind::Wipe {
+            wiped.insert(event.host);
+        }
+        wiped.contains(event.host) && is_wanted(event.kind)
+    })
+}
+
+/// Returns whether a node was elected while its configuration had a learner.
+fn has_election_with_learner(run: &CompletedRun) -> bool {
+    let mut nodes_with_learners = HostSet::EMPTY;
+    run.trace.events.iter().any(|event| {
+        match event.kind {
+            EventKind::Members { learners, .. } if learners.is_empty() => nodes_with_learners.remove(event.host),
+            EventKind::Members { .. } => nodes_with_learners.insert(event.host),
+            EventKind::Role { role: Role::Leader, .. } => return nodes_with_learners.contains(event.host),
+            _ => {}
+        }
+        false
+    })
 }
 
 /// Returns whether a partition left a node in contact with exactly half of the cluster, itself included.

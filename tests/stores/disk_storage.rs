@@ -45,7 +45,7 @@ faults = [{faults}]
 fn save_votes(device: &MemoryDevice, terms: std::ops::Range<u64>) {
     let database = disk_layout::open_database::<TypeConfig>(device.clone()).unwrap();
     for term in terms {
-        let vote = openraft::Vote::new(term, 3);
+        let vote = openraft::Vote::new(term, 3.into());
         disk_layout::write_changes::<TypeConfig>(
             &database,
             vec![RaftStateChange::Vote(vote), RaftStateChange::Truncate(0)],
@@ -66,7 +66,7 @@ fn storage_round_trips_through_reopened_device() {
         )
         .unwrap();
         let found = (disk.vote, disk.log.len(), machine.applied);
-        assert_eq!(found, (Some(openraft::Vote::new(last, 3)), 0, None));
+        assert_eq!(found, (Some(openraft::Vote::new(last, 3.into())), 0, None));
     }
     assert!(device.len().unwrap() < 200_000, "compaction should bound the size");
 }
@@ -91,23 +91,34 @@ fn foreign_data_is_rejected_and_left_unchanged() {
     }
 }
 
-/// A flipped bit in the middle of a journal is not a torn write, because later records were synced after it.
+/// This includes the last record, whose damage must not be mistaken for a torn write.
 #[test]
-fn corrupt_record_is_reported_and_torn_record_is_ignored() {
+fn damage_at_any_byte_is_reported_or_harmless() {
     let device = MemoryDevice::default();
     save_votes(&device, 0..9);
     let original = device.to_bytes();
     let end = original.iter().rposition(|byte| *byte != 0).unwrap();
-    let load_with_flipped_bit = |at: usize| {
+
+    let load_vote = |bytes| {
+        let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::new(bytes))?;
+        disk_layout::load_node_state::<TypeConfig>(&database).map(|(disk, _)| disk.vote)
+    };
+    let with_flipped_bit = |at: usize| {
         let mut bytes = original.clone();
         bytes[at] ^= 1;
-        disk_layout::open_database::<TypeConfig>(MemoryDevice::new(bytes))
-            .and_then(|database| disk_layout::load_node_state::<TypeConfig>(&database))
+        bytes
     };
-    let error = load_with_flipped_bit(1024 + (end - 1024) / 2).unwrap_err().to_string();
+
+    for at in 1..=end {
+        assert!(load_vote(original[..at].to_vec()).is_err(), "truncated at byte {at}");
+        if let Ok(vote) = load_vote(with_flipped_bit(at)) {
+            assert_eq!(vote, Some(openraft::Vote::new(8, 3.into())), "damaged at byte {at}");
+        }
+    }
+
+    let error = load_vote(with_flipped_bit(end - 100)).unwrap_err().to_string();
     assert!(error.contains("is corrupt") && error.contains("restore the node from a peer"), "{error}");
-    let (disk, _) = load_with_flipped_bit(end).unwrap();
-    assert_eq!(disk.vote, Some(openraft::Vote::new(7, 3)), "the last write should be treated as torn");
+    assert!(load_vote(with_flipped_bit(end)).is_ok(), "a commit record may be torn");
 }
 
 /// A cluster that notes whether any node starts from a journal that ends in a torn record.
@@ -155,15 +166,15 @@ fn every_fault_scenario_tears_a_record() {
 /// A run passes only if a write has failed. The node stops unless compaction has made room for that write.
 #[test]
 fn full_disk_stops_a_node_unless_compaction_frees_space() {
-    let crashes = |at_ms| {
+    let stops = |at_ms| {
         let mut scenario = load("every-fault").unwrap().prefer_fast();
         let kind = FullDisk { target: "n2".into() }.into();
         (scenario.nemesis, scenario.faults) = (None, vec![Fault { at_ms, for_ms: Some(2000), kind, when: None }]);
         let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
-        run.outcome.counters.crashes
+        run.outcome.exits.len()
     };
     // Until its first compaction, the journal has no obsolete data in front of it.
-    assert!(crashes(2000) > 0);
-    assert_eq!(crashes(11_000), 0);
+    assert!(stops(2000) > 0);
+    assert_eq!(stops(11_000), 0);
 }

@@ -1,14 +1,14 @@
 //! Tests of the Raft store: openraft's storage test suites, and the parts of the protocol that the store must enable.
 
 use crate::disk_storage::simulate_single_node;
+use crate::{run_expecting, scenario_with};
 use openraft::entry::RaftEntry;
 use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
 use openraft::{Membership, StorageError};
 use schism_core::disk::block_device::MemoryDevice;
 use schism_core::host::{current_host, lock};
 use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
-use schism_core::run::{CompletedRun, RunOptions, System, Verdict, run};
-use schism_core::scenario::Scenario;
+use schism_core::run::{CompletedRun, System, Verdict};
 use schism_core::systems::client_protocol::ClientReply;
 use schism_core::trace::{Event, EventKind, HostId, MessageKind, Role};
 use schism_kv::kv::ApplyResult;
@@ -42,11 +42,11 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
 
     /// A put, a compare-and-set by another client, and a retry of the put.
     fn entries(&self) -> Vec<Entry> {
-        let log_id = |index| openraft::testing::log_id::<TypeConfig>(1, 1, index);
+        let log_id = |index| openraft::testing::log_id::<TypeConfig>(1, 1.into(), index);
         let command = |session, op| Command { request_id: RequestId { session, sequence: 1 }, op };
         let put = command(1, Op::Put { key: Key(0), value: 1 });
         vec![
-            Entry::new_membership(log_id(0), Membership::new_with_defaults(vec![[1].into()], [])),
+            Entry::new_membership(log_id(0), Membership::new_with_defaults(vec![[1.into()].into()], [])),
             Entry::new_blank(log_id(1)),
             Entry::new_normal(log_id(2), put),
             Entry::new_normal(log_id(3), command(2, Op::Cas { key: Key(0), expected: Some(1), new: 2 })),
@@ -85,24 +85,9 @@ fn storage_passes_the_test_suites_of_openraft() {
     }
 }
 
-/// Runs three nodes under one fault at 2 s, and asserts that the run passes. n1 is the first leader, and a follower's timer
-/// expires after 900 to 1200 ms.
+/// Runs three nodes under one fault at 2 s, and asserts that the run passes.
 fn run_under(system: System, fault: &str) -> CompletedRun {
-    let text = format!(
-        r#"version = 1
-        name = "one-fault"
-        title = "One fault"
-        required_leader = "n1"
-        snapshot_entries = 10
-        sites = [{{ name = "here", nodes = 3, clients = 3 }}]
-        latency = {{ local_ms = 5 }}
-        timing = {{ tick_ms = 5, duration_ms = 6000, heartbeat_ms = 100, election_min_ms = 300, election_max_ms = 600 }}
-        workload = {{ operations = 150, start_ms = 200, keys = 3 }}
-        faults = [{{ at_ms = 2000, {fault} }}]"#
-    );
-    let run = run(&Scenario::parse("one-fault", &text).unwrap(), system, 0, &RunOptions::default()).unwrap();
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
-    run
+    run_expecting(Verdict::Pass, &scenario_with(3, &format!("{{ at_ms = 2000, {fault} }}")), system)
 }
 
 /// Returns the events of [`run_under`] from the fault onwards.
@@ -189,4 +174,35 @@ fn entry_is_recorded_as_durable_only_when_it_is_flushed() {
     let (entry, at_follower_ns) = appends(2).nth(5).unwrap();
     let (_, at_leader_ns) = appends(1).find(|(at, _)| *at == entry).unwrap();
     assert!(at_leader_ns > at_follower_ns + 150_000_000, "the leader should replicate while it writes");
+}
+
+/// The leader builds a newer snapshot several times while n3 installs the first.
+#[test]
+fn snapshot_that_takes_longer_than_an_election_timeout_is_acknowledged() {
+    let faults = r#"
+        { fault = "crash", target = "n3", at_ms = 500, for_ms = 1500 },
+        { fault = "slow_disk", target = "n3", extra_ms = 1000, at_ms = 2000, for_ms = 4000 },"#;
+    let mut scenario = scenario_with(3, faults);
+    scenario.snapshot_entries = Some(2);
+    scenario.retained_entries = Some(0);
+    let events = run_expecting(Verdict::Pass, &scenario, RAFT).trace.events;
+
+    let first_delivery_ms = |wanted| {
+        let is_wanted = |event: &&Event| matches!(event.kind, EventKind::Deliver { class, .. } if class == wanted);
+        events.iter().find(is_wanted).unwrap().t_ns / 1_000_000
+    };
+    let duration_ms =
+        first_delivery_ms(MessageKind::InstallSnapshotReply) - first_delivery_ms(MessageKind::InstallSnapshot);
+    assert!((1000..2500).contains(&duration_ms), "{duration_ms}");
+}
+
+#[test]
+fn client_opens_a_new_session_when_its_session_has_expired() {
+    let mut scenario = scenario_with(3, "");
+    scenario.max_sessions = std::num::NonZeroUsize::new(2);
+    let run = run_expecting(Verdict::Pass, &scenario, RAFT);
+
+    let mut replies = run.attempts.iter().filter_map(|attempt| attempt.reply);
+    assert!(replies.any(|(reply, _)| matches!(reply, ClientReply::SessionExpired { .. })));
+    assert_eq!(run.outcome.unknown, 0, "the refusal of a first attempt is definite");
 }

@@ -7,7 +7,7 @@
 
 use super::{Certificate, CheckName, Violation, format_seconds, members_at};
 use crate::history::History;
-use schism_trace::{EventKind, HostId, Trace};
+use schism_trace::{EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
 
 /// Parameters of the catch-up check.
@@ -19,6 +19,8 @@ pub struct CatchUpParams {
     pub limit_ns: u64,
     /// Whether the property is required, which is the case if every fault ends.
     pub required: bool,
+    /// The nodes that rightly refuse to run.
+    pub excused: HostSet,
 }
 
 /// Returns a violation if a member is still behind after the time limit.
@@ -29,7 +31,8 @@ pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option
     let until_ns = from_ns + params.limit_ns;
     let committed = ReplicationProgress::at(trace, from_ns).committed?;
     let ReplicationProgress { applied, .. } = ReplicationProgress::at(trace, until_ns);
-    let node = members_at(trace, until_ns).find(|node| applied.get(node).is_none_or(|at| *at < committed))?;
+    let mut members = members_at(trace, until_ns).filter(|node| !params.excused.contains(*node));
+    let node = members.find(|node| applied.get(node).is_none_or(|at| *at < committed))?;
     let progress = applied.get(&node).map_or("nothing".to_owned(), |at| format!("index {at}"));
     let explanation = format!(
         "{node} did not catch up: it had applied {progress} at {}, although index {committed} was committed by \
@@ -96,7 +99,8 @@ mod tests {
     use schism_trace::kv::{Key, Op};
     use schism_trace::{Event, HostSet, LogPosition};
 
-    const PARAMS: CatchUpParams = CatchUpParams { last_fault_end_ns: 100, limit_ns: 50, required: true };
+    const PARAMS: CatchUpParams =
+        CatchUpParams { last_fault_end_ns: 100, limit_ns: 50, required: true, excused: HostSet::EMPTY };
 
     /// The start time that marks an operation as never completing.
     const NEVER_ENDS_NS: u64 = 101;

@@ -172,6 +172,9 @@ pub enum CheckName {
     FaultCoverage,
     /// A node responds to the same events in the same way.
     Determinism,
+    /// Each node uses the latest configuration in its log, and a leader changes it only in safe steps (Raft
+    /// dissertation, chapter 4).
+    Membership,
 }
 
 /// Formats simulated nanoseconds as seconds, for example `1.250 s`.

@@ -9,8 +9,8 @@
 
 use super::{Certificate, CheckName, Violation, replica_convergence};
 use crate::history::History;
-use schism_trace::Trace;
 use schism_trace::kv::Op;
+use schism_trace::{HostSet, Trace};
 use std::collections::BTreeMap;
 
 /// Parameters of the liveness check.
@@ -27,6 +27,8 @@ pub struct LivenessParams {
     /// Whether a fault never ends. The replicas may then differ, and `history` should have only the clients that can
     /// reach a connected majority.
     pub has_permanent_fault: bool,
+    /// The nodes that rightly refuse to run. Their states are not compared.
+    pub excused: HostSet,
 }
 
 /// The result of the liveness check.
@@ -87,7 +89,7 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     let since_s = params.last_fault_end_ns as f64 / 1e9;
     let (diverged, circumstances) = match params.has_permanent_fault {
         true => (None, "they could reach a connected majority from"),
-        false => (replica_convergence::check(trace), "the last scheduled fault had ended by"),
+        false => (replica_convergence::check(trace, params.excused), "the last scheduled fault had ended by"),
     };
     let explanation = match (unserved.first(), inactive, &diverged) {
         (Some(client), _, _) => Some(format!(
@@ -123,8 +125,14 @@ mod tests {
     use schism_trace::kv::{Key, RequestId, Response};
     use schism_trace::{Event, EventKind, HostId};
 
-    const PARAMS: LivenessParams =
-        LivenessParams { last_fault_end_ns: 100, limit_ns: 50, clients: 2, required: true, has_permanent_fault: false };
+    const PARAMS: LivenessParams = LivenessParams {
+        last_fault_end_ns: 100,
+        limit_ns: 50,
+        clients: 2,
+        required: true,
+        has_permanent_fault: false,
+        excused: HostSet::EMPTY,
+    };
 
     /// Creates a put of `client` if `write` is set, and a get otherwise.
     fn operation(client: u32, write: bool, start_ns: u64, end_ns: u64, acked: bool) -> Operation {

@@ -7,22 +7,24 @@
 //! required to converge.
 
 use super::{Certificate, CheckName, Violation, members_at};
-use schism_trace::{EventKind, HostId, MessageKind, Trace};
+use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
 
-/// Returns a violation if a node's final state is missing or differs from that of another node.
-pub fn check(trace: &Trace) -> Option<Violation> {
+/// Returns a violation if a node's final state is missing or differs from that of another node. The `excused` nodes
+/// are not compared.
+pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
     let mut states: BTreeMap<HostId, u64> = BTreeMap::new();
     for event in &trace.events {
         if let EventKind::Final { state } = event.kind {
             states.insert(event.host, state);
         }
     }
-    let required: Vec<HostId> = if has_stale_membership_request(trace) {
+    let mut required: Vec<HostId> = if has_stale_membership_request(trace) {
         members_at(trace, u64::MAX).collect()
     } else {
         trace.node_ids().collect()
     };
+    required.retain(|node| !excused.contains(*node));
     let first = *required.first().filter(|_| !states.is_empty())?;
     let (explanation, nodes) = match required.iter().copied().find(|node| !states.contains_key(node)) {
         Some(unresponsive) => (format!("{unresponsive} could not be read at the end of the run"), vec![unresponsive]),
@@ -50,11 +52,11 @@ fn has_stale_membership_request(trace: &Trace) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_trace::{HostSet, LogPosition, MessageId};
+    use schism_trace::{LogPosition, MessageId};
 
     fn certificate(states: &[(u16, u64)]) -> Option<Certificate> {
         let trace = crate::test_trace(3, states.iter().map(|&(host, state)| (1, host, EventKind::Final { state })));
-        check(&trace).map(|violation| violation.certificate)
+        check(&trace, HostSet::EMPTY).map(|violation| violation.certificate)
     }
 
     #[test]
@@ -72,7 +74,7 @@ mod tests {
                 (1, EventKind::Deliver { from: HostId(4), message, class: MessageKind::Members })
             });
             let steps = deliveries.into_iter().chain([(1, members)]).chain(finals);
-            check(&crate::test_trace(3, steps.map(|(host, kind)| (1, host, kind)))).is_some()
+            check(&crate::test_trace(3, steps.map(|(host, kind)| (1, host, kind))), HostSet::EMPTY).is_some()
         };
         assert!(is_violated([1, 2]), "the removal was not caused by a stale request");
         assert!(!is_violated([2, 1]) && !is_violated([1, 1]));

@@ -228,7 +228,8 @@ impl SimFile {
         let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else { return false };
         let at = scale_below(random, last as u64 + 1);
         match truncates {
-            true => self.set_length(at, CrashModel::Ext4, 0),
+            // An empty file could not be told from a new disk.
+            true => self.set_length(at.max(1).min(last as u64), CrashModel::Ext4, 0),
             false => self.write(at, &[bytes[at as usize] ^ 1 << (random % 8)], 0),
         }
         self.sync();

@@ -1,7 +1,7 @@
 //! Records the log operations of a Raft node as trace events, which the Raft invariant checks consume.
 
 use crate::storage_contract::{ContractChecker, ObservedVote};
-use crate::trace_ids::host_id;
+use crate::trace_ids::{HostedNodeId, host_id};
 use schism_sim::host::{Host, lock};
 use schism_trace::kv::RequestId;
 use schism_trace::{EventKind, HostSet, KeyScope, LogPosition, Role};
@@ -99,13 +99,13 @@ impl LogObserver {
 
     /// Records the membership that the entry at `at` puts into effect. `configs` holds one set of voters, or the old
     /// and new ones during joint consensus. openraft 0.10 adds a further set for each change that starts in the meantime.
-    pub(crate) fn on_membership_appended(
+    pub(crate) fn on_membership_appended<N: HostedNodeId>(
         &self,
         at: LogPosition,
-        configs: &[BTreeSet<u64>],
-        learners: impl Iterator<Item = u64>,
+        configs: &[BTreeSet<N>],
+        learners: impl Iterator<Item = N>,
     ) {
-        let set = |nodes: &BTreeSet<u64>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
+        let set = |nodes: &BTreeSet<N>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
         let learners = learners.map(host_id).collect();
         let record = |voters, joint| self.host.record(EventKind::Members { at, voters, joint, learners });
         match configs {

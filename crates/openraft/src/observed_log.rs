@@ -1,6 +1,7 @@
 //! A log storage wrapper that records calls in the trace.
 
 use crate::flush_callback::flush_callback;
+use crate::flush_delay::DelayedFlushes;
 use crate::log_observer::{AppendedEntry, LogObserver};
 use crate::storage_contract::ObservedVote;
 use crate::trace_ids::{SupportedTypeConfig, entry_position, host_id, log_position, optional_position};
@@ -26,6 +27,7 @@ pub struct ObservedLog<C: SupportedTypeConfig, L> {
     observer: LogObserver,
     /// The host whose disk faults apply to writes, or `None` if the inner storage is already subject to those faults.
     disk: Option<Host>,
+    delayed_flushes: DelayedFlushes,
     has_started: bool,
     request_id_of: fn(&C::Entry) -> Option<RequestId>,
 }
@@ -34,10 +36,17 @@ impl<C: SupportedTypeConfig, L> ObservedLog<C, L> {
     /// Wraps `inner` and records the log operations of the node on `host`.
     ///
     /// Every write is subject to the host's disk faults: it is delayed if the disk is slow, and fails if the disk is
-    /// full or faulty.
+    /// full or faulty. For `append`, only the flush callback is delayed.
     pub fn new(inner: L, host: Host) -> Self {
         let observer = LogObserver::new(host.clone());
-        ObservedLog { inner, observer, disk: Some(host), has_started: false, request_id_of: |_| None }
+        ObservedLog {
+            inner,
+            observer,
+            disk: Some(host),
+            delayed_flushes: DelayedFlushes::default(),
+            has_started: false,
+            request_id_of: |_| None,
+        }
     }
 
     /// Disables disk faults in this wrapper. Use this for a log stored on [`Host::disk`], which is already subject to
@@ -51,15 +60,15 @@ impl<C: SupportedTypeConfig, L> ObservedLog<C, L> {
         ObservedLog { request_id_of, ..self }
     }
 
-    async fn apply_disk_faults(&self, writes: usize) -> io::Result<()> {
+    async fn apply_disk_faults(&self) -> io::Result<()> {
         match &self.disk {
-            Some(host) => host.disk_operation(writes as u32).await,
+            Some(host) => host.disk_operation(1).await,
             None => Ok(()),
         }
     }
 }
 
-fn convert_vote<C: SupportedTypeConfig>(vote: &VoteOf<C>) -> ObservedVote {
+pub(crate) fn convert_vote<C: SupportedTypeConfig>(vote: &VoteOf<C>) -> ObservedVote {
     let leader = vote.leader_id();
     ObservedVote { term: leader.term, candidate: host_id(leader.node_id), committed: vote.is_committed() }
 }
@@ -115,12 +124,20 @@ where
     async fn get_log_reader(&mut self) -> Self::LogReader {
         let inner = self.inner.get_log_reader().await;
         let (observer, disk) = (self.observer.clone(), self.disk.clone());
-        ObservedLog { inner, observer, disk, has_started: true, request_id_of: self.request_id_of }
+        ObservedLog {
+            inner,
+            observer,
+            disk,
+            delayed_flushes: self.delayed_flushes.clone(),
+            has_started: true,
+            request_id_of: self.request_id_of,
+        }
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<C>) -> io::Result<()> {
-        self.apply_disk_faults(1).await?;
+        self.apply_disk_faults().await?;
         self.inner.save_vote(vote).await?;
+        self.delayed_flushes.drain::<C>().await;
         self.observer.on_vote_saved(convert_vote::<C>(vote));
         Ok(())
     }
@@ -144,7 +161,10 @@ where
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<C::Entry> = entries.into_iter().collect();
-        self.apply_disk_faults(entries.len()).await?;
+        if let Some(host) = &self.disk {
+            host.complete_disk_operation(entries.len() as u32)?;
+        }
+
         let append = self.observer.on_append(entries.iter().map(|entry| AppendedEntry {
             at: entry_position::<C>(entry),
             payload: hash(entry),
@@ -157,25 +177,30 @@ where
                 self.observer.on_membership_appended(entry_position::<C>(entry), voters, learners);
             }
         }
+
         let observer = self.observer.clone();
+        let delayed_flushes = self.delayed_flushes.clone();
+        let delay = self.disk.as_ref().map(Host::disk_delay).unwrap_or_default();
         let callback = flush_callback(move |result| {
-            if result.is_ok() {
-                observer.on_flushed(append);
-            }
-            callback.io_completed(result);
+            delayed_flushes.push::<C>(delay, move || {
+                if result.is_ok() {
+                    observer.on_flushed(append);
+                }
+                callback.io_completed(result);
+            });
         });
         self.inner.append(entries, callback).await
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<C>>) -> io::Result<()> {
-        self.apply_disk_faults(1).await?;
+        self.apply_disk_faults().await?;
         // Record this first, because the truncation may be durable even if the call never returns.
         self.observer.on_truncated(last.map_or(0, |last| last.index + 1));
         self.inner.truncate_after(last).await
     }
 
     async fn purge(&mut self, upto: LogIdOf<C>) -> io::Result<()> {
-        self.apply_disk_faults(1).await?;
+        self.apply_disk_faults().await?;
         self.observer.on_purged(log_position(&upto));
         self.inner.purge(upto).await
     }

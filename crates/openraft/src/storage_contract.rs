@@ -117,6 +117,11 @@ fn vote_position(vote: ObservedVote) -> LogPosition {
 }
 
 impl ExpectedStorage {
+    /// Returns the last vote that was saved.
+    pub(crate) fn vote(&self) -> Option<ObservedVote> {
+        self.vote
+    }
+
     pub(crate) fn record_vote(&mut self, vote: ObservedVote) {
         self.vote = Some(vote);
     }

@@ -7,27 +7,43 @@ use openraft::{LogId, Membership, RaftTypeConfig};
 use schism_trace::postcard_encoding::hash;
 use schism_trace::{HostId, LogPosition};
 
-/// An openraft type configuration that the wrappers support: `NodeId`, `Term`, `LeaderId` and `Membership` are the
-/// defaults of `declare_raft_types!`.
+/// A Raft node ID that belongs to a host. IDs of different hosts must have the same order as those hosts.
+pub trait HostedNodeId: openraft::NodeId + Copy {
+    /// Returns the host on which the node runs.
+    fn host(self) -> HostId;
+}
+
+/// Node 1 runs on `n1`.
+impl HostedNodeId for u64 {
+    fn host(self) -> HostId {
+        HostId(self as u16)
+    }
+}
+
+/// An openraft type configuration that the wrappers support: `NodeId` is a [`HostedNodeId`], and `Term`, `LeaderId` and
+/// `Membership` are the defaults of `declare_raft_types!`.
 pub trait SupportedTypeConfig:
-    RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>, Membership = Majorities<Self>>
+    RaftTypeConfig<NodeId: HostedNodeId, Term = u64, LeaderId = OrderedLeaderId<Self>, Membership = Majorities<Self>>
 {
 }
 
 impl<C> SupportedTypeConfig for C where
-    C: RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>, Membership = Majorities<C>>
+    C: RaftTypeConfig<NodeId: HostedNodeId, Term = u64, LeaderId = OrderedLeaderId<C>, Membership = Majorities<C>>
 {
 }
 
+/// The leader ID that is ordered by term and then by node, as the checks assume.
+type OrderedLeaderId<C> = LeaderId<u64, <C as RaftTypeConfig>::NodeId>;
+
 /// The membership whose quorums are majorities, as the checks assume.
-type Majorities<C> = Membership<u64, <C as RaftTypeConfig>::Node>;
+type Majorities<C> = Membership<<C as RaftTypeConfig>::NodeId, <C as RaftTypeConfig>::Node>;
 
 /// The position of the entry that defined a membership, and the hash of its encoding.
 pub(crate) type MembershipId = (LogPosition, u64);
 
-/// Converts a Raft node ID to a host ID. Node 1 is `n1`.
-pub fn host_id(node: u64) -> HostId {
-    HostId(node as u16)
+/// Converts a Raft node ID to a host ID.
+pub fn host_id(node: impl HostedNodeId) -> HostId {
+    node.host()
 }
 
 /// Converts a host ID to a Raft node ID.
@@ -36,7 +52,7 @@ pub fn node_id(host: HostId) -> u64 {
 }
 
 /// Converts an openraft log ID to a trace position.
-pub fn log_position(log_id: &LogId<LeaderId<u64, u64>>) -> LogPosition {
+pub fn log_position(log_id: &LogId<LeaderId<u64, impl HostedNodeId>>) -> LogPosition {
     LogPosition { term: log_id.leader_id.term, leader: host_id(log_id.leader_id.node_id), index: log_id.index }
 }
 

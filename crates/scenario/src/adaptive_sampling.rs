@@ -315,7 +315,7 @@ impl AdaptiveSampler<'_> {
             return self.scenario.faults.push(timed_fault(at_ms, for_ms, Wipe { target: node }));
         }
         let for_ms = sampler.uniform_between(window_ms / 8, window_ms / 3);
-        self.scenario.faults.push(timed_fault(at_ms, for_ms, Membership { voters: nodes }));
+        self.scenario.faults.push(timed_fault(at_ms, for_ms, Membership::from_voters(nodes)));
         // A node fails during the removal or during the addition.
         let kinds = profile.outage_kinds();
         if !kinds.is_empty() && sampler.one_in(2) {

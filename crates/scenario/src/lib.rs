@@ -55,6 +55,7 @@ use schism_trace::digest::Digest;
 use schism_trace::kv::{Key, Op};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 
 /// The version of the file format that this build reads and writes.
 pub const FORMAT_VERSION: u32 = 1;
@@ -118,6 +119,17 @@ pub struct Scenario {
     /// Whether the systems built on openraft hold a pre-vote before an election. `None` means that they do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_vote: Option<bool>,
+    /// The number of client sessions that the systems built on openraft keep. `None` uses their default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_sessions: Option<NonZeroUsize>,
+    /// The number of obsolete bytes that the systems built on openraft always leave in a journal before they compact
+    /// it. `None` uses their default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journal_slack_bytes: Option<u32>,
+    /// The starts at which the operator tells the nodes of a built-in Raft system to found the cluster. `None` means
+    /// only the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bootstrap: Option<BootstrapPolicy>,
     /// The storage quota of each node of an external program, in bytes of keys and values. `None` means unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<u64>,
@@ -144,6 +156,17 @@ pub struct Scenario {
     /// The materialized run, if the file contains one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explicit: Option<ExplicitRun>,
+}
+
+/// The starts at which an operator tells a node that it is a founding member of the cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BootstrapPolicy {
+    /// Only the first start.
+    #[default]
+    FirstStart,
+    /// Every start. This is a mistake, because nodes with new disks then found a second cluster.
+    EveryStart,
 }
 
 /// A data centre, with its nodes and clients.

@@ -414,7 +414,8 @@ fn validate_workload(scenario: &Scenario) -> ValidationResult {
 
 fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) -> ValidationResult {
     let field_path = |field| path!["nemesis", field];
-    if nemesis.faults > 1000 || nemesis.faults == 0 && nemesis.patterns.is_empty() {
+    let generates_nothing = nemesis.faults == 0 && nemesis.patterns.is_empty() && nemesis.failover_ms == 0;
+    if nemesis.faults > 1000 || generates_nothing {
         let problem = format!("number of faults ({}) is out of range", nemesis.faults);
         return invalid(field_path("faults"), problem, "allowed: 1 to 1000; omit `[nemesis]` to generate no faults");
     }

@@ -87,7 +87,9 @@ impl Members {
     /// most one node is ever in doubt. With `adds_first`, a node starts only once it has been added.
     pub(crate) async fn reconfigure(&self, request: ReconfigureRequest<'_>, adds_first: bool) -> ReconfigureResult {
         let nodes = ClusterLayout::from_host(request.client).nodes();
-        let (ReconfigureRequest { client, node, voters, .. }, sim_state) = (request, request.client.sim_state());
+        let ReconfigureRequest { client, node, change, .. } = request;
+        let voters = change.members.voters;
+        let sim_state = client.sim_state();
         loop {
             let absent = self.absent.borrow().clone();
             let find = |wanted: &dyn Fn(HostId, Option<Absence>) -> bool| {

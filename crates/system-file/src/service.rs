@@ -246,6 +246,11 @@ impl Service for SystemFile {
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        // A system file has no command that adds a learner.
+        if !request.change.members.learners.is_empty() {
+            return None;
+        }
+
         let adds_first = self.spec.commands.get(ADD_MEMBER)?.before_start;
         Some(Box::pin(self.run_state(request.client).members.reconfigure(request, adds_first)))
     }

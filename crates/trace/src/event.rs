@@ -549,4 +549,17 @@ pub enum EventKind {
         /// Whether the command reported success.
         succeeded: bool,
     },
+    /// The configuration that a Raft node has in memory, and by which it counts votes and replicas.
+    EffectiveMembers {
+        /// The last entry of the log in the node's memory.
+        last: LogPosition,
+        /// The index of the configuration's entry.
+        index: u64,
+        /// The voters, including those of every part of a joint configuration.
+        voters: HostSet,
+    },
+    /// A running node started to use other voters, with or without joint consensus.
+    VotersChanged,
+    /// The node rewrote its journal without the obsolete records.
+    JournalCompacted,
 }

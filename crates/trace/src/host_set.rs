@@ -18,6 +18,21 @@ impl HostSet {
         HostSet(1 << host.index())
     }
 
+    /// Adds `host` to the set.
+    pub fn insert(&mut self, host: HostId) {
+        *self = self.union(HostSet::singleton(host));
+    }
+
+    /// Removes `host` from the set.
+    pub fn remove(&mut self, host: HostId) {
+        *self = self.difference(HostSet::singleton(host));
+    }
+
+    /// Returns whether the set contains more than half of `voters`.
+    pub fn is_majority_of(self, voters: HostSet) -> bool {
+        self.intersection(voters).len() * 2 > voters.len()
+    }
+
     /// Returns whether the set contains `host`.
     pub fn contains(self, host: HostId) -> bool {
         self.0 >> host.index() & 1 == 1

@@ -16,13 +16,14 @@ use openraft::{Config, OptionalSend, Raft, RaftNetworkFactory, RaftNetworkV2, Re
 use openraft_application::{Disk, Put, Snapshot, Store, TypeConfig, Values};
 use schism::net::{TcpListener, TcpStream};
 use schism::prelude::*;
-use schism_openraft::{ObservedLog, ObservedStateMachine, node_id};
+use schism_openraft::{ObservedLog, ObservedStateMachine, node_id, observe_node};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, from_value, to_value};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
@@ -138,6 +139,8 @@ async fn get(raft: &Node, store: &Store, key: u32) -> Reply {
 #[derive(Default)]
 struct RaftCluster {
     disks: Mutex<BTreeMap<u64, Disk>>,
+    /// Whether the operator has founded the cluster. An empty disk does not show that, because it may be a replacement.
+    is_founded: AtomicBool,
     reports_before_flush: bool,
 }
 
@@ -163,11 +166,15 @@ impl Service for RaftCluster {
         let log = ObservedLog::new(store.clone(), host.clone());
         let machine = ObservedStateMachine::new(store.clone(), host.clone());
         let raft = Raft::new(id, Arc::new(config), Network, log, machine).await.unwrap();
-        if id == 1 {
+        host.spawn(observe_node(&raft, host.clone()));
+
+        if id == 1 && !self.is_founded.load(Ordering::Relaxed) {
             let members: BTreeMap<u64, ()> = (1..=host.nodes().len() as u64).map(|id| (id, ())).collect();
-            // This fails, as expected, if the cluster is already initialized.
+            // This fails if an earlier process crashed after it had initialized the cluster.
             let _ = raft.initialize(members).await;
+            self.is_founded.store(raft.is_initialized().await == Ok(true), Ordering::Relaxed);
         }
+
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
         while let Ok((stream, _)) = listener.accept().await {
             let (raft, store) = (raft.clone(), store.clone());
@@ -196,6 +203,12 @@ impl Service for RaftCluster {
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5)]
 fn every_invariant_holds() -> RaftCluster {
+    RaftCluster::default()
+}
+
+/// The store flushes in the background, so one slow disk must not keep it from serving most requests.
+#[schism::test(scenario = "sims/slow-leader-disk.toml", seeds = 2)]
+fn leader_with_a_slow_disk_keeps_serving() -> RaftCluster {
     RaftCluster::default()
 }
 

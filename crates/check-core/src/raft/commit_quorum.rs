@@ -18,6 +18,7 @@
 
 mod quorum_overlap;
 
+use super::replicas::ReplicaState;
 use super::{ClusterState, LeaderId, Property, current_term_commit, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
@@ -49,9 +50,18 @@ pub(crate) struct CommitQuorum {
     committable: BTreeMap<HostId, LogPosition>,
     /// The nodes that have not recorded a vote since they started. They may have synced one just before a crash.
     unknown_votes: HostSet,
+    /// The last state of each disk that was wiped. A response that its node had sent by then still counts.
+    wiped: Vec<(HostId, ReplicaState)>,
 }
 
 impl CommitQuorum {
+    /// Returns the nodes whose disk satisfies `condition`, or did so before it was wiped.
+    fn nodes_where(&self, cluster: &ClusterState, condition: impl Fn(&ReplicaState) -> bool) -> HostSet {
+        let current = self.hosts.iter().map(|host| (host, cluster.node(host)));
+        let wiped = self.wiped.iter().map(|(host, replica)| (*host, replica));
+        current.chain(wiped).filter(|(_, replica)| condition(replica)).map(|(host, _)| host).collect()
+    }
+
     /// Returns the newest configuration in the log or snapshot of `host`, and its index.
     fn active_configuration(&self, host: HostId, cluster: &ClusterState) -> Option<(u64, &Configuration)> {
         let node = cluster.node(host);
@@ -73,7 +83,7 @@ impl CommitQuorum {
     /// majority, if there is one.
     fn missing_quorum(&self, host: HostId, at: LogPosition, cluster: &ClusterState) -> Option<(HostSet, HostSet)> {
         let (_, Configuration { voters, .. }) = self.active_configuration(host, cluster)?;
-        let holders: HostSet = self.hosts.iter().filter(|host| holds_entry(cluster, *host, at)).collect();
+        let holders = self.nodes_where(cluster, |replica| replica.holds(at));
         Some((holders, find_without_majority(voters, holders)?))
     }
 
@@ -144,6 +154,10 @@ impl Property for CommitQuorum {
                 self.forget(event.host, last.map_or(0, |last| last.index + 1)..);
                 None
             }
+            EventKind::Wipe => {
+                self.wiped.push((event.host, before.node(event.host).clone()));
+                None
+            }
             EventKind::Truncate { from } => {
                 self.forget(event.host, from..);
                 None
@@ -155,8 +169,11 @@ impl Property for CommitQuorum {
             EventKind::Vote { term, candidate, committed } => {
                 self.committable.extend(self.last_committable(event.host, before).map(|at| (event.host, at)));
                 self.unknown_votes = self.unknown_votes.difference(HostSet::singleton(event.host));
-                let has_won = committed && candidate == event.host;
-                has_won.then(|| self.check_election(event, LeaderId { term, node: candidate }, before))?
+                if !committed || candidate != event.host {
+                    return None;
+                }
+                let winner = LeaderId { term, node: candidate };
+                self.check_election(event, winner, before).or_else(|| self.check_winner_is_voter(event, winner, before))
             }
             EventKind::Commit { upto } => {
                 if before.committed.last_key_value().is_some_and(|(known, _)| *known >= upto.index) {
@@ -184,27 +201,13 @@ impl Property for CommitQuorum {
 
 /// Returns a set of `voters` in which `nodes` are not a majority, if there is one.
 fn find_without_majority(voters: &[HostSet], nodes: HostSet) -> Option<HostSet> {
-    voters.iter().copied().find(|set| nodes.intersection(*set).len() * 2 <= set.len())
-}
-
-fn holds_entry(cluster: &ClusterState, host: HostId, at: LogPosition) -> bool {
-    let node = cluster.node(host);
-    match node.leader_at(at.index) {
-        Some(leader) => leader == at.into(),
-        None => node.covers(at.index) || node.may_hold(at.index),
-    }
+    voters.iter().copied().find(|set| !nodes.is_majority_of(*set))
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::testing::*;
     use super::*;
-
-    pub(super) fn members(index: u64, voters: &[u16], joint: &[u16]) -> EventKind {
-        let set = |nodes: &[u16]| nodes.iter().map(|node| n(*node)).collect();
-        let at = if index == 0 { at(0, 0, 0) } else { at(1, 1, index) };
-        EventKind::Members { at, voters: set(voters), joint: set(joint), learners: HostSet::EMPTY }
-    }
 
     /// Returns whether n1 may commit index 2 when only the nodes in `holders` have stored the log. The log has a
     /// configuration at index 1 and a normal entry at index 2.
@@ -245,6 +248,16 @@ mod tests {
             violated(&steps).contains(&CheckName::CommitQuorum)
         };
         assert_eq!([0, 1].map(is_violated), [true, false]);
+    }
+
+    #[test]
+    fn acknowledgement_counts_after_its_sender_has_lost_its_disk() {
+        let entry = append(at(1, 1, 1), 1);
+        let commit = EventKind::Commit { upto: at(1, 1, 1) };
+        let initial = members(0, &[1, 2, 3], &[]);
+
+        assert_eq!(violated(&[(1, initial), (1, entry), (2, entry), (2, EventKind::Wipe), (1, commit)]), []);
+        assert_eq!(violated(&[(1, initial), (1, entry), (2, EventKind::Wipe), (1, commit)]), [CheckName::CommitQuorum]);
     }
 
     #[test]

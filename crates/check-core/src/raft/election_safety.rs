@@ -8,13 +8,14 @@
 //! 2. Let X and Y be leader IDs that both win at some point, with X < Y. Once a node has participated in the election
 //!    of Y, by voting for Y or accepting Y as leader, it must not vote for X. A voter that forgets its vote in a
 //!    restart can violate this rule.
+//! 3. A node must not act as leader in a term in which it has accepted another leader.
 //!
 //! Two cases are legal: a node that restarts with a committed vote for itself resumes as leader without an election,
 //! and a delayed candidate may win after a higher one.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, EventKind, HostId};
+use schism_trace::{Event, EventKind, HostId, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A vote granted after the node had participated in a higher election.
@@ -56,8 +57,29 @@ impl ElectionSafety {
     }
 }
 
+/// Checks the third rule for `event`, at which a node starts to act as the leader of `term`.
+fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<Violation> {
+    let node = before.node(event.host);
+    let (accepted, is_elected) = node.vote?;
+    if !is_elected || accepted.node == event.host || accepted.term < term || node.log.is_empty() {
+        return None;
+    }
+
+    let time = format_seconds(event.t_ns);
+    let message = format!("{} acted as leader at {time}, although it had accepted the leader {accepted}", event.host);
+    Some(violation(CheckName::ElectionSafety, event, &[event.host, accepted.node], &[term, accepted.term], message))
+}
+
 impl Property for ElectionSafety {
-    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+        if let EventKind::Role { role: Role::Leader, term: term @ 1.., .. } = event.kind {
+            return check_leader_role(event, term, before);
+        }
+        if event.kind == EventKind::Wipe {
+            // A node with a new disk cannot know in which terms it has campaigned in vain.
+            self.campaigned.retain(|leader| leader.node != event.host);
+        }
+
         let EventKind::Vote { term, candidate, committed } = event.kind else { return None };
         let leader = LeaderId { term, node: candidate };
         if !committed {
@@ -108,6 +130,16 @@ mod tests {
     /// Returns whether the events violate election safety. A vote regression also violates `monotonic`.
     fn violates_election_safety(steps: &[(u16, EventKind)]) -> bool {
         violated(steps).contains(&CheckName::ElectionSafety)
+    }
+
+    #[test]
+    fn node_that_follows_another_leader_must_not_act_as_leader() {
+        let violated_in = |term| {
+            let role = EventKind::Role { role: Role::Leader, scope: schism_trace::KeyScope::All, term };
+            violated(&[(1, append(at(1, 1, 1), 1)), (1, vote(2, 2, true)), (1, role)])
+        };
+        assert_eq!(violated_in(2), [CheckName::ElectionSafety]);
+        assert_eq!(violated_in(3), []);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Raft invariants, checked on the events recorded at the boundary between the protocol and its storage.
 //!
 //! The check makes one pass over the trace. Each property sees every event together with the cluster state *before*
-//! that event, and reports only its first violation, since later ones are usually consequences. Only what nodes wrote
-//! and applied is used, not metrics or messages. A trace without Raft events has no violations.
+//! that event, and reports only its first violation, since later ones are usually consequences. The evidence is what
+//! nodes wrote and applied, and the role and configuration that they act on. A trace without Raft events has no violations.
 //! [`check_reported`] checks the state that external programs report instead.
 //!
 //! Sources: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (USENIX ATC 2014), figure 3.
@@ -11,6 +11,7 @@
 mod commit_quorum;
 mod committed_immutable;
 mod current_term_commit;
+mod effective_membership;
 mod election_safety;
 mod exactly_once;
 mod leader_completeness;
@@ -65,6 +66,9 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         });
         cluster.apply(event);
     }
+    if violations.iter().all(|violation| violation.check != CheckName::Membership) {
+        violations.extend(effective_membership::check(trace));
+    }
     violations.sort_by_key(|violation: &Violation| violation.check);
     violations
 }
@@ -112,7 +116,7 @@ mod testing {
     //! Helpers for building traces with one event per millisecond.
 
     use super::*;
-    use schism_trace::LogPosition;
+    use schism_trace::{HostSet, LogPosition};
 
     /// Returns the ID of node `n`.
     pub(crate) fn n(n: u16) -> HostId {
@@ -137,6 +141,13 @@ mod testing {
     /// Creates an event for an applied entry.
     pub(crate) fn apply(at: LogPosition, payload: u64) -> EventKind {
         EventKind::ApplyEntry { at, payload, command: None }
+    }
+
+    /// Creates an event for the initial configuration, or for one that n1 appended in term 1.
+    pub(crate) fn members(index: u64, voters: &[u16], joint: &[u16]) -> EventKind {
+        let set = |nodes: &[u16]| nodes.iter().map(|node| n(*node)).collect();
+        let at = if index == 0 { at(0, 0, 0) } else { at(1, 1, index) };
+        EventKind::Members { at, voters: set(voters), joint: set(joint), learners: HostSet::EMPTY }
     }
 
     /// Creates a trace from `(node, event kind)` pairs.

@@ -14,6 +14,13 @@ pub(crate) struct LeaderId {
     pub node: HostId,
 }
 
+impl LeaderId {
+    /// Returns the position of this leader's entry at `index`.
+    pub(crate) fn position(self, index: u64) -> LogPosition {
+        LogPosition { term: self.term, leader: self.node, index }
+    }
+}
+
 impl fmt::Display for LeaderId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of term {}", self.node, self.term)
@@ -65,6 +72,14 @@ impl ReplicaState {
     /// was in flight when the node crashed.
     pub(crate) fn may_hold(&self, index: u64) -> bool {
         !self.log.contains_key(&index) && self.recovered_index.is_some_and(|found| index <= found)
+    }
+
+    /// Returns whether the node has, or may have, the entry at `at` in its log or snapshot.
+    pub(crate) fn holds(&self, at: LogPosition) -> bool {
+        match self.leader_at(at.index) {
+            Some(leader) => leader == at.into(),
+            None => self.covers(at.index) || self.may_hold(at.index),
+        }
     }
 
     /// Returns whether a snapshot or a purge covers `index`.

@@ -27,6 +27,7 @@ impl AttemptRecord {
             ClientReply::Ok { outcome, .. } => outcome.to_string(),
             ClientReply::Refused { hint: None } => "refused".into(),
             ClientReply::Refused { hint: Some(node) } => format!("refused (try {node})"),
+            ClientReply::SessionExpired { .. } => "refused (session expired)".into(),
             ClientReply::Failed => "failed".into(),
             ClientReply::Unknown if end_ns >= self.deadline_ns => "timed out (outcome unknown)".into(),
             ClientReply::Unknown => "unknown".into(),

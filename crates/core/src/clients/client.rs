@@ -1,8 +1,8 @@
 //! A client, which executes its part of the script one operation at a time and records the history.
 //!
 //! A client prefers the nodes of its own site, retries with the same request ID, and follows leader hints. After an
-//! unknown outcome, it continues as a new process with a new session. A command that may have been executed is retried
-//! only if the system deduplicates requests. A write is not retried after a late refusal.
+//! unknown outcome, or when its session has expired, it continues as a new process with a new session. A command that
+//! may have been executed is retried only if the system deduplicates requests. A write is not retried after a late refusal.
 
 use super::shared_state::SharedClientState;
 use crate::history::{Acknowledger, Operation, OperationStatus};
@@ -155,6 +155,7 @@ impl Client {
         let invoked = Operation { id, client: self.id, request_id, op, planned_ns, start_ns, end_ns, status, attempts };
         let entry = self.shared.record_invocation(invoked);
         self.host.record(EventKind::Invoke { operation: id, client: self.id, request_id });
+        self.request_id.sequence += 1;
         let OperationResult { status, hash, attempts } = self.send_with_retries(id, Command { request_id, op }).await;
         let completed = Operation { status, attempts, end_ns: self.host.scenario_ns(), ..invoked };
         self.shared.record_completion(entry, completed);
@@ -162,19 +163,22 @@ impl Client {
             OperationStatus::Ok { outcome, .. } => {
                 self.update_seen(&op, outcome);
                 self.host.record(EventKind::Ok { operation: id, outcome: hash });
-                self.request_id.sequence += 1;
             }
-            OperationStatus::Fail => {
-                self.host.record(EventKind::Fail { operation: id });
-                self.request_id.sequence += 1;
-            }
+            OperationStatus::Fail => self.host.record(EventKind::Fail { operation: id }),
             OperationStatus::Info => {
                 self.host.record(EventKind::Info { operation: id });
-                self.request_id =
-                    RequestId { session: request_id.session + u64::from(self.shared.clients), sequence: 1 };
+                self.open_session_after(request_id.session);
             }
         }
         completed
+    }
+
+    /// Continues with the first of this client's sessions whose ID is higher than `session`.
+    fn open_session_after(&mut self, session: u64) {
+        while self.request_id.session <= session {
+            let next = self.request_id.session + u64::from(self.shared.clients);
+            self.request_id = RequestId { session: next, sequence: 1 };
+        }
     }
 
     pub(super) fn last_seen(&self, key: Key) -> Option<Value> {
@@ -219,14 +223,12 @@ impl Client {
                 *self.unanswered.entry(node).or_default() += 1;
             }
             // A refusal concerns one copy of a request. The node may accept another, before or afterwards.
-            is_definite &= !(matches!(reply, ClientReply::Refused { .. }) && attempt.is_duplicated_write());
+            let is_refusal = matches!(reply, ClientReply::Refused { .. } | ClientReply::SessionExpired { .. });
+            is_definite &= !(is_refusal && attempt.is_duplicated_write());
             let is_late = !is_quiet && self.host.scenario_ns() - sent_ns > self.shared.late_refusal_ns;
             let hint = match reply {
                 ClientReply::Ok { outcome, acknowledged_by, term } => {
-                    self.unanswered.remove(&node);
-                    if command.op.is_write() && self.shared.properties.capabilities.leader {
-                        self.host.sim_state().recorder().record_write_ack(acknowledged_by);
-                    }
+                    self.record_ack(node, &command, acknowledged_by);
                     let by = Some(Acknowledger { node: acknowledged_by, term });
                     return OperationResult { status: OperationStatus::Ok { outcome, by }, hash, attempts };
                 }
@@ -235,11 +237,13 @@ impl Client {
                     self.prefer_next_node();
                     return OperationResult::unacknowledged(true, attempts);
                 }
-                ClientReply::Refused { hint } => {
-                    hint.filter(|hint| self.unanswered.get(hint).is_none_or(|count| *count < MAX_UNANSWERED_ATTEMPTS))
-                }
+                ClientReply::Refused { hint } => hint.filter(|hint| self.is_responsive(*hint)),
                 // An earlier attempt may still have taken effect.
                 ClientReply::Failed => return OperationResult::unacknowledged(is_definite, attempts),
+                ClientReply::SessionExpired { newest_session } => {
+                    self.open_session_after(newest_session);
+                    return OperationResult::unacknowledged(is_definite, attempts);
+                }
                 ClientReply::Unknown
                     if !self.shared.properties.deduplicates_requests && !self.shared.cluster.is_idempotent(id) =>
                 {
@@ -265,5 +269,18 @@ impl Client {
                 }
             }
         }
+    }
+
+    /// Records that `node` has served `command`, which `leader` acknowledged.
+    fn record_ack(&mut self, node: HostId, command: &Command, leader: HostId) {
+        self.unanswered.remove(&node);
+        if command.op.is_write() && self.shared.properties.capabilities.leader {
+            self.host.sim_state().recorder().record_write_ack(leader);
+        }
+    }
+
+    /// Returns whether this client follows hints that name `node`.
+    fn is_responsive(&self, node: HostId) -> bool {
+        self.unanswered.get(&node).is_none_or(|count| *count < MAX_UNANSWERED_ATTEMPTS)
     }
 }

@@ -1,4 +1,5 @@
-//! The admin client, which applies the membership changes that active faults request.
+//! The admin client, which applies the membership changes that active faults request, and adds a node again when
+//! it has a new disk.
 //!
 //! The admin client runs on a client host and is subject to that host's partitions. It tries each node in turn, follows
 //! leader hints, and retries until a node reports success or a different membership is requested.
@@ -7,56 +8,128 @@ use super::shared_state::SharedClientState;
 use crate::fault::kinds::Membership;
 use crate::fault::schedule::IneffectiveFault;
 use crate::host::Host;
-use crate::systems::{ReconfigureRequest, ReconfigureResult};
-use crate::trace::HostId;
+use crate::systems::{Members, MembershipChange, ReconfigureRequest, ReconfigureResult};
+use crate::trace::{HostId, HostSet};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// The interval between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// The timeout for a membership request. A request may need three commits: one to add a learner and two to change the
-/// configuration.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The longest timeout of a request.
+const MAX_REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// The order in which requests go to the nodes. A hint only interrupts the rotation, because a deposed leader and its
+/// followers could otherwise keep the client from reaching any other node.
+struct TargetRotation {
+    /// The nodes, starting with the one whose turn it is.
+    nodes: VecDeque<HostId>,
+    /// The leader that this node has named.
+    hint: Option<HostId>,
+}
+
+impl TargetRotation {
+    fn current(&self) -> HostId {
+        self.hint.unwrap_or(self.nodes[0])
+    }
+
+    /// Continues after an attempt that has failed with `hint`.
+    fn advance(&mut self, hint: Option<HostId>) {
+        if self.hint.is_none() && hint.is_some_and(|leader| self.nodes.contains(&leader)) {
+            self.hint = hint;
+        } else {
+            self.hint = None;
+            self.nodes.rotate_left(1);
+        }
+    }
+}
+
+/// Returns the timeout of a request. It may need three commits: one to add a learner and two to change the voters.
+fn request_timeout(shared: &SharedClientState) -> Duration {
+    let is_failover_time_known = shared.failover_ns > 0;
+    if !is_failover_time_known {
+        return MAX_REQUEST_TIMEOUT;
+    }
+
+    let three_commits = 3 * shared.attempt_timeout;
+    (three_commits + Duration::from_nanos(shared.failover_ns)).min(MAX_REQUEST_TIMEOUT)
+}
 
 /// Runs the admin client on `host` until the run ends. Initially, all nodes are voters.
 pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
     let all = host.sim_state().with_active_faults(|active| active.topology().all_nodes());
-    let nodes: Vec<HostId> = all.iter().collect();
-    // `confirmed` is the current set of voters, if it is known.
-    let (mut confirmed, mut target) = (Some(all), 0);
+    let timeout = request_timeout(&shared);
+    // The current members, if they are known.
+    let mut confirmed = Some(Members::from_voters(all));
+    let mut targets = TargetRotation { nodes: all.iter().collect(), hint: None };
+
     loop {
-        let voters = host.sim_state().with_active_faults(|active| active.voters());
-        if confirmed == Some(voters) {
+        let members = host.sim_state().with_active_faults(|active| active.members());
+        let replaced = shared.replaced_nodes.get().union(host.sim_state().take_wiped_nodes());
+        shared.replaced_nodes.set(replaced);
+        if confirmed == Some(members) && replaced.intersection(members.nodes()).is_empty() {
             // Polling would change the order in which hosts run. If no membership fault is triggered, the replay has no
             // admin client, and would then diverge.
-            host.sim_state().voters_changed().await;
+            host.sim_state().reconfiguration_needed().await;
             continue;
         }
-        let request = ReconfigureRequest { client: &host, node: nodes[target], voters, timeout: REQUEST_TIMEOUT };
+
+        let change = MembershipChange { members, replaced };
+        let request = ReconfigureRequest { client: &host, node: targets.current(), change, timeout };
         let Some(response) = shared.cluster.reconfigure(request) else {
-            host.sim_state().report_ineffective_fault(IneffectiveFault::new::<Membership>(
-                "membership faults have no effect: the members of this system are fixed",
-            ));
-            return;
+            // In a system with fixed members, a node with a new disk has to recover by itself.
+            shared.replaced_nodes.set(HostSet::EMPTY);
+            if confirmed == Some(members) {
+                continue;
+            }
+            return report_unsupported(&host, members);
         };
-        shared.absent_nodes.update(|absent| absent.union(all.difference(voters)));
-        let next = (target + 1) % nodes.len();
-        target = match response.await {
+
+        let removed = all.difference(members.nodes());
+        shared.absent_nodes.update(|absent| absent.union(removed));
+
+        match response.await {
             ReconfigureResult::Done => {
-                confirmed = Some(voters);
+                confirmed = Some(members);
+                shared.replaced_nodes.set(HostSet::EMPTY);
                 shared.reconfigured_ns.set(host.scenario_ns());
                 // A node whose time to recover has passed while it was absent is not tested again.
                 let failed = shared.recovery.failed_nodes();
-                shared.absent_nodes.update(|absent| all.difference(voters).union(absent.intersection(failed)));
+                shared.absent_nodes.update(|absent| removed.union(absent.intersection(failed)));
                 continue;
             }
-            ReconfigureResult::Refused { hint: Some(leader) } => {
-                nodes.iter().position(|node| *node == leader).unwrap_or(next)
-            }
-            ReconfigureResult::Refused { hint: None } | ReconfigureResult::Unknown => next,
-        };
+            ReconfigureResult::Refused { hint } => targets.advance(hint),
+            ReconfigureResult::Unknown => targets.advance(None),
+        }
+
         // The membership is unknown until a node reports success.
         confirmed = None;
         host.sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Reports that the system cannot change to `members`, which makes the run inconclusive.
+fn report_unsupported(host: &Host, members: Members) {
+    let reason = if members.learners.is_empty() {
+        "membership faults have no effect: the members of this system are fixed"
+    } else {
+        "membership faults with `learners` have no effect: this system has no way to add a learner"
+    };
+    host.sim_state().report_ineffective_fault(IneffectiveFault::new::<Membership>(reason));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_node_is_tried_although_all_name_a_deposed_leader() {
+        let mut targets = TargetRotation { nodes: [1, 2, 3].map(HostId).into(), hint: None };
+        let mut tried = Vec::new();
+        for _ in 0..5 {
+            tried.push(targets.current().0);
+            targets.advance(Some(HostId(1)));
+        }
+        assert_eq!(tried, [1, 1, 2, 1, 3]);
     }
 }

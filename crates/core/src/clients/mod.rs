@@ -66,6 +66,8 @@ pub struct ClientReport {
     pub unserving_nodes: Vec<(HostId, String)>,
     /// The nodes that a membership change may have removed, and that were not added again.
     pub absent_nodes: HostSet,
+    /// The nodes that have a new disk, and that the admin client did not add again.
+    pub replaced_nodes: HostSet,
     /// See [`Cluster::warm_up_exchanges`].
     pub warm_up_exchanges: Vec<(RequestId, String)>,
     /// The first response that no correct system gives.
@@ -99,7 +101,7 @@ pub struct ClusterSimulation {
     topology: Topology,
     load: ClientLoadConfig,
     shared: Rc<SharedClientState>,
-    /// The client host that runs the admin task, if the schedule has membership faults.
+    /// The client host that runs the admin task, if the schedule changes members or wipes a disk.
     administrator: Option<HostId>,
     next_poll_ns: Cell<u64>,
     is_warmed_up: Rc<Cell<bool>>,
@@ -125,8 +127,11 @@ impl ClusterSimulation {
         cluster: Arc<dyn Cluster>,
         customers: Option<Rc<dyn InteractiveCustomers>>,
     ) -> ClusterSimulation {
-        let changes_members =
-            spec.schedule.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Membership { .. }));
+        let changes_members = spec
+            .schedule
+            .faults
+            .iter()
+            .any(|fault| matches!(fault.kind, FaultKind::Membership(_) | FaultKind::Wipe(_)));
         let administrator = spec.topology.client_hosts().next().map(|(_, host)| host).filter(|_| changes_members);
         let shared = Rc::new(SharedClientState::new(load, cluster, spec, customers));
         ClusterSimulation {
@@ -234,6 +239,7 @@ impl ClusterSimulation {
         ClientReport {
             unserving_nodes,
             absent_nodes: self.shared.absent_nodes.get(),
+            replaced_nodes: self.shared.replaced_nodes.get(),
             warm_up_exchanges: self.shared.cluster.warm_up_exchanges(),
             invalid_response,
             is_scripted: false,

@@ -27,6 +27,8 @@ pub(crate) struct SharedClientState {
     pub recovery: NodeRecovery,
     /// The nodes that may not be members, because their removal was requested and no later addition has succeeded.
     pub absent_nodes: Cell<HostSet>,
+    /// The nodes that have a new disk, and that the admin client has not yet added again.
+    pub replaced_nodes: Cell<HostSet>,
     /// The time at which the last membership change completed.
     pub reconfigured_ns: Cell<u64>,
     /// The first ID available for unscripted operations.
@@ -92,6 +94,7 @@ impl SharedClientState {
             attempts: AttemptLog::default(),
             recovery: NodeRecovery::default(),
             absent_nodes: Cell::default(),
+            replaced_nodes: Cell::default(),
             reconfigured_ns: Cell::default(),
             first_free_id: load.first_free_id(),
             next_ids: (0..=load.client_count()).map(first_id).collect(),

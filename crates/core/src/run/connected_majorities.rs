@@ -6,6 +6,7 @@
 //! clocks, and every pair communicates in both directions with normal latency and loss. Effects too small to trigger a
 //! timeout, such as slight latency or realistic clock drift, are ignored.
 
+use super::data_loss::loss_times;
 use super::fault_spans::fault_spans;
 use crate::check::leader_tenures::tenures;
 use crate::check::majority_availability::ConnectedMajority;
@@ -105,7 +106,9 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
         let during = tenures.iter().filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
         during.map(|tenure| tenure.node).collect()
     };
-    let (mut voters, mut previous) = (vec![active.voters()], active.voters());
+    let losses = loss_times(spec, trace);
+    let mut previous = active.members().voters;
+    let mut voters = vec![previous];
     let uses_commands = trace.events.iter().any(|event| event.kind == EventKind::CommandStart);
     let mut intervals: Vec<Connectivity> = Vec::new();
     let mut writes = SlowWrites::default();
@@ -117,7 +120,7 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
         while let Some(edge) = edges.next_if(|edge| edge.t_ns == now_ns) {
             active.apply(edge, spans.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
         }
-        let requested = active.voters();
+        let requested = active.members().voters;
         // Commands change one member at a time, so any set in between may be in effect.
         for node in
             previous.union(requested).difference(previous.intersection(requested)).iter().filter(|_| uses_commands)
@@ -130,6 +133,7 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
         previous = requested;
         writes.update(&active, now_ns);
         let until_ns = edges.peek().map_or(u64::MAX, |edge| edge.t_ns);
+        let lost = losses.iter().filter(|(lost_ns, _)| *lost_ns < until_ns).map(|(_, node)| *node).collect();
         intervals.push(Connectivity::new(
             &active,
             now_ns,
@@ -137,6 +141,7 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
             &writes,
             slack_ns,
             leaders_during(now_ns, until_ns),
+            lost,
         ));
     }
     intervals
@@ -214,7 +219,7 @@ fn reachable_hosts(host: HostId, among: HostSet, is_connected: impl Fn(HostId, H
 
 /// Returns `true` if `nodes` contains a majority of every voter set.
 fn is_majority(nodes: HostSet, voters: &[HostSet]) -> bool {
-    voters.iter().all(|voters| nodes.intersection(*voters).len() * 2 > voters.len())
+    voters.iter().all(|voters| nodes.is_majority_of(*voters))
 }
 
 /// Returns `true` if `chaos` is at most negligibly worse than `baseline_chaos`.
@@ -229,7 +234,7 @@ fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack_ns: u6
 
 impl Connectivity {
     /// Computes the connectivity under the `active` faults. `leaders_in_interval` holds the nodes that were leader at
-    /// some point between `from_ns` and the next change to the faults.
+    /// some point between `from_ns` and the next change to the faults. `lost` holds those that have lost data.
     fn new(
         active: &ActiveFaults,
         from_ns: u64,
@@ -237,6 +242,7 @@ impl Connectivity {
         writes: &SlowWrites,
         slack_ns: u64,
         leaders_in_interval: HostSet,
+        lost: HostSet,
     ) -> Connectivity {
         let topology = active.topology();
         let is_normal = |from: HostId, to: HostId| {
@@ -261,7 +267,7 @@ impl Connectivity {
                 && drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM)
         };
         let alive: HostSet = topology.node_ids().filter(|node| !active.process_state(*node).is_down()).collect();
-        let healthy: HostSet = alive.iter().filter(is_healthy).collect();
+        let healthy: HostSet = alive.difference(lost).iter().filter(is_healthy).collect();
         let mut links = vec![HostSet::EMPTY; topology.host_count()];
         for node in healthy.iter() {
             links[node.index()] = reachable_hosts(node, healthy, is_normal);

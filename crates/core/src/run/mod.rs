@@ -7,6 +7,7 @@
 // * `warm_up_trial`: finds violations that point to a wrong description of the system.
 // * `failure_detection`: ends a run that has failed.
 // * `process_failures`: checks of panics and of nodes that cannot start.
+// * `data_loss`: the nodes whose disks were damaged or wiped, and whether a quorum remains.
 // * `promised_properties`, `property_table`: the evidence for each property, and the verdict that follows.
 // * `inconclusive`: determines whether a run is inconclusive.
 // * `fault_spans`: the interval during which each fault was active.
@@ -23,6 +24,7 @@
 pub mod compare;
 mod connected_majorities;
 mod coverage_counts;
+mod data_loss;
 pub mod determinism_check;
 mod failure_detection;
 pub(crate) mod fault_spans;

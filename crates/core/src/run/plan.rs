@@ -127,6 +127,9 @@ pub fn build_deployment(scenario: &Scenario, plan: &RunPlan) -> Deployment {
         retained_entries: scenario.retained_entries,
         entries_per_message: scenario.entries_per_message,
         pre_vote: scenario.pre_vote,
+        max_sessions: scenario.max_sessions,
+        journal_slack_bytes: scenario.journal_slack_bytes,
+        bootstrap: scenario.bootstrap.unwrap_or_default(),
         disk_bytes: scenario.disk_bytes,
     }
 }

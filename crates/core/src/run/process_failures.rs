@@ -20,7 +20,7 @@ const FAIL_STOP_WINDOW_NS: u64 = 100_000_000;
 const STARTUP_WINDOW_NS: u64 = 1_000_000_000;
 
 /// Returns the times at which the processes of `node` started, latest first.
-fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = u64> {
+pub(super) fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = u64> {
     let events = output.trace.events.iter().rev();
     events.filter(move |event| event.host == node && event.kind == EventKind::Start).map(|event| event.t_ns)
 }
@@ -80,7 +80,7 @@ pub(super) fn is_explained(output: &SimOutput, spec: &SimulationSpec, exit: &Nod
     let resolver = TargetResolver { topology: &spec.topology, role_holders: Default::default() };
     let is_removal = |event: &Event| match event.kind {
         EventKind::FaultStart { fault, .. } => {
-            matches!(spec.schedule.faults[fault as usize].kind.effect(&resolver), FaultEffect::Voters(voters) if !voters.contains(exit.host))
+            matches!(spec.schedule.faults[fault as usize].kind.effect(&resolver), FaultEffect::Members(members) if !members.nodes().contains(exit.host))
         }
         _ => false,
     };
@@ -94,19 +94,13 @@ pub(super) fn is_explained(output: &SimOutput, spec: &SimulationSpec, exit: &Nod
 }
 
 /// Returns the nodes of the fault that `event` starts, if `is_selected` holds for it.
-fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn(&FaultKind) -> bool) -> HostSet {
+pub(super) fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn(&FaultKind) -> bool) -> HostSet {
     let EventKind::FaultStart { fault, resolved } = event.kind else { return HostSet::EMPTY };
     let (kind, resolver) = (
         &spec.schedule.faults[fault as usize].kind,
         TargetResolver { topology: &spec.topology, role_holders: resolved.into() },
     );
     if is_selected(kind) { kind.effect(&resolver).nodes() } else { HostSet::EMPTY }
-}
-
-/// Returns the nodes whose files a fault has damaged. They may refuse to start or to serve.
-pub(super) fn damaged_nodes(output: &SimOutput, spec: &SimulationSpec) -> HostSet {
-    let is_damage = |kind: &FaultKind| matches!(kind, FaultKind::CorruptFile(_));
-    output.trace.events.iter().fold(HostSet::EMPTY, |nodes, event| nodes.union(targets(spec, event, is_damage)))
 }
 
 /// Returns a violation for the first exit that nothing explains.

@@ -129,6 +129,8 @@ impl TableBuilder<'_> {
         if !self.input.uses_node_protocol() {
             self.add_if_observed(&[StateMachineSafety, ExactlyOnce], applied, "log application");
         }
+        let configurations = self.count_events(|kind| matches!(kind, EventKind::Members { .. }));
+        self.add_if_observed(&[Membership], configurations, "recorded configuration");
         let states =
             self.count_events(|kind| matches!(kind, EventKind::State { .. } | EventKind::SnapshotBuilt { .. }));
         self.add_if_observed(&[SnapshotAgreement], states, "recorded state");

@@ -7,7 +7,9 @@ use super::plan::RunPlan;
 use super::promised_properties::{self, RecoveryEvidence};
 use super::property_table::{PropertyTable, Verdict};
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use super::{RunError, connected_majorities, coverage_counts, metrics, process_failures, warm_up_trial, write_outages};
+use super::{
+    RunError, connected_majorities, coverage_counts, data_loss, metrics, process_failures, warm_up_trial, write_outages,
+};
 use crate::check::linearizability::WitnessReason;
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
 use crate::clients::ClientReport;
@@ -18,7 +20,7 @@ use crate::host::program_output::wording;
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
 use crate::systems::PromisedAvailability;
-use crate::trace::{EventKind, HostId, Trace, digest};
+use crate::trace::{EventKind, HostId, HostSet, Trace, digest};
 use std::collections::BTreeMap;
 
 /// Runs all checks on the output of a simulation and returns the checked run.
@@ -223,13 +225,25 @@ impl CheckInput<'_> {
         first.map_or(u64::MAX, |event| event.t_ns)
     }
 
+    /// Returns the nodes that rightly refuse to run, because a fault has damaged their files.
+    fn stopped_nodes(&self) -> HostSet {
+        data_loss::stopped_nodes(&self.plan.spec, self.output)
+    }
+
+    /// Returns whether a quorum still has its data. No system can recover otherwise.
+    fn has_intact_quorum(&self) -> bool {
+        let lost = self.stopped_nodes().union(self.clients.replaced_nodes);
+        data_loss::has_quorum_without(lost, &self.output.trace)
+    }
+
     fn catch_up_params(&self) -> check::follower_catch_up::CatchUpParams {
         let RunPlan { spec, load } = self.plan;
         check::follower_catch_up::CatchUpParams {
             last_fault_end_ns: spec.timeline().last_end_ns().unwrap_or(0),
             limit_ns: load.recovery_ms * 1_000_000,
             // External programs do not report which entries they have applied.
-            required: spec.schedule.all_faults_end() && !self.uses_node_protocol(),
+            required: spec.schedule.all_faults_end() && self.has_intact_quorum() && !self.uses_node_protocol(),
+            excused: self.stopped_nodes(),
         }
     }
 
@@ -305,7 +319,9 @@ impl CheckInput<'_> {
         let RunPlan { spec, load } = self.plan;
         let expected = self.scenario.expect.get(&self.target.name).and_then(|expectation| expectation.live);
         let majority_clients = majority_clients.filter(|_| expected.is_none());
-        let required = expected.unwrap_or(spec.schedule.all_faults_end() || majority_clients.is_some());
+        let has_intact_quorum = self.has_intact_quorum();
+        let required =
+            expected.unwrap_or(spec.schedule.all_faults_end() && has_intact_quorum || majority_clients.is_some());
         let majority_history = majority_clients.as_ref().map(|clients| {
             let mut history = self.history.clone();
             history.operations.retain(|operation| clients.contains(&operation.client));
@@ -317,10 +333,11 @@ impl CheckInput<'_> {
             clients: majority_clients.as_ref().map_or(load.client_count(), |clients| clients.len() as u32),
             required,
             has_permanent_fault: majority_clients.is_some(),
+            excused: self.stopped_nodes(),
         };
         let history = majority_history.as_ref().unwrap_or(self.history);
         let report = check::liveness_after_faults::check(history, &self.output.trace, &params);
-        let damaged = process_failures::damaged_nodes(self.output, spec).union(self.clients.absent_nodes);
+        let damaged = data_loss::damaged_nodes(spec, &self.output.trace).union(self.clients.absent_nodes);
         let failed_start = process_failures::check_starts(self.output, report.live, damaged).filter(|_| required);
         // If no client is served, that says more than a list of all nodes.
         let unserving =
@@ -347,6 +364,7 @@ impl CheckInput<'_> {
             }
             (false, true, _) => (LivenessResult::Failed, served),
             (_, _, Some(_)) => (LivenessResult::NotRequired, Err("the scenario does not require recovery")),
+            _ if !has_intact_quorum => (LivenessResult::NotRequired, Err("too many voters have lost their data")),
             _ if self.properties.availability == PromisedAvailability::AfterFaults => {
                 (LivenessResult::NotRequired, Err("a fault never ends, and the system does not promise failover"))
             }

@@ -34,13 +34,19 @@ pub enum ClientReply {
     Unknown,
     /// The command did not and will not take effect, and retrying will not help.
     Failed,
+    /// This attempt did not take effect, because its session has expired. The node no longer knows whether an earlier
+    /// attempt did.
+    SessionExpired {
+        /// The ID of the newest session. The client must continue with a higher one.
+        newest_session: u64,
+    },
 }
 
 /// Sends a membership change request to a node that handles [`MessageKind::Members`].
 pub fn send_reconfigure(request: ReconfigureRequest<'_>) -> ReconfigureFuture<'_> {
-    let ReconfigureRequest { client, node, voters, timeout } = request;
+    let ReconfigureRequest { client, node, change, timeout } = request;
     Box::pin(async move {
-        let response = client.transport().call(node, MessageKind::Members, encode(&voters), timeout, None).await;
+        let response = client.transport().call(node, MessageKind::Members, encode(&change), timeout, None).await;
         let decoded = response.ok().and_then(|bytes| decode(&bytes));
         decoded.unwrap_or(ReconfigureResult::Unknown)
     })

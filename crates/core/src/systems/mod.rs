@@ -20,15 +20,17 @@ use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::num::NonZeroUsize;
 use std::pin::Pin;
 use std::time::Duration;
 
 pub use crate::executor::host_task::ProcessFuture;
+pub use crate::fault::effect::Members;
 use client_protocol::{ClientReply, ClientRequest};
 pub use properties::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
-pub use schism_scenario::KnownFailure;
+pub use schism_scenario::{BootstrapPolicy, KnownFailure};
 pub use schism_trace::FaultAssumptions;
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
@@ -132,7 +134,7 @@ pub trait Cluster {
         None
     }
 
-    /// Makes one attempt to change the set of voters. Returns `None` if the membership is fixed.
+    /// Makes one attempt to change the members. Returns `None` if the system does not support the change.
     fn reconfigure<'a>(&'a self, _request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         None
     }
@@ -158,15 +160,24 @@ pub struct OperationText {
     pub response: Option<String>,
 }
 
-/// The parameters of one attempt to change the set of voters.
+/// An administrator's request to change the members of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MembershipChange {
+    /// The new members. All other nodes are removed.
+    pub members: Members,
+    /// The nodes that have been given a new disk since the last change that succeeded.
+    pub replaced: HostSet,
+}
+
+/// The parameters of one attempt to change the members.
 #[derive(Debug, Clone, Copy)]
 pub struct ReconfigureRequest<'a> {
     /// The host that sends the request.
     pub client: &'a Host,
     /// The node that receives the request.
     pub node: HostId,
-    /// The new set of voters.
-    pub voters: HostSet,
+    /// The requested change.
+    pub change: MembershipChange,
     /// The request timeout.
     pub timeout: Duration,
 }
@@ -174,10 +185,10 @@ pub struct ReconfigureRequest<'a> {
 /// The future returned by [`Cluster::reconfigure`].
 pub type ReconfigureFuture<'a> = Pin<Box<dyn Future<Output = ReconfigureResult> + 'a>>;
 
-/// The result of an attempt to change the set of voters.
+/// The result of an attempt to change the members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReconfigureResult {
-    /// The requested nodes are now the only voters.
+    /// The requested nodes are now the only members.
     Done,
     /// The node cannot perform the change.
     Refused {
@@ -223,7 +234,10 @@ impl From<ClientReply> for AttemptResult {
     fn from(reply: ClientReply) -> AttemptResult {
         let hash = match &reply {
             ClientReply::Ok { outcome, .. } => postcard_encoding::hash(outcome),
-            ClientReply::Refused { .. } | ClientReply::Failed | ClientReply::Unknown => 0,
+            ClientReply::Refused { .. }
+            | ClientReply::Failed
+            | ClientReply::SessionExpired { .. }
+            | ClientReply::Unknown => 0,
         };
         AttemptResult { reply, hash }
     }
@@ -275,6 +289,12 @@ pub struct Deployment {
     pub entries_per_message: Option<u64>,
     /// Whether a pre-vote precedes each election. `None` uses the system's default.
     pub pre_vote: Option<bool>,
+    /// The number of client sessions to keep. `None` uses the system's default.
+    pub max_sessions: Option<NonZeroUsize>,
+    /// See [`row_database::JournalOptions::slack_bytes`]. `None` uses the system's default.
+    pub journal_slack_bytes: Option<u32>,
+    /// The starts at which a node is told to found the cluster.
+    pub bootstrap: BootstrapPolicy,
     /// The storage quota of each node of an external program, in bytes. `None` means unlimited.
     pub disk_bytes: Option<u64>,
 }

@@ -9,8 +9,11 @@
 //! The journal ends at the first incomplete record. After a power loss, this is at the end of the synced data or a few
 //! complete records later. If a synced record is incomplete, the device has lost data and the node must not start. To
 //! detect this, each record and header stores the offset up to which the journal was durable at the time of writing.
-//! Data was lost if a stored offset lies beyond the incomplete record. Corruption of the very last record is
-//! indistinguishable from a torn write.
+//! Data was lost if a stored offset lies beyond the incomplete record.
+//!
+//! Damage to the very last record would look like a torn write (Alagappan et al., "Protocol-Aware Recovery for
+//! Consensus-Based Storage", FAST 2018, section 3.3.3). A sync therefore ends with a second, empty *commit record*, whose
+//! loss does no harm. The device grows in fixed steps, so any other length shows that it was truncated.
 
 use crate::disk::block_device::BlockDevice;
 use crate::host::lock;
@@ -32,8 +35,8 @@ const FRAME_HEADER_SIZE: usize = 12;
 const MAX_READ_ATTEMPTS: usize = 6;
 /// The number of bytes by which the device grows at a time.
 const GROWTH_STEP: u64 = 64 << 10;
-/// The number of obsolete bytes that is always tolerated without compaction.
-const COMPACTION_SLACK: u64 = 32 << 10;
+/// The multiple of its live data to which a journal may grow before it is compacted.
+const MAX_SPACE_AMPLIFICATION: u64 = 5;
 
 /// An error from opening a database.
 #[derive(Debug, thiserror::Error)]
@@ -102,18 +105,20 @@ struct JournalRecord {
     changes: Vec<RowChange>,
 }
 
-/// The rules that guarantee that synced data is recovered. The defaults are correct; other values inject bugs.
+/// The options of a journal. Its flags guarantee that synced data is recovered, and only injected bugs clear them.
 #[derive(Debug, Clone, Copy)]
-pub struct JournalRules {
+pub struct JournalOptions {
+    /// The number of obsolete bytes that is always tolerated without compaction.
+    pub slack_bytes: u32,
     /// Whether a new record overwrites a torn one. This is required because recovery never reads past a torn record.
     pub overwrites_torn_record: bool,
     /// Whether compaction syncs the new journal's rows before it writes the header that points to them.
     pub syncs_rows_before_header: bool,
 }
 
-impl Default for JournalRules {
-    fn default() -> JournalRules {
-        JournalRules { overwrites_torn_record: true, syncs_rows_before_header: true }
+impl Default for JournalOptions {
+    fn default() -> JournalOptions {
+        JournalOptions { slack_bytes: 32 << 10, overwrites_torn_record: true, syncs_rows_before_header: true }
     }
 }
 
@@ -131,13 +136,11 @@ struct Journal {
     end: u64,
     /// The offset up to which the journal is durable.
     synced: u64,
-    /// The journal length above which it is compacted.
-    max_length: u64,
     /// Whether a compaction failed while writing its header. Either journal may then be current, so no offset is safe
     /// for the next record.
     is_poisoned: bool,
     rows: RowMap,
-    rules: JournalRules,
+    options: JournalOptions,
 }
 
 impl Database {
@@ -147,33 +150,38 @@ impl Database {
     /// Returns an error if the device holds another format, is corrupt or cannot be accessed. Data in another format is
     /// never overwritten.
     pub fn open(device: impl BlockDevice, format: &str) -> Result<Database, DatabaseOpenError> {
-        Database::open_with_rules(device, format, JournalRules::default())
+        Database::open_with_options(device, format, JournalOptions::default())
     }
 
-    /// Opens a database like [`Database::open`], with the given rules.
+    /// Opens a database like [`Database::open`], with the given options.
     ///
     /// # Errors
     /// Returns the same errors as [`Database::open`].
-    pub fn open_with_rules(
+    pub fn open_with_options(
         device: impl BlockDevice,
         format: &str,
-        rules: JournalRules,
+        options: JournalOptions,
     ) -> Result<Database, DatabaseOpenError> {
         let headers = [0, SECTOR_SIZE].map(|offset| read_header(&device, offset));
         let newest = headers.iter().flatten().flatten().max_by_key(|header| header.generation).cloned();
-        let Some(header) = newest else { return Database::create(Box::new(device), format, rules) };
+        let Some(header) = newest else { return Database::create(Box::new(device), format, options) };
         // If one header is corrupt, the other may be outdated.
         headers.into_iter().try_for_each(|header| header.map(drop))?;
         if header.format != format {
             return Err(DatabaseOpenError::WrongFormat { found: format!("`{}`", header.format) });
         }
-        let mut state = Journal::new(Box::new(device), header, rules)?;
+        check_length(&device)?;
+        let mut state = Journal::new(Box::new(device), header, options)?;
         state.recover()?;
         Ok(Database { state: Mutex::new(state) })
     }
 
     /// Creates a database on a device that has no header.
-    fn create(device: Box<dyn BlockDevice>, format: &str, rules: JournalRules) -> Result<Database, DatabaseOpenError> {
+    fn create(
+        device: Box<dyn BlockDevice>,
+        format: &str,
+        options: JournalOptions,
+    ) -> Result<Database, DatabaseOpenError> {
         for attempt in 1..=MAX_READ_ATTEMPTS {
             let bytes = read_to_end(&*device, 0)?;
             let Some(at) = bytes.iter().position(|byte| *byte != 0) else { break };
@@ -182,11 +190,12 @@ impl Database {
                 return Err(DatabaseOpenError::WrongFormat { found: format!("data that starts with {start:?}") });
             }
         }
-        device.set_len(JOURNAL_START)?;
+        check_length(&*device)?;
+        device.set_len(GROWTH_STEP)?;
         let header =
             JournalHeader { format: format.to_owned(), generation: 1, start: JOURNAL_START, synced: JOURNAL_START };
         write_header(&*device, &header)?;
-        Ok(Database { state: Mutex::new(Journal::new(device, header, rules)?) })
+        Ok(Database { state: Mutex::new(Journal::new(device, header, options)?) })
     }
 
     /// Calls `read` with the current rows and returns its result.
@@ -200,6 +209,11 @@ impl Database {
     /// Returns an error if the disk fails or is full. In that case no change is applied.
     pub fn write(&self, changes: Vec<RowChange>) -> io::Result<()> {
         lock(&self.state).write(changes)
+    }
+
+    /// Returns the generation of the journal, which starts at 1 and increases with each compaction.
+    pub fn generation(&self) -> u64 {
+        lock(&self.state).header.generation
     }
 
     /// Returns `true` if this process can still access the device.
@@ -217,19 +231,17 @@ impl Database {
 }
 
 impl Journal {
-    fn new(device: Box<dyn BlockDevice>, header: JournalHeader, rules: JournalRules) -> io::Result<Journal> {
+    fn new(device: Box<dyn BlockDevice>, header: JournalHeader, options: JournalOptions) -> io::Result<Journal> {
         let (length, start) = (device.len()?, header.start);
-        let max_length = 5 * (header.synced - start) + COMPACTION_SLACK;
         Ok(Journal {
             device,
             length,
             header,
             end: start,
             synced: start,
-            max_length,
             is_poisoned: false,
             rows: RowMap::new(),
-            rules,
+            options,
         })
     }
 
@@ -238,8 +250,10 @@ impl Journal {
         let generation = self.header.generation;
         let mut rest = read_to_end(&*self.device, self.end)?;
         let (mut at, mut reads) = (0, 1);
+        let mut lacks_commit_record = false;
         loop {
             if let Some((JournalRecord { changes, .. }, length)) = decode_frame(generation, &rest[at..]) {
+                lacks_commit_record = !changes.is_empty();
                 apply_changes(&mut self.rows, changes);
                 at += length;
                 reads = 1;
@@ -260,7 +274,7 @@ impl Journal {
                 tail.get(at + FRAME_HEADER_SIZE..).and_then(|content| postcard::take_from_bytes::<u64>(content).ok());
             synced.is_some_and(|(synced, _)| synced > self.end && synced <= self.end + *at as u64)
         };
-        let filled = tail.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        let filled = filled_length(tail);
         let has_lost_synced_data = || {
             (1..filled)
                 .filter(claims_later_sync)
@@ -269,7 +283,7 @@ impl Journal {
         if self.end < self.header.synced || has_lost_synced_data() {
             return Err(DatabaseOpenError::Corrupt { part: format!("the record at byte {}", self.end) });
         }
-        if !self.rules.overwrites_torn_record {
+        if !self.options.overwrites_torn_record {
             self.end += filled as u64;
         } else if filled > 0 {
             // Erase the torn write so that its remains are not found after future records.
@@ -277,7 +291,11 @@ impl Journal {
         }
         // A crashed process may have left unsynced records. Sync them, because this process's responses will depend on
         // them.
-        Ok(self.device.sync_data()?)
+        self.device.sync_data()?;
+        if lacks_commit_record {
+            self.write_commit_record()?;
+        }
+        Ok(())
     }
 
     fn write(&mut self, changes: Vec<RowChange>) -> io::Result<()> {
@@ -311,12 +329,26 @@ impl Journal {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        if self.end - self.header.start > self.max_length {
+        let compacted_length = self.header.synced - self.header.start;
+        let max_length = MAX_SPACE_AMPLIFICATION * compacted_length + u64::from(self.options.slack_bytes);
+        if self.end - self.header.start > max_length {
             match self.compact() {
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
                 result => return result,
             }
         }
+
+        self.sync_device()?;
+        self.write_commit_record()
+    }
+
+    /// Makes it durable that all earlier records have been synced.
+    fn write_commit_record(&mut self) -> io::Result<()> {
+        self.write(Vec::new())?;
+        self.sync_device()
+    }
+
+    fn sync_device(&mut self) -> io::Result<()> {
         self.device.sync_data()?;
         self.synced = self.end;
         Ok(())
@@ -332,17 +364,27 @@ impl Journal {
         let fits_before = self.header.start - JOURNAL_START >= length;
         let start = if fits_before { JOURNAL_START } else { self.end };
         self.write_at(start, &bytes)?;
-        if self.rules.syncs_rows_before_header {
+        if self.options.syncs_rows_before_header {
             self.device.sync_data()?;
         }
         let header = JournalHeader { format: self.header.format.clone(), generation, start, synced: start + length };
         self.is_poisoned = true;
         write_header(&*self.device, &header)?;
         self.is_poisoned = false;
-        (self.end, self.synced, self.max_length) = (header.synced, header.synced, 5 * length + COMPACTION_SLACK);
+        self.end = header.synced;
+        self.synced = header.synced;
         self.header = header;
         Ok(())
     }
+}
+
+/// Returns an error if the device has been truncated.
+fn check_length(device: &dyn BlockDevice) -> Result<(), DatabaseOpenError> {
+    let length = device.len()?;
+    if !length.is_multiple_of(GROWTH_STEP) {
+        return Err(DatabaseOpenError::Corrupt { part: format!("the journal, which ends at byte {length},") });
+    }
+    Ok(())
 }
 
 fn apply_changes(rows: &mut RowMap, changes: Vec<RowChange>) {
@@ -389,7 +431,16 @@ fn read_to_end(device: &dyn BlockDevice, from: u64) -> io::Result<Vec<u8>> {
 }
 
 fn is_blank(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
+    filled_length(bytes) == 0
+}
+
+/// Returns the length of `bytes` without its trailing zeros.
+fn filled_length(mut bytes: &[u8]) -> usize {
+    // Most of a device is blank, and whole sectors are much faster to compare.
+    while let Some(rest) = bytes.strip_suffix(&[0; SECTOR_SIZE as usize]) {
+        bytes = rest;
+    }
+    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
 /// Encodes `content` as a frame: length, checksum and payload.

@@ -108,7 +108,8 @@ fn membership_changes_and_reverts_by_joint_consensus() {
     scenario.nemesis = None;
     scenario.workload.operations = 400;
     let voters = ["n1", "n2", "n3"].map(|name| Target(name.into())).to_vec();
-    scenario.faults = vec![Fault { at_ms: 4000, for_ms: Some(6000), kind: Membership { voters }.into(), when: None }];
+    scenario.faults =
+        vec![Fault { at_ms: 4000, for_ms: Some(6000), kind: Membership::from_voters(voters).into(), when: None }];
     let changed = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
     assert_eq!(changed.outcome.verdict, Verdict::Pass, "{:?}", changed.outcome.violations);
     assert!(changed.outcome.coverage[&CoveragePoint::MembersChanged] >= 2);

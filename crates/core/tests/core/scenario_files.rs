@@ -352,7 +352,7 @@ prop_compose! {
             snapshot_entries: None,
             retained_entries: None,
             entries_per_message: None,
-            pre_vote: None,
+            pre_vote: None, max_sessions: None, journal_slack_bytes: None, bootstrap: None,
             enumerate: None,
             disk_bytes: None,
             crash_model: None,

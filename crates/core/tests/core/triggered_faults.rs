@@ -154,7 +154,7 @@ fn every_trigger_event_is_reachable() {
             timed(
                 9000,
                 2000,
-                schism_core::fault::kinds::Membership { voters: vec![Target("east.nodes".into())] }.into(),
+                schism_core::fault::kinds::Membership::from_voters(vec![Target("east.nodes".into())]).into(),
             ),
         ];
         // A fault with negligible effect.

@@ -133,7 +133,7 @@ fn power_loss_scenario_detects_storage_bugs() {
     for (bug, seed, check) in [
         (Bug::WrittenBehindTorn, 0, CheckName::Monotonic),
         (Bug::HeaderBeforeRows, 3, CheckName::Liveness),
-        (Bug::OlderSnapshotKept, 7, CheckName::LogDurability),
+        (Bug::OlderSnapshotKept, 21, CheckName::LogDurability),
     ] {
         let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
         assert!(outcome(bug.system()).violates(check), "{bug}");

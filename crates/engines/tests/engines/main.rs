@@ -2,6 +2,7 @@
 
 mod database_crash_recovery;
 mod injected_bugs;
+mod membership;
 mod primary_backup;
 mod quorum;
 mod recording_replay;

@@ -73,7 +73,7 @@ pub(crate) async fn run(
                 host.record_exit(error);
                 host.record(EventKind::Crash);
                 host.detach_disk();
-                host.sleep(RESTART_DELAY).await;
+                tokio::time::sleep(RESTART_DELAY).await;
                 host.record(EventKind::Start);
             }
             StopReason::Process(NodeError::Program(reason)) => {
@@ -227,7 +227,7 @@ impl RunningNode<'_> {
                 NodeAction::Timer { name, after_ms } => self.set_timer(name, after_ms),
                 NodeAction::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,
                 NodeAction::Sync => {
-                    self.host.sleep(self.host.disk_latency()).await;
+                    tokio::time::sleep(self.host.disk_latency()).await;
                     self.disk.sync()?;
                 }
                 // The Raft state includes the role.

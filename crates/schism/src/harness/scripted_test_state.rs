@@ -270,7 +270,7 @@ impl<S: Service> ScriptState<S> {
                     };
                 }
                 ClientReply::Refused { hint } => hint,
-                ClientReply::Failed | ClientReply::Unknown => {
+                ClientReply::Failed | ClientReply::SessionExpired { .. } | ClientReply::Unknown => {
                     is_definite = false;
                     None
                 }

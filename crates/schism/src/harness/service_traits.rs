@@ -126,7 +126,8 @@ pub trait Service: 'static {
         Vec::new()
     }
 
-    /// Makes one attempt to change the members of the cluster, for a `membership` fault. Returns `None` if they are fixed.
+    /// Makes one attempt to change the members of the cluster, for a `membership` fault or after a `wipe`. Returns `None`
+    /// if they are fixed, or if the request has learners and the service does not support them.
     fn reconfigure<'a>(&'a self, _request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         None
     }

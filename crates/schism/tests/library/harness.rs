@@ -17,7 +17,7 @@ use schism::kv::{Command, Op, Response};
 use schism::run::{CompletedRun, RunOptions, run_target};
 use schism::scenario::Scenario;
 use schism::trace::EventKind;
-use schism_kv::kv::KvStore;
+use schism_kv::kv::{DEFAULT_MAX_SESSIONS, KvStore};
 use serde::{Serialize, de::DeserializeOwned};
 use std::process::{Command as Process, Output};
 use std::rc::Rc;
@@ -125,7 +125,7 @@ impl Service for SingleServer {
         let is_leader = host.name() == "n1";
         let respond = async move |command: Command| {
             assert!(self.bug != InjectedBug::Panics || command.op.written_value() != Some(60), "sixty is too much");
-            is_leader.then(|| store.lock().unwrap().apply(&command))
+            is_leader.then(|| store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS))
         };
         serve(&host, 7, respond).await;
     }
@@ -143,7 +143,7 @@ impl Service for SingleServer {
             Some(schism_kv::kv::ApplyResult::Fresh(outcome) | schism_kv::kv::ApplyResult::Repeated(outcome)) => {
                 CallResult::Ok(outcome)
             }
-            Some(schism_kv::kv::ApplyResult::Stale) => CallResult::Unknown,
+            Some(_) => CallResult::Unknown,
         }
     }
 

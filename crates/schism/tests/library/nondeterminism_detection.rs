@@ -16,7 +16,7 @@ use schism::trace::{EventKind, HostId, MessageKind, Trace};
 use schism_core::clients::ClusterSimulation;
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::sim::simulate;
-use schism_kv::kv::{ApplyResult, KvStore};
+use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use std::collections::{BTreeMap, HashSet};
 use std::future::Future;
 use std::pin::Pin;
@@ -132,7 +132,7 @@ impl LeakyCluster {
         if host.id() != self.nodes[0] {
             return ClientReply::Refused { hint: Some(self.nodes[0]) };
         }
-        let applied = self.store.lock().unwrap().apply(&command);
+        let applied = self.store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS);
         for peer in self.peers() {
             let payload = postcard::to_stdvec(&(command, self.leaked_value().await)).unwrap();
             let transport = host.transport();
@@ -145,7 +145,7 @@ impl LeakyCluster {
             ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => {
                 ClientReply::Ok { outcome, acknowledged_by: host.id(), term: 1 }
             }
-            ApplyResult::Stale => ClientReply::Unknown,
+            ApplyResult::Stale | ApplyResult::SessionExpired { .. } => ClientReply::Unknown,
         }
     }
 }

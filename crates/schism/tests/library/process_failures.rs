@@ -8,7 +8,7 @@ use schism::prelude::*;
 use schism::run::CompletedRun;
 use schism::scenario::Scenario;
 use schism::trace::EventKind;
-use schism_kv::kv::{ApplyResult, KvStore};
+use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ impl Service for SyncLoop {
 
     async fn call(&self, _: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
         let command = Command { request_id: call.request_id, op: *call.op };
-        match self.1.lock().unwrap().apply(&command) {
+        match self.1.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS) {
             ApplyResult::Fresh(response) => CallResult::Ok(response),
             _ => CallResult::Unknown,
         }

@@ -203,7 +203,7 @@ impl Disk {
         }
     }
 
-    fn faults(&self) -> DiskState {
+    pub(crate) fn faults(&self) -> DiskState {
         self.context.with_active_faults(|active| active.disk_state(self.host))
     }
 

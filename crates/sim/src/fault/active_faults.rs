@@ -13,11 +13,11 @@ pub use super::schedule_validation::{ScheduleError, validate_schedule};
 pub use super::timeline::{FaultTimeline, FaultTransition, TransitionKind};
 pub use super::topology::{ParsedTarget, RoleHolders, SiteHosts, SiteSpec, TargetRole, Topology, UnknownTargetError};
 
-use super::effect::{FaultEffect, LinkSet, TargetResolver};
+use super::effect::{FaultEffect, LinkSet, Members, TargetResolver};
 use super::executed_schedule;
 use super::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos};
 use schism_disk::faults::PowerLossPoint;
-use schism_trace::{HostId, HostSet, MessageKind};
+use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -44,7 +44,7 @@ pub struct ActiveFaults {
     processes: Vec<ProcessState>,
     disks: Vec<DiskState>,
     clocks: Vec<ClockSkew>,
-    voters: Option<HostSet>,
+    members: Option<Members>,
 }
 
 impl ActiveFaults {
@@ -72,7 +72,7 @@ impl ActiveFaults {
             processes: vec![ProcessState::Running; hosts],
             disks: vec![DiskState::default(); hosts],
             clocks: vec![ClockSkew::default(); hosts],
-            voters: None,
+            members: None,
         })
     }
 
@@ -217,10 +217,10 @@ impl ActiveFaults {
         ClockSkew { drift_ppm: sum.drift_ppm.clamp(MIN_DRIFT_PPM, MAX_DRIFT_PPM), ..sum }
     }
 
-    /// Returns the requested voters. The last active membership fault in the schedule wins. If there is none, all nodes
+    /// Returns the requested members. The last active membership fault in the schedule wins. If there is none, all nodes
     /// vote.
-    pub fn voters(&self) -> HostSet {
-        self.voters.unwrap_or(self.topology.all_nodes())
+    pub fn members(&self) -> Members {
+        self.members.unwrap_or(Members::from_voters(self.topology.all_nodes()))
     }
 
     /// Applies a power loss that was waiting for its disk operation. Does nothing if the fault is not active.
@@ -244,7 +244,7 @@ impl ActiveFaults {
         self.disks.fill(DiskState::default());
         self.clocks.fill(ClockSkew::default());
         self.chaos.clear();
-        self.voters = None;
+        self.members = None;
         let hosts = self.topology.host_count();
         let order = self.order.clone().unwrap_or_else(|| (0..self.effects.len()).collect());
         let active = order.iter().filter_map(|index| Some((*index as u32, self.effects[*index].as_ref()?)));
@@ -296,7 +296,7 @@ impl ActiveFaults {
                         self.clocks[host.index()] = self.clocks[host.index()].combine(state);
                     }
                 }
-                FaultEffect::Voters(set) => self.voters = Some(*set),
+                FaultEffect::Members(members) => self.members = Some(*members),
                 FaultEffect::NamedProcess(..) | FaultEffect::Request(_) | FaultEffect::Reset(_) => {}
             }
         }

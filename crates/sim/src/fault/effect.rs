@@ -5,6 +5,27 @@ use super::message_chaos::MessageChaos;
 use super::topology::{ParsedTarget, RoleHolders, Target, Topology};
 use schism_trace::{HostId, HostSet, MessageKind};
 
+/// The members of a cluster, as an administrator requests them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Members {
+    /// The nodes that vote.
+    pub voters: HostSet,
+    /// The nodes that receive the log and do not vote.
+    pub learners: HostSet,
+}
+
+impl Members {
+    /// Creates a membership without learners.
+    pub fn from_voters(voters: HostSet) -> Members {
+        Members { voters, learners: HostSet::EMPTY }
+    }
+
+    /// Returns the voters and the learners.
+    pub fn nodes(self) -> HostSet {
+        self.voters.union(self.learners)
+    }
+}
+
 /// The effect of a fault on specific hosts or links. [`super::active_faults`] combines effects of the same variant.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FaultEffect {
@@ -44,8 +65,8 @@ pub enum FaultEffect {
     },
     /// Clocks are skewed.
     Clock(HostSet, ClockSkew),
-    /// The set of voters changes to these nodes.
-    Voters(HostSet),
+    /// The members of the cluster change.
+    Members(Members),
     /// Nodes are asked to act when the fault starts, for example to start an election.
     Request(HostSet),
     /// TCP connections are reset when the fault starts.
@@ -68,7 +89,7 @@ impl FaultEffect {
             | FaultEffect::Clock(..)
             | FaultEffect::Request(_)
             | FaultEffect::Reset(_)
-            | FaultEffect::Voters(_) => Vec::new(),
+            | FaultEffect::Members(_) => Vec::new(),
         }
     }
 
@@ -87,7 +108,7 @@ impl FaultEffect {
             | FaultEffect::Hold(_)
             | FaultEffect::Delay(..)
             | FaultEffect::Messages { .. }
-            | FaultEffect::Voters(_) => HostSet::EMPTY,
+            | FaultEffect::Members(_) => HostSet::EMPTY,
         }
     }
 }

@@ -61,12 +61,13 @@ trigger_events! {
     SnapshotSent = "snapshot_sent", "a snapshot chunk is in flight to a node";
     SnapshotArriving = "snapshot_arriving", "a node receives a snapshot chunk";
     SnapshotInstalled = "snapshot_installed", "a node installs a snapshot";
-    MembersJoint = "members_joint", "a node enters joint consensus";
+    VotersChanged = "voters_changed", "a node starts to use other voters";
     CommandAcknowledged = "command_acknowledged", "a leader acknowledges a command";
     ReplySent = "reply_sent", "a node's reply to another node is in flight";
     LeaderSilence = "leader_silence", "the leader receives nothing from other nodes for the given duration";
     Restarted = "restarted", "a node restarts";
     RequestArriving = "request_arriving", "a client request reaches a node";
+    MembersJoint = "members_joint", "a node enters joint consensus";
     FileSynced = "file_synced", "a node syncs its disk";
     FileRenamed = "file_renamed", "a program renames a file";
     ConnectionAccepted = "connection_accepted", "a program accepts a connection";
@@ -76,7 +77,7 @@ trigger_events! {
 
 impl TriggerEvent {
     /// Samples an event of a consensus protocol uniformly. `RequestArriving` and the later events are excluded, because
-    /// they would fire almost immediately or only for unmodified programs.
+    /// they would fire almost immediately, are a special case of an earlier one, or fire only for unmodified programs.
     pub fn sample(sampler: &mut FaultParameterSampler) -> TriggerEvent {
         let candidates: Vec<TriggerEvent> = TriggerEvent::ALL
             .iter()
@@ -117,6 +118,7 @@ impl TriggerEvent {
             | (TriggerEvent::SnapshotArriving, EventKind::Deliver { class: MessageKind::InstallSnapshot, .. })
             | (TriggerEvent::SnapshotInstalled, EventKind::SnapshotInstalled { .. })
             | (TriggerEvent::CommandAcknowledged, EventKind::Acknowledge { .. })
+            | (TriggerEvent::VotersChanged, EventKind::VotersChanged)
             | (TriggerEvent::FileSynced, EventKind::Sync { .. })
             | (TriggerEvent::FileRenamed, EventKind::Rename)
             | (TriggerEvent::ConnectionAccepted, EventKind::Accept)

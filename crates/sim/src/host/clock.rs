@@ -9,11 +9,6 @@ impl Host {
         self.sim_state().clocks().local_ns(self.id(), self.now_ns())
     }
 
-    /// Converts a duration on this host's clock to true time.
-    pub fn true_duration(&self, duration: Duration) -> Duration {
-        self.sim_state().clocks().true_duration(self.id(), duration)
-    }
-
     /// Returns this host's wall-clock time, including any offset, in nanoseconds since the start of the run.
     pub fn wall_ns(&self) -> u64 {
         self.wall_at_ns(self.now_ns())
@@ -30,8 +25,13 @@ impl Host {
         self.sim_state().clocks().next_step()
     }
 
-    /// Sleeps for `duration`, as measured by this host's clock.
+    /// Sleeps for `duration`, as measured by this host's clock. The timer follows any change of the clock's rate.
     pub async fn sleep(&self, duration: Duration) {
-        tokio::time::sleep(self.true_duration(duration)).await;
+        self.sim_state().clocks().sleep(self.id(), duration).await;
+    }
+
+    /// Returns the output of `future`, or `None` if `duration` passes on this host's clock first.
+    pub async fn timeout<F: Future>(&self, duration: Duration, future: F) -> Option<F::Output> {
+        self.sim_state().clocks().timeout(self.id(), duration, future).await
     }
 }

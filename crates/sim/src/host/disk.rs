@@ -17,10 +17,24 @@ impl Host {
     /// # Errors
     /// Returns an error if the disk is failing or full. Nothing is written in that case.
     pub async fn disk_operation(&self, writes: u32) -> std::io::Result<()> {
-        let disk = self.inner.sim_state.with_active_faults(|active| active.disk_state(self.id()));
-        if disk.extra_ns > 0 {
-            self.sleep(Duration::from_nanos(disk.extra_ns)).await;
+        let delay = self.disk_delay();
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
+        self.complete_disk_operation(writes)
+    }
+
+    /// Returns the true time that `slow_disk` faults add to a disk operation.
+    pub fn disk_delay(&self) -> Duration {
+        Duration::from_nanos(self.inner.disk.faults().extra_ns)
+    }
+
+    /// Like [`Host::disk_operation`], for a caller that waits for [`Host::disk_delay`] itself.
+    ///
+    /// # Errors
+    /// Returns an error if the disk is failing or full. Nothing is written in that case.
+    pub fn complete_disk_operation(&self, writes: u32) -> std::io::Result<()> {
+        let disk = self.inner.disk.faults();
         if disk.fails || disk.full {
             self.inner.sim_state.context().report_disk_failure(self.id());
             return Err(match disk.fails {
@@ -32,7 +46,8 @@ impl Host {
         Ok(())
     }
 
-    /// Returns how long a writer should wait before it syncs.
+    /// Returns how long a writer should wait before it syncs. This is true time, for `tokio::time::sleep`: a disk does
+    /// not depend on the clock of its host.
     pub fn disk_latency(&self) -> Duration {
         self.inner.disk.sync_latency()
     }

@@ -103,7 +103,7 @@ impl Host {
     /// Creates the handle for host `id` in the run whose shared state is `sim_state`.
     pub fn new(id: HostId, sim_state: Arc<SimState>) -> Host {
         let rng = Mutex::new(rng::stream(sim_state.seed(), &format!("host {}", id.0)));
-        let transport = Mutex::new(Arc::new(RpcTransport::new(id, sim_state.network().clone())));
+        let transport = Mutex::new(sim_state.create_transport(id));
         let disk = Arc::new(sim_state.create_disk(id));
         Host { inner: Arc::new(HostInner { id, observer_state: Mutex::default(), sim_state, transport, rng, disk }) }
     }
@@ -166,7 +166,7 @@ impl Host {
     pub fn boot(&self) {
         self.inner.sim_state.recorder().on_boot(self.inner.id);
         self.inner.disk.power_on(self.inner.sim_state.take_pending_damage(self.inner.id));
-        *lock(&self.inner.transport) = Arc::new(RpcTransport::new(self.inner.id, self.network().clone()));
+        *lock(&self.inner.transport) = self.inner.sim_state.create_transport(self.inner.id);
         self.network().links.on_start(self.inner.id);
         self.spawn(receive_loop(self.network().clone(), self.inner.id, self.transport()));
     }
@@ -240,8 +240,7 @@ impl Host {
     /// Panics if this host is not a node.
     pub fn end_process(&self, reason: String, is_intended: bool) -> ! {
         assert!(self.sim_state().is_node(self.id()), "only a node can exit, but {} is a client host", self.name());
-        let exit = NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason, is_intended };
-        self.sim_state().processes().record_exit(exit);
+        self.record_process_end(reason, is_intended);
         // A detached disk does not report the activity of the current step.
         self.inner.disk.end_step();
         self.inner.disk.detach();
@@ -251,8 +250,18 @@ impl Host {
 
     /// Records why this node's process ends. Intended for systems that restart themselves; others call [`Host::exit`].
     pub fn record_exit(&self, reason: impl Display) {
-        let exit =
-            NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason: reason.to_string(), is_intended: true };
+        self.record_process_end(reason.to_string(), true);
+    }
+
+    /// Like [`Host::record_exit`], but the run fails unless a fault explains the end of the process.
+    pub fn record_failure(&self, reason: impl Display) {
+        if !self.is_halted() {
+            self.record_process_end(reason.to_string(), false);
+        }
+    }
+
+    fn record_process_end(&self, reason: String, is_intended: bool) {
+        let exit = NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason, is_intended };
         self.sim_state().processes().record_exit(exit);
     }
 

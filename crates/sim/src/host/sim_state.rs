@@ -18,9 +18,10 @@ use crate::fault::kinds::CorruptFile;
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::IneffectiveFault;
 use crate::mutex::lock;
+use crate::network::rpc_transport::RpcTransport;
 use crate::network::sim_network::Network;
 use schism_disk::crash_model::CrashModel;
-use schism_trace::{EventKind, HostId};
+use schism_trace::{EventKind, HostId, HostSet};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -49,10 +50,12 @@ pub struct SimState {
     context: Arc<RunContext>,
     network: Arc<Network>,
     processes: Arc<ProcessTable>,
-    clocks: Clocks,
+    clocks: Arc<Clocks>,
     fault_points: FaultPoints,
-    /// Notified when the active faults request other voters.
-    voter_changes: Notify,
+    /// Notified when the active faults request other members, or a fault has wiped a disk.
+    reconfigurations: Notify,
+    /// The nodes whose disks a fault has wiped since [`SimState::take_wiped_nodes`] was last called.
+    wiped_nodes: Mutex<HostSet>,
     limits: Mutex<SimulatorLimits>,
     output: Mutex<ProgramOutput>,
     assertions: Mutex<SdkAssertions>,
@@ -79,12 +82,13 @@ impl SimState {
         let network =
             Network::new(context.clone(), processes.clone(), latency_ns, message_faults, has_external_network);
         SimState {
+            clocks: Arc::new(Clocks::new(context.clone())),
             context,
             network: Arc::new(network),
             processes,
-            clocks: Clocks::default(),
             fault_points: FaultPoints::default(),
-            voter_changes: Notify::new(),
+            reconfigurations: Notify::new(),
+            wiped_nodes: Mutex::default(),
             limits: Mutex::default(),
             output: Mutex::default(),
             assertions: Mutex::default(),
@@ -147,6 +151,11 @@ impl SimState {
 
     pub(crate) fn clocks(&self) -> &Clocks {
         &self.clocks
+    }
+
+    /// Creates the RPC transport for a process of `host`.
+    pub(super) fn create_transport(&self, host: HostId) -> Arc<RpcTransport> {
+        Arc::new(RpcTransport::new(host, self.network.clone(), self.clocks.clone()))
     }
 
     /// Creates the disk of `host`.
@@ -222,9 +231,20 @@ impl SimState {
         self.context.with_active_faults(f)
     }
 
-    /// Waits until the active faults request other voters. Only one task may wait.
-    pub async fn voters_changed(&self) {
-        self.voter_changes.notified().await;
+    /// Waits until the active faults request other members, or a fault wipes a disk. Only one task may wait.
+    pub async fn reconfiguration_needed(&self) {
+        self.reconfigurations.notified().await;
+    }
+
+    /// Tells the cluster's administrator that `node` has a new disk.
+    pub(crate) fn report_wipe(&self, node: HostId) {
+        lock(&self.wiped_nodes).insert(node);
+        self.reconfigurations.notify_one();
+    }
+
+    /// Returns the nodes whose disks a fault has wiped since the last call.
+    pub fn take_wiped_nodes(&self) -> HostSet {
+        std::mem::take(&mut lock(&self.wiped_nodes))
     }
 
     /// Returns whether the process of `host` is down.
@@ -272,10 +292,10 @@ impl SimState {
     /// [`SimState::on_crash`] for each process that crashed.
     pub(crate) fn change_active_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
         self.with_active_faults(|active| {
-            let voters = active.voters();
+            let members = active.members();
             change(active);
-            if active.voters() != voters {
-                self.voter_changes.notify_one();
+            if active.members() != members {
+                self.reconfigurations.notify_one();
             }
         });
         self.update_named_processes();

@@ -12,6 +12,7 @@ use super::message::{MessageMeta, OutgoingMessage, SentMessage};
 use super::protocol_message::ProtocolMessage;
 use super::rpc_frame::{Reply, Request, RpcFrame};
 use super::sim_network::Network;
+use crate::clock::local_clock::Clocks;
 use crate::executor::host_task;
 use crate::mutex::lock;
 use schism_trace::{DropReason, EventKind, HostId, MessageKind};
@@ -45,6 +46,7 @@ enum QueuedRequest {
 pub struct RpcTransport {
     id: HostId,
     network: Arc<Network>,
+    clocks: Arc<Clocks>,
     peers: Mutex<BTreeMap<HostId, Arc<Peer>>>,
     next_call: AtomicU64,
     /// The request queue, once the process has started serving.
@@ -53,11 +55,18 @@ pub struct RpcTransport {
 
 impl RpcTransport {
     /// Creates the transport for a process on host `id`.
-    pub(crate) fn new(id: HostId, network: Arc<Network>) -> RpcTransport {
-        RpcTransport { id, network, peers: Mutex::default(), next_call: AtomicU64::new(1), requests: Mutex::default() }
+    pub(crate) fn new(id: HostId, network: Arc<Network>, clocks: Arc<Clocks>) -> RpcTransport {
+        RpcTransport {
+            id,
+            network,
+            clocks,
+            peers: Mutex::default(),
+            next_call: AtomicU64::new(1),
+            requests: Mutex::default(),
+        }
     }
 
-    /// Sends a request to `to` and waits up to `deadline` for the reply.
+    /// Sends a request to `to` and waits for the reply until `deadline` has passed on this host's clock.
     ///
     /// On client links, message faults use `attempt_number` to identify the request and its reply. See
     /// [`AttemptId`](schism_trace::AttemptId).
@@ -96,10 +105,10 @@ impl RpcTransport {
             attempt_number,
         });
         peer.send_request(sent, |connection| Request { connection, call, attempt_number, payload });
-        match tokio::time::timeout(deadline, response).await {
-            Ok(Ok(result)) => result,
-            Ok(Err(_)) => Err(RpcError::Broken),
-            Err(_) => {
+        match self.clocks.timeout(self.id, deadline, response).await {
+            Some(Ok(result)) => result,
+            Some(Err(_)) => Err(RpcError::Broken),
+            None => {
                 peer.on_timeout(sent_ns);
                 Err(RpcError::Deadline)
             }

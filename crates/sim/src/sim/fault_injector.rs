@@ -248,7 +248,10 @@ impl FaultInjector {
                 // Detach the disk first, so that writes from the process's destructors do not reach it.
                 match new {
                     PoweredOff => host.power_off(torn.contains(host.id())),
-                    Wiped => host.wipe_disk(),
+                    Wiped => {
+                        host.wipe_disk();
+                        self.sim_state.report_wipe(host.id());
+                    }
                     _ => host.detach_disk(),
                 }
             }

@@ -5,15 +5,15 @@
 use super::{CommitQuorum, find_without_majority};
 use crate::raft::{ClusterState, LeaderId, violation};
 use crate::{CheckName, Violation, format_seconds};
-use schism_trace::{Event, HostId, HostSet, LogPosition};
+use schism_trace::{Event, HostSet, LogPosition};
 
 impl CommitQuorum {
     /// Checks that a majority of each configuration has saved a vote for `winner`, or a later vote (Raft paper, sections
     /// 5.2 and 6).
     pub(super) fn check_election(&self, event: &Event, winner: LeaderId, before: &ClusterState) -> Option<Violation> {
         let (index, active) = self.active_configuration(winner.node, before)?;
-        let has_voted = |node: &HostId| before.node(*node).vote.is_some_and(|(vote, _)| vote >= winner);
-        let voted = self.hosts.iter().filter(has_voted).chain([winner.node]).collect::<HostSet>();
+        let mut voted = self.nodes_where(before, |replica| replica.vote.is_some_and(|(vote, _)| vote >= winner));
+        voted.insert(winner.node);
         let lacking = |voters| find_without_majority(voters, voted.union(self.unknown_votes));
         // A node uses the configuration of a snapshot before it has finished installing it.
         let mut later = self.configurations.range(index + 1..).flat_map(|(_, known)| known);
@@ -24,8 +24,45 @@ impl CommitQuorum {
         Some(violation(CheckName::ElectionSafety, event, &[winner.node], &[winner.term], message))
     }
 
+    /// Checks that `winner` is a voter. A node may also campaign for as long as it does not know that its removal is
+    /// committed, so the previous configuration counts too (Raft dissertation, sections 4.2.1 and 4.2.2).
+    pub(super) fn check_winner_is_voter(
+        &self,
+        event: &Event,
+        winner: LeaderId,
+        before: &ClusterState,
+    ) -> Option<Violation> {
+        let (active_index, _) = self.active_configuration(winner.node, before)?;
+
+        for (index, candidates) in self.configurations.iter().rev() {
+            if candidates.iter().flat_map(|known| &known.voters).any(|voters| voters.contains(winner.node)) {
+                return None;
+            }
+
+            let committed = before.committed.get(index).map(|entry| entry.leader);
+            if *index < active_index && candidates.iter().any(|known| Some(known.leader) == committed) {
+                break;
+            }
+        }
+
+        let message = format!("{winner} was elected at {}, although it was not a voter", format_seconds(event.t_ns));
+        Some(violation(CheckName::Membership, event, &[winner.node], &[winner.term], message))
+    }
+
+    /// Returns whether an entry of `leader` is committed, even if no node has recorded that yet.
+    fn has_committed_own_entry(&self, leader: LeaderId, cluster: &ClusterState) -> bool {
+        let is_recorded = cluster.committed.values().rev().any(|entry| entry.leader == leader);
+        let entries = self.hosts.iter().flat_map(|host| &cluster.node(host).log);
+        let first = entries.filter(|(_, entry)| entry.leader == leader).map(|(index, _)| *index).min();
+        is_recorded
+            || first.is_some_and(|index| self.missing_quorum(leader.node, leader.position(index), cluster).is_none())
+    }
+
     /// Checks a configuration that a leader creates: the previous one must be committed, and no majority of one may be
     /// disjoint from a majority of the other (Raft dissertation, sections 4.1 and 4.3).
+    ///
+    /// The leader must also have committed an entry of its own term. Otherwise, an uncommitted change by an earlier
+    /// leader could still take effect (Ongaro, "bug in single-server membership changes", raft-dev, July 2015).
     pub(super) fn check_configuration_change(
         &self,
         event: &Event,
@@ -37,24 +74,25 @@ impl CommitQuorum {
             before.node(event.host).vote.filter(|vote| *vote == (at.into(), true) && at.leader == event.host)?;
         let (index, old) = self.active_configuration(event.host, before).filter(|(index, _)| *index < at.index)?;
         let overlap = |a: HostSet, b: HostSet| a.len() / 2 + b.len() / 2 + 2 > a.union(b).len();
-        let old_at = LogPosition { term: old.leader.term, leader: old.leader.node, index };
+        let old_at = old.leader.position(index);
         let is_known_committed = index == 0 || old.applied.is_some() || before.committed.contains_key(&index);
         let problem = if !old.voters.iter().any(|a| voters.iter().any(|b| overlap(*a, *b))) {
             let (from, to) = (old.voters.first()?, voters.first()?);
             format!("from {from} to {to} in one step, although they have disjoint majorities")
         } else if !is_known_committed && self.missing_quorum(event.host, old_at, before).is_some() {
             format!("before the previous change, at index {index}, was committed")
+        } else if !self.has_committed_own_entry(leader, before) {
+            "before it had committed an entry of its own term".to_owned()
         } else {
             return None;
         };
         let message = format!("at {}, {leader} changed the voters {problem}", format_seconds(event.t_ns));
-        Some(violation(CheckName::CommitQuorum, event, &[event.host], &[leader.term], message))
+        Some(violation(CheckName::Membership, event, &[event.host], &[leader.term], message))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::members;
     use crate::CheckName;
     use crate::raft::testing::*;
     use schism_trace::EventKind;
@@ -71,19 +109,57 @@ mod tests {
         assert!(!is_elected_by(&[1, 4, 5], &[(2, for_n1)]) && is_elected_by(&[1, 4, 5], &[(2, for_n1), (4, for_n1)]));
     }
 
+    const ALL: &[u16] = &[1, 2, 3, 4, 5];
+
+    /// Returns the events with which `nodes` store the entry of term 1 at `index`.
+    fn stored(index: u64, nodes: &[u16]) -> Vec<(u16, EventKind)> {
+        nodes.iter().map(|node| (*node, append(at(1, 1, index), 1))).collect()
+    }
+
+    /// Returns whether the rules of membership allow `steps` after n1 has been elected by five voters.
+    fn is_allowed(steps: &[&[(u16, EventKind)]]) -> bool {
+        let mut events = vec![(1, vote(1, 1, true)), (1, members(0, ALL, &[]))];
+        events.extend(steps.concat());
+
+        let checks = violated(&events);
+        assert!(checks.iter().all(|check| *check == CheckName::Membership), "{checks:?}");
+        checks.is_empty()
+    }
+
+    #[test]
+    fn leader_commits_an_entry_of_its_term_before_a_change() {
+        let change = [(1, members(2, &[1, 2, 3, 4], &[]))];
+        assert!(is_allowed(&[&stored(1, &[1, 2, 3]), &change]));
+        assert!(!is_allowed(&[&stored(1, &[1, 2]), &change]));
+    }
+
     #[test]
     fn configuration_must_overlap_a_committed_predecessor() {
-        let all = [1, 2, 3, 4, 5];
-        let is_allowed = |changes: &[(u16, EventKind)]| {
-            violated(&[&[(1, vote(1, 1, true)), (1, members(0, &all, &[]))], changes].concat()).is_empty()
-        };
-        assert!(is_allowed(&[(1, members(1, &[1, 2, 3, 4], &[]))]) && !is_allowed(&[(1, members(1, &[1, 2, 3], &[]))]));
-        let (joint, last) = ((1, members(1, &[1, 2, 3], &all)), (1, members(2, &[1, 2, 3], &[])));
-        let stored = |node| (node, append(at(1, 1, 1), 1));
-        assert!(is_allowed(&[joint, stored(1), stored(2), stored(4), last]));
-        assert!(!is_allowed(&[joint, stored(1), stored(2), last]));
+        let no_op = stored(1, ALL);
+        assert!(!is_allowed(&[&no_op, &[(1, members(2, &[1, 2, 3], &[]))]]));
+
+        let joint = [(1, members(2, &[1, 2, 3], ALL))];
+        let last = [(1, members(3, &[1, 2, 3], &[]))];
+        assert!(is_allowed(&[&no_op, &joint, &stored(2, &[1, 2, 4]), &last]));
+        assert!(!is_allowed(&[&no_op, &joint, &stored(2, &[1, 2]), &last]));
+
         // openraft 0.10.2 can have a third set of voters, and go from there to that set alone.
-        let (third, last) = ((1, members(1, &[1, 4, 5], &[1, 2, 3])), (1, members(2, &[1, 4, 5], &[])));
-        assert!(is_allowed(&[joint, third, stored(1), stored(2), stored(4), last]));
+        let third = [(1, members(2, &[1, 4, 5], &[1, 2, 3]))];
+        let last = [(1, members(3, &[1, 4, 5], &[]))];
+        assert!(is_allowed(&[&no_op, &joint, &third, &stored(2, &[1, 2, 4]), &last]));
+    }
+
+    #[test]
+    fn node_may_be_elected_only_until_its_removal_is_known_to_be_committed() {
+        let mut removal = stored(1, ALL);
+        removal.push((1, members(2, &[1, 2, 3, 4], &[])));
+        removal.extend(stored(2, ALL));
+
+        let mut later_change = vec![(1, EventKind::Commit { upto: at(1, 1, 2) }), (1, members(3, &[1, 2, 3], &[]))];
+        later_change.extend(stored(3, ALL));
+
+        let election = [2, 3, 4, 5].map(|node| (node, vote(2, 5, node == 5)));
+        assert!(is_allowed(&[&removal, &election]));
+        assert!(!is_allowed(&[&removal, &later_change, &election]));
     }
 }

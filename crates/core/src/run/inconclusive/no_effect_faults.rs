@@ -120,7 +120,7 @@ fn are_equivalent(left: &ActiveFaults, right: &ActiveFaults) -> bool {
     let nodes = topology.all_nodes();
     let links = || hosts().flat_map(|from| hosts().map(move |to| (from, to)));
     let mut used = links().filter(|(from, to)| from != to && (nodes.contains(*from) || nodes.contains(*to)));
-    left.voters() == right.voters()
+    left.members() == right.members()
         && nodes.iter().all(|host| node(left, host) == node(right, host))
         && nodes
             .iter()

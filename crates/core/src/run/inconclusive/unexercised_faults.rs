@@ -14,6 +14,7 @@
 use super::reason::{InconclusiveReason, UnmetRequirement};
 use crate::fault::kinds::FaultKind;
 use crate::fault::schedule::Fault;
+use crate::fault::trigger::TriggerEvent;
 use crate::history::{History, Operation};
 use crate::kv::{Key, Op};
 use crate::run::plan::RunPlan;
@@ -93,9 +94,20 @@ pub(super) fn check(
     if scenario.nemesis.is_none() && faults.len() < scenario.faults.len() {
         let has_started = |fault: &Fault| faults.iter().any(|started| started.kind.name() == fault.kind.name());
         let missing = scenario.faults.iter().filter(|fault| fault.when.is_some() && !has_started(fault));
-        reasons.extend(missing.map(|fault| reason(fault, format!("never triggered: {fault}"))));
+        reasons.extend(missing.map(|fault| reason(fault, describe_untriggered(fault))));
     }
     reasons
+}
+
+/// Explains that the trigger of `fault` never fired.
+fn describe_untriggered(fault: &Fault) -> String {
+    let remedy = match fault.when.map(|trigger| trigger.event) {
+        Some(TriggerEvent::MembersJoint) => {
+            "; a change of one voter may take a single step without joint consensus, so use `voters_changed`"
+        }
+        _ => "",
+    };
+    format!("never triggered: {fault}{remedy}")
 }
 
 impl ExerciseCheck<'_> {

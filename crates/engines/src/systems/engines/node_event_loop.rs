@@ -5,10 +5,10 @@ use super::pending_requests::{PendingRequest, ResponseSender};
 use schism_core::fault::effect::ElectionFault;
 use schism_core::host::Host;
 use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::systems::ReconfigureResult;
 use schism_core::systems::client_protocol::ClientRequest;
 use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::{HostSet, MessageKind};
+use schism_core::systems::{MembershipChange, ReconfigureResult};
+use schism_core::trace::MessageKind;
 use schism_kv::storage::node_supervisor;
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -33,8 +33,8 @@ pub(crate) trait EngineDriver: 'static {
     /// Handles a client request.
     fn handle_request(&mut self, request: PendingRequest);
 
-    /// Handles a request to change the set of voters. The default implementation rejects it.
-    fn change_members(&mut self, _voters: HostSet, reply_to: ResponseSender) {
+    /// Handles a request to change the members. The default implementation rejects it.
+    fn change_members(&mut self, _change: MembershipChange, reply_to: ResponseSender) {
         // The administrator may have stopped waiting.
         let _ = reply_to.send(encode(&ReconfigureResult::Refused { hint: None }));
     }
@@ -55,7 +55,7 @@ pub(crate) trait EngineDriver: 'static {
 
 enum EngineRequest {
     Command(PendingRequest),
-    Members(HostSet, ResponseSender),
+    Members(MembershipChange, ResponseSender),
     Election(ElectionFault),
 }
 
@@ -118,7 +118,7 @@ impl<E: EngineDriver> EngineNode<E> {
         for queued in self.requests.take() {
             match queued {
                 EngineRequest::Command(request) => engine.handle_request(request),
-                EngineRequest::Members(voters, reply_to) => engine.change_members(voters, reply_to),
+                EngineRequest::Members(change, reply_to) => engine.change_members(change, reply_to),
                 EngineRequest::Election(fault) => engine.apply_election_fault(fault),
             }
         }

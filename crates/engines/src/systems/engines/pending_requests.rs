@@ -56,6 +56,7 @@ impl PendingProposals {
                 ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => {
                     acknowledge(host, command, outcome, term)
                 }
+                ApplyResult::SessionExpired { newest_session } => ClientReply::SessionExpired { newest_session },
                 ApplyResult::Stale => ClientReply::Unknown,
             };
             request.respond(&reply);

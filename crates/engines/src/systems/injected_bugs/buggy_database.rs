@@ -13,14 +13,17 @@ pub(crate) fn open_or_empty<E: EngineTypes>(host: &Host) -> Result<Database, Dat
     disk_layout::open_database::<E>(host.disk()).or_else(|_| disk_layout::open_database::<E>(MemoryDevice::default()))
 }
 
-/// Opens the database on the host's disk with `bug` injected.
-pub(crate) fn open<E: EngineTypes>(host: &Host, bug: Bug) -> Result<Database, DatabaseOpenError> {
-    let correct = row_database::JournalRules::default();
-    let rules = match bug {
+/// Opens the database on the host's disk with `bug` injected into the `correct` options.
+pub(crate) fn open<E: EngineTypes>(
+    host: &Host,
+    correct: row_database::JournalOptions,
+    bug: Bug,
+) -> Result<Database, DatabaseOpenError> {
+    let options = match bug {
         Bug::BlankStart => return open_or_empty::<E>(host),
-        Bug::WrittenBehindTorn => row_database::JournalRules { overwrites_torn_record: false, ..correct },
-        Bug::HeaderBeforeRows => row_database::JournalRules { syncs_rows_before_header: false, ..correct },
+        Bug::WrittenBehindTorn => row_database::JournalOptions { overwrites_torn_record: false, ..correct },
+        Bug::HeaderBeforeRows => row_database::JournalOptions { syncs_rows_before_header: false, ..correct },
         _ => correct,
     };
-    Database::open_with_rules(host.disk(), E::FORMAT, rules)
+    Database::open_with_options(host.disk(), E::FORMAT, options)
 }

@@ -9,7 +9,7 @@ use schism::kv::Command;
 use schism::prelude::*;
 use schism::run::Verdict;
 use schism::trace::HostId;
-use schism_kv::kv::{ApplyResult, KvStore};
+use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -131,7 +131,7 @@ impl Node {
     fn commit(&mut self, upto: usize) {
         while self.applied.len() < upto {
             let command = &self.persistent.log[self.applied.len()].command;
-            self.applied.push(command.as_ref().map(|command| self.store.apply(command)));
+            self.applied.push(command.as_ref().map(|command| self.store.apply(command, DEFAULT_MAX_SESSIONS)));
         }
     }
 

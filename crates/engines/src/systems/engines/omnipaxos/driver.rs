@@ -17,7 +17,7 @@ use schism_core::host::{Host, lock};
 use schism_core::kv::Command;
 use schism_core::trace::postcard_encoding::hash;
 use schism_core::trace::{EventKind, HostId, KeyScope, MessageKind, Role};
-use schism_kv::kv::ApplyResult;
+use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS};
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::write_queue::WriteQueue;
@@ -144,7 +144,7 @@ impl OmniPaxosDriver {
         for entry in entries {
             let Command { request_id, op } = entry.command;
             let at = log_position(entry.index);
-            let result = machine.apply(entry, &mut effects);
+            let result = machine.apply(entry, DEFAULT_MAX_SESSIONS, &mut effects);
             let payload = hash(&entry);
             self.host.record(EventKind::ApplyEntry { at, payload, command: Some(request_id) });
             if let Some(ApplyResult::Fresh(_)) = result {
@@ -215,7 +215,7 @@ impl EngineDriver for OmniPaxosDriver {
             self.log.queue.flushed().await?;
         }
         self.record_ballot_and_role();
-        let now_ns = self.host.now_ns();
+        let now_ns = self.host.local_ns();
         let (overdue, reset_peers) = self.channels.poll_timeouts(now_ns);
         reset_peers.into_iter().for_each(|peer| self.paxos.reconnected(u64::from(peer.0)));
         for (to, bytes) in overdue {

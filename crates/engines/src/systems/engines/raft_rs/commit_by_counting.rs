@@ -7,6 +7,7 @@
 use super::replica::{Completion, Replica};
 use super::storage::Effects;
 use schism_core::host::lock;
+use schism_kv::kv::DEFAULT_MAX_SESSIONS;
 
 /// Commits the entries that are on a majority but that raft-rs has not committed, and returns their results.
 pub(super) fn commit(replica: &mut Replica) -> Vec<Completion> {
@@ -19,7 +20,7 @@ pub(super) fn commit(replica: &mut Replica) -> Vec<Completion> {
     let mut completed = Vec::new();
     for (_, entry) in lock(&replica.state.disk).log.range(first..=on_majority) {
         replica.recorder.record_commit(entry.at);
-        let result = entry.command().zip(machine.apply(entry.clone(), &mut Effects::default()));
+        let result = entry.command().zip(machine.apply(entry.clone(), DEFAULT_MAX_SESSIONS, &mut Effects::default()));
         completed.extend(result.map(|(command, result)| Completion::Command(command, result, term)));
     }
     completed

@@ -12,8 +12,9 @@ use crate::systems::engines::pending_requests::{PendingProposals, PendingRequest
 use schism_core::fault::effect::ElectionFault;
 use schism_core::host::Host;
 use schism_core::kv::{Op, Response};
+use schism_core::systems::MembershipChange;
 use schism_core::systems::wire_codec::encode;
-use schism_core::trace::{HostSet, MessageKind};
+use schism_core::trace::MessageKind;
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::write_queue::WriteQueue;
@@ -66,7 +67,8 @@ impl RaftRsDriver {
     ) -> Result<RaftRsDriver, Box<dyn Error>> {
         let database = (config.hooks.open)(host)?;
         let (disk, mut machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
-        let disk = (config.hooks.recover)(disk);
+        let mut disk = (config.hooks.recover)(disk);
+        config.bootstrap[&host.id()].load_or_create_incarnation(host, &database, &mut disk)?;
         let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes)
             .with_failure_policy(config.hooks.flush_failure_policy)
             .with_probe(durability_probe(host));
@@ -126,6 +128,7 @@ impl EngineDriver for RaftRsDriver {
     fn apply_election_fault(&mut self, fault: ElectionFault) {
         match fault {
             // raft-rs ignores the request if the node is leader or cannot campaign.
+            ElectionFault::Timeout if self.replica.is_joining() => {}
             ElectionFault::Timeout => drop(self.replica.raw.campaign()),
             ElectionFault::Transfer(successor) => self.replica.raw.transfer_leader(successor.0.into()),
         }
@@ -163,8 +166,8 @@ impl EngineDriver for RaftRsDriver {
         }
     }
 
-    fn change_members(&mut self, voters: HostSet, reply_to: ResponseSender) {
-        self.membership_changes.propose(&mut self.replica, voters, reply_to);
+    fn change_members(&mut self, change: MembershipChange, reply_to: ResponseSender) {
+        self.membership_changes.propose(&mut self.replica, change.members, reply_to);
     }
 
     async fn process_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {

@@ -6,8 +6,8 @@ use super::replica::Replica;
 use super::trace_recorder::host_id;
 use crate::systems::engines::pending_requests::ResponseSender;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
-use schism_core::systems::ReconfigureResult;
 use schism_core::systems::wire_codec::encode;
+use schism_core::systems::{Members, ReconfigureResult};
 use schism_core::trace::HostSet;
 
 /// A membership change in progress.
@@ -26,9 +26,10 @@ pub(crate) struct MembershipChanges {
 }
 
 impl MembershipChanges {
-    /// Proposes `voters` as the new voter set. An entry is committed even if the set is unchanged, because the commit
+    /// Proposes `members` as the new members. An entry is committed even if they are unchanged, because the commit
     /// proves that this node is still leader.
-    pub(crate) fn propose(&mut self, replica: &mut Replica, voters: HostSet, reply_to: ResponseSender) {
+    pub(crate) fn propose(&mut self, replica: &mut Replica, members: Members, reply_to: ResponseSender) {
+        let Members { voters, learners } = members;
         if !replica.is_leader() || replica.raw.raft.has_pending_conf() {
             return reply(reply_to, ReconfigureResult::Refused { hint: replica.leader_hint() });
         }
@@ -42,9 +43,11 @@ impl MembershipChanges {
             return reply(reply_to, ReconfigureResult::Refused { hint: successor.map(host_id) });
         }
         self.last_id += 1;
-        let removed = current.into_iter().filter(|node| !voters.contains(host_id(*node)));
+        current.extend(replica.raw.raft.prs().conf().learners());
+        let removed = current.into_iter().filter(|node| !members.nodes().contains(host_id(*node)));
         let added = voters.iter().map(|node| (u64::from(node.0), ConfChangeType::AddNode));
-        let changes = added.chain(removed.map(|node| (node, ConfChangeType::RemoveNode)));
+        let demoted = learners.iter().map(|node| (u64::from(node.0), ConfChangeType::AddLearnerNode));
+        let changes = added.chain(demoted).chain(removed.map(|node| (node, ConfChangeType::RemoveNode)));
         let change = ConfChangeV2 {
             transition: ConfChangeTransition::Auto,
             changes: changes

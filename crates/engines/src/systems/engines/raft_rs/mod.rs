@@ -42,6 +42,7 @@ use schism_core::systems::{
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
 };
 use schism_core::trace::HostId;
+use schism_kv::storage::bootstrap::BootstrapFlag;
 use schism_kv::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -55,6 +56,8 @@ const TICKS_PER_HEARTBEAT: u32 = 10;
 /// The configuration shared by all nodes of a raft-rs cluster.
 pub(crate) struct RaftRsNodeConfig {
     initial_members: Members,
+    /// The option with which the operator starts each node.
+    bootstrap: BTreeMap<HostId, BootstrapFlag>,
     tick: Duration,
     /// The leader lease in ticks, or 0 if there is none. raft-rs also uses it as the period of CheckQuorum.
     lease_ticks: usize,
@@ -148,6 +151,7 @@ impl RaftRsCluster {
             Members { voters: deployment.nodes().map(|node| u64::from(node.0)).collect(), ..Members::default() };
         let config = RaftRsNodeConfig {
             initial_members,
+            bootstrap: deployment.nodes().map(|node| (node, BootstrapFlag::new(deployment.bootstrap))).collect(),
             tick,
             lease_ticks: ticks(lease),
             election_ticks: (min_ticks, ticks(deployment.election_timeout.1).max(min_ticks + 1)),

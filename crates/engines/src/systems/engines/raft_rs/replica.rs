@@ -11,13 +11,14 @@ use super::trace_recorder::{TraceRecorder, host_id};
 use crate::systems::engines::datagram_link::DatagramLink;
 use crate::systems::engines::peer_mailbox::{Mailbox, OutgoingMessage, ResponseBatch};
 use protobuf::Message as _;
-use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, Snapshot};
+use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType, Snapshot};
 use raft::{RawNode, ReadState, SnapshotStatus, StateRole};
 use schism_core::host::{Host, lock};
 use schism_core::kv::{Command, Value};
 use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::{HostId, LogPosition, MessageKind};
-use schism_kv::kv::ApplyResult;
+use schism_core::trace::{EventKind, HostId, LogPosition, MessageKind};
+use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS};
+use schism_kv::storage::bootstrap::Incarnation;
 use schism_kv::storage::write_queue::WriteQueue;
 use std::io;
 use std::rc::Rc;
@@ -113,7 +114,7 @@ impl Replica {
             let (min, max) = replica.election_ticks;
             let late_ticks = max - 1 - replica.host.random_below((max - min).div_ceil(2) as u64) as usize;
             replica.election_timeout = ((0, StateRole::Follower, 0), if is_first { min } else { late_ticks });
-        } else if vote.term == 0 && is_first {
+        } else if vote.term == 0 && is_first && !replica.is_joining() {
             replica.raw.campaign()?;
         }
         replica.after_step();
@@ -128,6 +129,29 @@ impl Replica {
     /// Returns `true` if this node is leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
+    }
+
+    /// Returns `true` if this node has a new disk and has not caught up with a leader yet. It then takes no part in
+    /// elections, because it knows only outdated configurations, in which it may form a majority with other such nodes.
+    pub(crate) fn is_joining(&self) -> bool {
+        lock(&self.state.disk).incarnation != Some(Incarnation::Founder)
+    }
+
+    /// Handles a message while [`Replica::is_joining`]. Returns whether to pass it to raft-rs.
+    fn admit_while_joining(&mut self, message: &Message) -> bool {
+        match message.msg_type {
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote | MessageType::MsgTimeoutNow => false,
+            // Unlike a heartbeat, an append has the leader's own commit index.
+            MessageType::MsgAppend
+                if message.term >= self.raw.raft.term && self.raw.raft.raft_log.committed >= message.commit =>
+            {
+                // Here, a node keeps its ID, so it now takes the place of the founding member.
+                lock(&self.state.disk).incarnation = Some(Incarnation::Founder);
+                self.enqueue(Change::Incarnation(Incarnation::Founder));
+                true
+            }
+            _ => true,
+        }
     }
 
     /// Returns the node to which a rejected client should be redirected. Returns `None` if this node has been removed
@@ -149,6 +173,10 @@ impl Replica {
     /// Panics if the disk has lost entries that this node acknowledged, which raft-rs cannot handle.
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
         if let Some(message) = message_codec::decode_message(bytes, &mut self.leaders) {
+            if self.is_joining() && !self.admit_while_joining(&message) {
+                return;
+            }
+
             let has_lost_entries = message.commit > self.raw.raft.raft_log.last_index();
             assert!(
                 !has_lost_entries || !message_codec::is_heartbeat(&message),
@@ -163,7 +191,9 @@ impl Replica {
     /// Advances the clock by one tick.
     pub(crate) fn tick(&mut self) {
         self.ticks += 1;
-        self.raw.tick();
+        if !self.is_joining() {
+            self.raw.tick();
+        }
         self.after_step();
     }
 
@@ -357,7 +387,7 @@ impl Replica {
             let applied = {
                 let mut machine = lock(&self.state.machine);
                 stored.command().iter().for_each(|command| (self.hooks.before_apply)(&mut machine, command));
-                machine.apply(stored.clone(), &mut effects)
+                machine.apply(stored.clone(), DEFAULT_MAX_SESSIONS, &mut effects)
             };
             self.recorder.record_apply(&stored, applied);
             if let (Some(command), Some(applied)) = (stored.command(), applied) {
@@ -385,7 +415,12 @@ impl Replica {
                 self.after_step();
             }
             self.recorder.record_members(entry.at, &members);
-            lock(&self.state.machine).set_membership(members, effects);
+
+            let mut machine = lock(&self.state.machine);
+            if members.voters != machine.membership.voters || members.outgoing != machine.membership.outgoing {
+                self.host.record(EventKind::VotersChanged);
+            }
+            machine.set_membership(members, effects);
         }
         self.completed.push(Completion::Members(decode(&change.context)));
     }

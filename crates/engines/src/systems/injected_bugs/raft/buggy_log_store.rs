@@ -8,7 +8,7 @@ use openraft::{EntryPayload, LogIdOptionExt, Membership, OptionalSend, RaftLogRe
 use schism_core::host::{Host, lock};
 use schism_kv::raft::log_store::LogStore;
 use schism_kv::raft::state_types::{RaftPersistentState, RaftStateChange};
-use schism_kv::raft::type_config::{Entry, LogId, TypeConfig, Vote, node_id};
+use schism_kv::raft::type_config::{Entry, LogId, TypeConfig, Vote};
 use schism_kv::storage::state_types::LOGS_KEPT_AFTER_SNAPSHOT;
 use schism_kv::storage::write_queue::WriteQueue;
 use std::fmt::Debug;
@@ -81,7 +81,7 @@ impl BuggyLogStore {
     async fn save_vote_and_wait(&mut self, vote: &Vote) -> io::Result<()> {
         if self.bug == Bug::VoteRewrittenInPlace {
             // Bug: the disk holds no vote until the next commit.
-            self.queue.push(RaftStateChange::Vote(Vote::new(0, 0)));
+            self.queue.push(RaftStateChange::Vote(Vote::new(0, 0.into())));
             self.queue.flushed().await?;
         }
         self.inner.save_vote(vote).await
@@ -143,7 +143,7 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        check_campaign(node_id(self.host.id()), *vote, &lock(&self.disk))?;
+        check_campaign(self.host.id(), *vote, &lock(&self.disk))?;
         if self.bug == Bug::VoteNotSynced {
             lock(&self.disk).vote = Some(*vote);
             let (host, queue, vote) = (self.host.clone(), self.queue.clone(), *vote);

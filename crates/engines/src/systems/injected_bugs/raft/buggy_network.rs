@@ -16,7 +16,7 @@ use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::MessageKind;
 use schism_kv::raft::append_pipeline::{AppendResults, pipeline};
-use schism_kv::raft::messages::VoteCall;
+use schism_kv::raft::messages::{Envelope, VoteCall};
 use schism_kv::raft::rpc_network::{HostNetworkFactory, PeerClient};
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{LogId, NodeId, RpcResult, Snapshot, TypeConfig, Vote};
@@ -36,30 +36,34 @@ pub(crate) const REWRITING_BUGS: [Bug; 4] =
 pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftPersistentState>, bug: Bug) -> Option<RpcRequest> {
     let payload = match incoming.kind {
         MessageKind::AppendEntries if bug == Bug::TruncatedFrameAccepted => {
-            let mut rpc: AppendEntriesRequest<TypeConfig> = decode(&incoming.payload)?;
+            let mut envelope: Envelope<AppendEntriesRequest<TypeConfig>> = decode(&incoming.payload)?;
+            let rpc = &mut envelope.request;
             rpc.entries.truncate(ENTRIES_PER_READ);
-            encode(&rpc)
+            encode(&envelope)
         }
         MessageKind::AppendEntries if bug == Bug::CommitPastMatch => {
-            let mut rpc: AppendEntriesRequest<TypeConfig> = decode(&incoming.payload)?;
+            let mut envelope: Envelope<AppendEntriesRequest<TypeConfig>> = decode(&incoming.payload)?;
+            let rpc = &mut envelope.request;
             if rpc.entries.is_empty() {
-                rpc.prev_log_id = assumed_match(&rpc, &lock(disk));
+                rpc.prev_log_id = assumed_match(rpc, &lock(disk));
             }
-            encode(&rpc)
+            encode(&envelope)
         }
         // Bug: the candidate's log always appears up to date (Raft paper, section 5.4.1).
         MessageKind::Vote if bug == Bug::VoteIgnoresLog => {
-            let mut rpc: VoteCall = decode(&incoming.payload)?;
+            let mut envelope: Envelope<VoteCall> = decode(&incoming.payload)?;
+            let rpc = &mut envelope.request;
             rpc.request.last_log_id = Some(LogId::new(rpc.request.vote.leader_id, u64::MAX));
-            encode(&rpc)
+            encode(&envelope)
         }
         // Bug: the candidate's last entry is relabelled with the term of the election, so the voter never rejects the
         // log because of an old term.
         MessageKind::Vote if bug == Bug::VoteComparesLength => {
-            let mut rpc: VoteCall = decode(&incoming.payload)?;
+            let mut envelope: Envelope<VoteCall> = decode(&incoming.payload)?;
+            let rpc = &mut envelope.request;
             let leader = rpc.request.vote.leader_id;
             rpc.request.last_log_id = rpc.request.last_log_id.map(|last| LogId::new(leader, last.index));
-            encode(&rpc)
+            encode(&envelope)
         }
         _ => return Some(incoming),
     };
@@ -171,8 +175,8 @@ impl BuggyClient {
         if let Some(unread) = lock(&self.late).take() {
             return Ok(unread);
         }
-        match tokio::time::timeout(heartbeat, response).await {
-            Ok(Ok(response)) => response,
+        match self.host.timeout(heartbeat, response).await {
+            Some(Ok(response)) => response,
             _ => Err(RPCError::Network(NetworkError::from_string("no response"))),
         }
     }

@@ -17,6 +17,7 @@ use schism_kv::raft::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredM
 use schism_kv::storage::write_queue::WriteQueue;
 use std::collections::BTreeMap;
 use std::io;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
@@ -36,6 +37,7 @@ pub(crate) struct BuggyStateMachine {
     /// The time at which each session was last used, by this node's clock.
     last_used_ns: Arc<Mutex<BTreeMap<u64, u64>>>,
     value_cache: ValueCache,
+    max_sessions: NonZeroUsize,
     bug: Bug,
 }
 
@@ -77,15 +79,16 @@ pub(crate) fn recover(
 fn apply_with_stale_compare(
     machine: &mut RaftAppliedState,
     entry: Entry,
+    max_sessions: NonZeroUsize,
     before: &BTreeMap<Key, Value>,
     effects: &mut RaftApplyEffects,
 ) -> Option<ApplyResult> {
     let EntryPayload::Normal(Command { op: Op::Cas { key, .. }, .. }) = entry.payload else {
-        return machine.apply(entry, effects);
+        return machine.apply(entry, max_sessions, effects);
     };
     let current = machine.store.get(key);
     set_value(&mut machine.store, key, before.get(&key).copied());
-    let applied = machine.apply(entry, effects);
+    let applied = machine.apply(entry, max_sessions, effects);
     if applied != Some(ApplyResult::Fresh(Response::Swapped)) {
         set_value(&mut machine.store, key, current);
         effects.values.push((key, current));
@@ -120,6 +123,7 @@ impl BuggyStateMachine {
             initial_membership: initial_membership(cluster_config),
             last_used_ns,
             value_cache,
+            max_sessions: cluster_config.state_machine.max_sessions,
             bug,
         }
     }
@@ -160,8 +164,8 @@ impl BuggyStateMachine {
             machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
         }
         let applied = match before {
-            Some(before) => apply_with_stale_compare(machine, entry, before, effects),
-            None => machine.apply(entry, effects),
+            Some(before) => apply_with_stale_compare(machine, entry, self.max_sessions, before, effects),
+            None => machine.apply(entry, self.max_sessions, effects),
         };
         self.value_cache.update(&effects.values);
         let oldest = |sessions: &BTreeMap<u64, _>| sessions.keys().next().copied();
@@ -204,7 +208,7 @@ impl BuggyStateMachine {
     /// Erases the disk, for [`Bug::InstallClearsFirst`]. The snapshot is not written until the next disk commit, so a
     /// crash before that commit loses all state.
     async fn clear(&self) -> io::Result<()> {
-        let no_vote = Vote::new(0, 0);
+        let no_vote = Vote::new(0, 0.into());
         let start = LogId::new(no_vote.leader_id, 0);
         let blank = RaftAppliedState {
             applied: Some(start),

@@ -6,9 +6,9 @@ use openraft::{OptionalSend, RaftLogReader};
 use schism_core::host::lock;
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::systems::wire_codec::decode;
-use schism_core::trace::MessageKind;
+use schism_core::trace::{HostId, MessageKind};
 use schism_kv::raft::log_store::LogStore;
-use schism_kv::raft::messages::SnapshotRequest;
+use schism_kv::raft::messages::{Envelope, SnapshotRequest};
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{Entry, LogId, NodeId, Raft, StateMachine, TypeConfig, Vote};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ impl LostAckDetector {
     /// Panics if `peer` has acknowledged the entry that it now rejects.
     pub(crate) fn check_rejection(&self, peer: NodeId, vote: Vote, rejected: LogId) {
         let acked = lock(&self.0).get(&(peer, vote.leader_id.term)).copied().flatten();
-        assert!(Some(rejected) > acked, "n{peer} lost log data: it rejected an entry that it had acknowledged");
+        assert!(Some(rejected) > acked, "{peer} lost log data: it rejected an entry that it had acknowledged");
     }
 }
 
@@ -44,11 +44,11 @@ impl LostAckDetector {
 pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl StateMachine>) -> Option<()> {
     let (vote, log_ids): (Vote, Vec<LogId>) = match incoming.kind {
         MessageKind::AppendEntries => {
-            let rpc: AppendEntriesRequest<TypeConfig> = decode(&incoming.payload)?;
+            let rpc = decode::<Envelope<AppendEntriesRequest<TypeConfig>>>(&incoming.payload)?.request;
             (rpc.vote, rpc.prev_log_id.into_iter().chain(rpc.entries.iter().map(|entry| entry.log_id)).collect())
         }
         MessageKind::InstallSnapshot => {
-            let SnapshotRequest { vote, meta, .. } = decode(&incoming.payload)?;
+            let SnapshotRequest { vote, meta, .. } = decode::<Envelope<_>>(&incoming.payload)?.request;
             (vote, meta.last_log_id.into_iter().collect())
         }
         _ => return Some(()),
@@ -65,8 +65,9 @@ pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl S
 }
 
 /// Returns a storage error if `node`, having lost its vote, starts an election in a term that its log has already reached.
-pub(crate) fn check_campaign(node: NodeId, vote: Vote, disk: &RaftPersistentState) -> io::Result<()> {
-    let is_campaign = vote.leader_id.node_id == node && Some(vote.leader_id) > disk.vote.map(|vote| vote.leader_id);
+pub(crate) fn check_campaign(node: HostId, vote: Vote, disk: &RaftPersistentState) -> io::Result<()> {
+    let is_campaign =
+        vote.leader_id.node_id.host == node && Some(vote.leader_id) > disk.vote.map(|vote| vote.leader_id);
     if is_campaign && disk.last_position().is_some_and(|last| last.leader_id >= vote.leader_id) {
         return Err(io::Error::other(format!("the vote {vote} is not newer than the log")));
     }

@@ -37,6 +37,7 @@ use schism_kv::raft::state_machine::KvStateMachine;
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{Raft, TypeConfig};
 use schism_kv::raft::{RaftCluster, RaftVariant};
+use schism_kv::storage::bootstrap::Incarnation;
 use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::write_queue::{FlushFailurePolicy, WriteQueue};
 use schism_kv::storage::{disk_layout, node_supervisor};
@@ -97,8 +98,13 @@ async fn start(
     shared: &SharedNodeState,
     bug: Bug,
 ) -> Result<Rc<BuggyNode>, Box<dyn Error>> {
-    let database = open::<TypeConfig>(host, bug)?;
+    let database = open::<TypeConfig>(host, config.journal, bug)?;
     let (mut disk, machine): (RaftPersistentState, _) = disk_layout::load_node_state(&database)?;
+    let incarnation = match bug {
+        // Bug: the node keeps its ID although its data is missing.
+        Bug::BlankStart => Incarnation::Founder,
+        _ => shared.bootstrap.load_or_create_incarnation(host, &database, &mut disk)?,
+    };
     if bug == Bug::RaftAmnesia {
         disk.vote = None;
     }
@@ -126,17 +132,19 @@ async fn start(
         bug,
     );
     let machine = buggy_state_machine::recover(machine, &lock(&disk), config, bug);
-    let machine = KvStateMachine::new(host.clone(), machine, disk.clone(), Some(queue.clone()));
+    let machine = KvStateMachine::new(host.clone(), machine, disk.clone(), Some(queue.clone()))
+        .with_options(config.state_machine);
     let store = machine.shared_state();
     *lock(&shared.applied_state) = Some(store.clone());
     let machine = BuggyStateMachine::new(machine, host.clone(), (disk.clone(), queue), config, bug);
     let values = machine.value_cache();
-    let raft = start_raft(config, host, BuggyNetwork::new(host.clone(), bug), log.clone(), machine).await?;
+    let raft =
+        start_raft(config, host, incarnation, BuggyNetwork::new(host.clone(), bug), log.clone(), machine).await?;
     log.finish_recovery();
     let service = || RaftClientService::new(host.clone(), raft.clone(), store.clone(), config.read_mode);
     let state = (disk.clone(), store.clone(), values);
     let buggy_service = BuggyService::new(service(), host.clone(), raft.clone(), state, config, bug);
-    let node = Rc::new(RaftNode::new(raft.clone(), service()));
+    let node = Rc::new(RaftNode::new(host.clone(), raft.clone(), service()));
     Ok(Rc::new(BuggyNode { node, disk, service: buggy_service, raft, rpc_lock: Default::default(), bug }))
 }
 

@@ -1,0 +1,120 @@
+//! Effective membership: a node uses the latest configuration in its log, whether or not that entry is committed (Raft
+//! dissertation, section 4.1).
+//!
+//! A node keeps its configuration in memory, and must update it when it appends or deletes entries, installs a snapshot,
+//! or restarts. A mistake would otherwise show only if that node led during a suitable partition.
+//!
+//! A node's memory may be ahead of its storage, so the two are not compared. By log matching, the last entry of a log
+//! determines all earlier ones, and thus the configuration.
+
+use super::{ClusterState, LeaderId, format_seconds, violation};
+use crate::{CheckName, Violation};
+use schism_trace::{EventKind, HostSet, LogPosition, Trace};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The logs of all leaders of a run. Each continues a prefix of an earlier one.
+#[derive(Default)]
+struct LogTree {
+    /// The entries that any node has stored.
+    entries: BTreeSet<LogPosition>,
+    /// The entry that precedes the first one of each leader.
+    predecessors: BTreeMap<LeaderId, LogPosition>,
+    /// The voters of each configuration entry.
+    voters: BTreeMap<LogPosition, HostSet>,
+}
+
+impl LogTree {
+    fn from_trace(trace: &Trace) -> LogTree {
+        let mut tree = LogTree::default();
+        let mut cluster = ClusterState::default();
+
+        for event in &trace.events {
+            match event.kind {
+                EventKind::Append { at, .. } => {
+                    tree.entries.insert(at);
+                    if let Some(index) = at.index.checked_sub(1)
+                        && let Some(previous) = cluster.node(event.host).leader_at(index)
+                        && previous < at.into()
+                    {
+                        tree.predecessors.entry(at.into()).or_insert(previous.position(index));
+                    }
+                }
+                EventKind::Members { at, voters, joint, .. } => {
+                    let known = tree.voters.entry(at).or_default();
+                    *known = known.union(voters).union(joint);
+                }
+                _ => {}
+            }
+            cluster.apply(event);
+        }
+        tree
+    }
+
+    /// Returns the index and the voters of the latest configuration in the log that ends at `last`, or `None` if the
+    /// trace does not show that log.
+    fn latest_configuration(&self, last: LogPosition) -> Option<(u64, HostSet)> {
+        let mut end = *self.entries.get(&last)?;
+        loop {
+            let leader = LeaderId::from(end);
+            if let Some((at, voters)) = self.voters.range(leader.position(0)..=end).next_back() {
+                return Some((at.index, *voters));
+            }
+            end = *self.predecessors.get(&leader)?;
+        }
+    }
+}
+
+/// Returns a violation for the first node that reports another configuration than its log holds.
+pub(super) fn check(trace: &Trace) -> Option<Violation> {
+    let tree = LogTree::from_trace(trace);
+
+    trace.events.iter().find_map(|event| {
+        let EventKind::EffectiveMembers { last, index, voters } = event.kind else { return None };
+        let (latest_index, latest_voters) = tree.latest_configuration(last)?;
+        if index == latest_index && voters == latest_voters {
+            return None;
+        }
+
+        let message = format!(
+            "at {}, {} used the voters [{voters}] of index {index}, but the latest configuration in its log has the \
+             voters [{latest_voters}], at index {latest_index} (Raft dissertation, section 4.1)",
+            format_seconds(event.t_ns),
+            event.host
+        );
+        Some(violation(CheckName::Membership, event, &[event.host], &[], message))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::*;
+    use super::*;
+
+    /// n1 removes n3 at index 2, and n2 replaces that entry in term 2. Returns whether n3 may then use the given
+    /// configuration with a log that ends at `last`.
+    fn may_use(last: LogPosition, index: u64, voters: &[u16]) -> bool {
+        let steps = [
+            (1, members(1, &[1, 2, 3], &[])),
+            (1, append(at(1, 1, 1), 1)),
+            (2, append(at(1, 1, 1), 1)),
+            (1, members(2, &[1, 2], &[])),
+            (1, append(at(1, 1, 2), 2)),
+            (3, EventKind::EffectiveMembers { last, index, voters: voters.iter().copied().map(n).collect() }),
+            (2, append(at(2, 2, 2), 3)),
+        ];
+        !violated(&steps).contains(&CheckName::Membership)
+    }
+
+    #[test]
+    fn uncommitted_configuration_takes_effect() {
+        assert!(may_use(at(1, 1, 2), 2, &[1, 2]));
+        assert!(!may_use(at(1, 1, 2), 1, &[1, 2, 3]));
+        assert!(!may_use(at(1, 1, 2), 2, &[1, 2, 3]));
+    }
+
+    #[test]
+    fn deleted_configuration_no_longer_applies() {
+        assert!(may_use(at(2, 2, 2), 1, &[1, 2, 3]));
+        assert!(!may_use(at(2, 2, 2), 2, &[1, 2]));
+    }
+}

@@ -1,0 +1,67 @@
+//! Tests that timers and timeouts follow a node's clock, and that disks do not.
+
+use crate::disk_storage::simulate_single_node;
+use crate::{run_expecting, scenario_with};
+use schism_core::host::Host;
+use schism_core::run::Verdict;
+use schism_core::trace::{EventKind, HostId, MessageKind, Role};
+use schism_kv::RAFT;
+use std::sync::mpsc;
+use std::time::Duration;
+
+/// A clock that runs at half its rate from 1 s to 3 s.
+const SLOW_CLOCK: &str = r#"{ fault = "clock", target = "n1", drift_ppm = -500000, at_ms = 1000, for_ms = 2000 }"#;
+
+/// Runs `task` on a node under `faults`. Returns the true time at which it ends, in tenths of a second.
+fn end_time(faults: &str, task: impl AsyncFn(&Host) + Copy + 'static) -> u64 {
+    let (sender, receiver) = mpsc::channel();
+    simulate_single_node(faults, 6000, 0, move |host| {
+        let sender = sender.clone();
+        Box::pin(async move {
+            task(&host).await;
+            sender.send(host.now_ns() / 100_000_000).unwrap();
+            std::future::pending().await
+        })
+    });
+    receiver.try_recv().unwrap()
+}
+
+#[test]
+fn timer_follows_each_change_of_its_clock() {
+    assert_eq!(end_time(SLOW_CLOCK, async |host| host.sleep(Duration::from_millis(1500)).await), 20);
+    assert_eq!(end_time(SLOW_CLOCK, async |host| host.sleep(Duration::from_millis(3000)).await), 40);
+}
+
+#[test]
+fn disk_does_not_depend_on_the_clock() {
+    let faults = format!(r#"{SLOW_CLOCK}, {{ fault = "slow_disk", target = "n1", extra_ms = 500, at_ms = 0 }}"#);
+    let write_at_two_seconds = async |host: &Host| {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        host.disk_operation(1).await.unwrap();
+    };
+    assert_eq!(end_time(&faults, write_at_two_seconds), 25);
+}
+
+#[test]
+fn rpc_times_out_by_the_clock_of_the_caller() {
+    let faults = format!(r#"{SLOW_CLOCK}, {{ fault = "one_way", from = ["n1"], to = ["a.clients"], at_ms = 0 }}"#);
+    let call_at_two_seconds = async |host: &Host| {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let timeout = Duration::from_millis(100);
+        host.transport().call(HostId(2), MessageKind::Other, Vec::new(), timeout, None).await.unwrap_err();
+    };
+    assert_eq!(end_time(&faults, call_at_two_seconds), 22);
+}
+
+#[test]
+fn failover_is_not_delayed_by_a_drift_that_has_ended() {
+    let faults = r#"
+        { fault = "clock", target = "n2", drift_ppm = -900000, at_ms = 500, for_ms = 1500 },
+        { fault = "clock", target = "n3", drift_ppm = -900000, at_ms = 500, for_ms = 1500 },
+        { fault = "crash", target = "n1", at_ms = 2500 },"#;
+    let events = run_expecting(Verdict::Pass, &scenario_with(3, faults), RAFT).trace.events;
+
+    let elected =
+        events.iter().rfind(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. })).unwrap();
+    assert!((2_500_000_000..4_000_000_000).contains(&elected.t_ns), "{elected:?}");
+}

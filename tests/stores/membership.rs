@@ -1,0 +1,100 @@
+//! Tests of a node's life in the Raft store: removal, a new disk, a damaged journal and rejoining.
+
+use crate::{run_expecting, scenario_with};
+use schism_core::check::leader_tenures::tenures;
+use schism_core::run::{CompletedRun, LivenessResult, Verdict};
+use schism_core::trace::{Event, EventKind, HostId};
+use schism_kv::RAFT;
+
+#[track_caller]
+fn passing_run(nodes: u16, faults: &str) -> CompletedRun {
+    run_expecting(Verdict::Pass, &scenario_with(nodes, faults), RAFT)
+}
+
+fn events_of(run: &CompletedRun, node: u16) -> impl Iterator<Item = &Event> {
+    run.trace.events.iter().filter(move |event| event.host == HostId(node))
+}
+
+#[test]
+fn voter_with_a_new_disk_is_added_again_and_counts_towards_a_majority() {
+    let faults = r#"
+        { fault = "wipe", target = "n1", at_ms = 1000, for_ms = 200 },
+        { fault = "crash", target = "n2", at_ms = 3500 },"#;
+    let run = passing_run(3, faults);
+    assert!(run.history.operations.iter().any(|write| write.is_acknowledged_write() && write.start_ns > 4_000_000_000));
+}
+
+/// n1 was once the only voter. It is isolated while that configuration is the latest one on its new disk.
+#[test]
+fn node_with_a_new_disk_does_not_elect_itself_while_it_replays_the_log() {
+    let faults = r#"
+        { fault = "membership", voters = ["n1"], at_ms = 100, for_ms = 1400 },
+        { fault = "membership", voters = ["n2", "n3"], at_ms = 1500, for_ms = 1500 },
+        { fault = "wipe", target = "n1", at_ms = 2500, for_ms = 100 },
+        { fault = "isolate", target = "n1", at_ms = 3000, when = { event = "voters_changed", delay_ms = 30 }, for_ms = 2000 },"#;
+    let mut scenario = scenario_with(3, faults);
+    scenario.snapshot_entries = Some(1000);
+    scenario.entries_per_message = Some(1);
+    let run = run_expecting(Verdict::Pass, &scenario, RAFT);
+
+    let while_isolated = events_of(&run, 1).take_while(|event| event.t_ns < 5_000_000_000);
+    let voters = while_isolated.filter_map(|event| match event.kind {
+        EventKind::EffectiveMembers { voters, .. } => Some(voters.to_string()),
+        _ => None,
+    });
+    assert_eq!(voters.last().unwrap(), "n1");
+    assert_eq!(tenures(&run.trace).iter().filter(|tenure| tenure.node == HostId(1)).count(), 1);
+}
+
+#[test]
+fn learner_receives_the_log_but_never_campaigns() {
+    let faults = r#"
+        { fault = "membership", voters = ["n1", "n2"], learners = ["n3"], at_ms = 1000 },
+        { fault = "leadership_transfer", target = "n3", at_ms = 1500 },
+        { fault = "crash", target = "n1", at_ms = 2000, for_ms = 1500 },"#;
+    let run = passing_run(3, faults);
+
+    assert!(
+        events_of(&run, 3).any(|event| event.t_ns > 5_000_000_000 && matches!(event.kind, EventKind::Append { .. }))
+    );
+    assert!(!events_of(&run, 3).any(|event| matches!(event.kind, EventKind::Vote { candidate: HostId(3), .. })));
+}
+
+#[test]
+fn removed_leader_is_not_reported_as_a_second_leader() {
+    let run = passing_run(3, r#"{ fault = "membership", voters = ["n2", "n3"], at_ms = 1000, for_ms = 4000 }"#);
+    assert!(run.outcome.leader_overlap_s < 0.6, "{}", run.outcome.leader_overlap_s);
+}
+
+#[test]
+fn fault_can_be_aimed_at_a_change_of_one_voter() {
+    let crash_on = |event| {
+        format!(
+            r#"{{ fault = "membership", voters = ["n1", "n2", "n3"], at_ms = 1000, for_ms = 3000 }},
+            {{ fault = "crash", target = "@there", at_ms = 500, when = {{ event = "{event}" }}, for_ms = 500 }}"#
+        )
+    };
+    assert_eq!(passing_run(4, &crash_on("voters_changed")).outcome.counters.crashes, 1);
+
+    let untriggered = run_expecting(Verdict::Inconclusive, &scenario_with(4, &crash_on("members_joint")), RAFT);
+    assert!(untriggered.outcome.inconclusive[0].contains("use `voters_changed`"));
+}
+
+#[test]
+fn node_that_refuses_a_damaged_journal_need_not_converge() {
+    for truncate in [false, true] {
+        let damage = format!(
+            r#"{{ fault = "corrupt_file", target = "n2", truncate = {truncate}, at_ms = 2000, for_ms = 200 }}"#
+        );
+        let exits = passing_run(3, &damage).outcome.exits;
+        assert!(exits.len() > 1 && exits.iter().all(|exit| exit.contains("is corrupt")), "{exits:?}");
+    }
+}
+
+#[test]
+fn node_with_a_damaged_journal_is_not_part_of_a_connected_majority() {
+    let faults = r#"
+        { fault = "corrupt_file", target = "n2", truncate = true, at_ms = 2000, for_ms = 200 },
+        { fault = "crash", target = "n3", at_ms = 4000 },"#;
+    assert_eq!(passing_run(3, faults).outcome.liveness, LivenessResult::NotRequired);
+}
