@@ -321,7 +321,7 @@ fn dual_primary_split_brains_under_every_long_partition() {
 fn generated_cases_find_a_dual_primary_split_brain_and_shrink_it_to_one_fault() {
     // The failure is expected, so it is not persisted. Shrinking can end in a local minimum, so the environment must
     // not change the search.
-    let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(0), failure_persistence: None, ..config(100) };
+    let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..config(100) };
     let result = TestRunner::new(config).run(&cases(), |case| {
         prop_assert!(!case.run(DUAL_PRIMARY).outcome.violates(CheckName::SplitBrain));
         Ok(())

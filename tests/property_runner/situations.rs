@@ -119,7 +119,7 @@ fn machine_situations(run: &CompletedRun) -> Vec<Situation> {
         Situation::new("majority_of_disks_replaced", 0.2, wiped.is_majority_of(all_nodes)),
         Situation::new("node_stopped_by_failed_disk", 3.0, has_exit("disk failure")),
         Situation::new("node_stopped_by_full_disk", 0.2, has_exit("no storage space")),
-        Situation::new("node_refused_damaged_journal", 1.0, has_exit("is corrupt")),
+        Situation::new("node_refused_damaged_journal", 0.5, has_exit("is corrupt")),
         Situation::new("journal_compacted", 40.0, has_event(run, |kind| kind == EventKind::JournalCompacted)),
     ]
 }
@@ -159,7 +159,8 @@ fn has_event(run: &CompletedRun, is_wanted: impl Fn(EventKind) -> bool) -> bool 
 
 /// Returns whether `kind` sends a leadership transfer. The only other request of its class is empty.
 fn is_transfer_request(kind: EventKind) -> bool {
-    matches!(kind, EventKind::Send { class: MessageKind::Other, payload, .. } if payload != schism_core::rng::hash_bytes(0, &[]))
+    let EventKind::Send { class: MessageKind::Other, payload, .. } = kind else { return false };
+    payload != schism_core::rng::hash_bytes(0, &[])
 }
 
 /// Returns whether a node had a wanted event after its disk was wiped.

@@ -5,7 +5,7 @@
 //! entry.
 //!
 //! A node also must not restart with a state machine at a position that it never applied. The exception is a position
-//! at which some node has a snapshot, because the restarted node may have crashed while installing that snapshot.
+//! at which some node may have a snapshot, because the restarted node may have crashed while installing that snapshot.
 //! Snapshot contents are compared by the snapshot agreement check.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
@@ -40,8 +40,32 @@ impl AppliedPosition {
     }
 }
 
+impl StateMachineSafety {
+    /// Checks that the node may start with a state machine at `upto`.
+    fn check_restored(&mut self, event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+        // A leader can send a snapshot that it never finishes writing, and that the trace therefore lacks. A node installs
+        // it only if it has not committed that position itself.
+        let may_be_unrecorded = self.applied.contains_key(&upto.index) && before.node(event.host).reported < upto.index;
+
+        let machine = self.machines.entry(event.host).or_default();
+        if upto.index <= machine.max_applied || self.snapshots.contains(&upto) || may_be_unrecorded {
+            machine.max_applied = machine.max_applied.max(upto.index);
+            return None;
+        }
+
+        let message = format!(
+            "{} started at {} with a state machine at index {}, but had never applied an index above {}",
+            event.host,
+            format_seconds(event.t_ns),
+            upto.index,
+            machine.max_applied
+        );
+        Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[upto.term], message))
+    }
+}
+
 impl Property for StateMachineSafety {
-    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         let machine = self.machines.entry(event.host).or_default();
         let (at, payload) = match event.kind {
             EventKind::ApplyEntry { at, payload, .. } => (at, payload),
@@ -57,17 +81,7 @@ impl Property for StateMachineSafety {
             }
             EventKind::Restored { upto } => {
                 machine.last = upto.map(|upto| upto.index);
-                let unapplied =
-                    upto.filter(|upto| upto.index > machine.max_applied && !self.snapshots.contains(upto))?;
-                let message = format!(
-                    "{} started at {} with a state machine at index {}, but had never applied an index above {}",
-                    event.host,
-                    format_seconds(event.t_ns),
-                    unapplied.index,
-                    machine.max_applied
-                );
-                let (nodes, terms) = ([event.host], [unapplied.term]);
-                return Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, message));
+                return self.check_restored(event, upto?, before);
             }
             EventKind::Start => {
                 machine.last = None;
@@ -156,6 +170,16 @@ mod tests {
             "n1 received n2's snapshot"
         );
         assert!(violates_state_machine_safety(&[&[snapshot][..], &restart(4, 5)].concat()));
+    }
+
+    #[test]
+    fn node_may_start_from_a_snapshot_that_its_sender_never_finished_writing() {
+        let applied_by_leader = (2, apply(at(1, 2, 1), 1));
+        let committed = (1, EventKind::Commit { upto: at(1, 2, 1) });
+        let restored = (1, EventKind::Restored { upto: Some(at(1, 2, 1)) });
+
+        assert!(!violates_state_machine_safety(&[applied_by_leader, restored]));
+        assert!(violates_state_machine_safety(&[applied_by_leader, committed, restored]));
     }
 
     #[test]
