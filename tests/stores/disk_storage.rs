@@ -176,5 +176,5 @@ fn full_disk_stops_a_node_unless_compaction_frees_space() {
     };
     // Until its first compaction, the journal has no obsolete data in front of it.
     assert!(stops(2000) > 0);
-    assert_eq!(stops(11_000), 0);
+    assert_eq!(stops(9000), 0);
 }
