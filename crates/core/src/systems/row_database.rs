@@ -13,7 +13,10 @@
 //!
 //! Damage to the very last record would look like a torn write (Alagappan et al., "Protocol-Aware Recovery for
 //! Consensus-Based Storage", FAST 2018, section 3.3.3). A sync therefore ends with a second, empty *commit record*, whose
-//! loss does no harm. The device grows in fixed steps, so any other length shows that it was truncated.
+//! loss does no harm.
+//!
+//! The device grows in fixed steps, and its last sector always stays blank. If it has another length, or data in that
+//! sector, it was truncated.
 
 use crate::disk::block_device::BlockDevice;
 use crate::host::lock;
@@ -319,10 +322,13 @@ impl Journal {
         if self.is_poisoned {
             return Err(io::Error::other("cannot write: the disk failed during an earlier journal compaction"));
         }
-        let end = at + bytes.len() as u64;
-        if end > self.length {
-            let length = end.next_multiple_of(GROWTH_STEP);
+
+        let required_length = at + bytes.len() as u64 + SECTOR_SIZE;
+        if required_length > self.length {
+            let length = required_length.next_multiple_of(GROWTH_STEP);
             self.device.set_len(length)?;
+            // If a power loss kept the data but not the new length, the device would seem to be truncated.
+            self.device.sync_data()?;
             self.length = length;
         }
         self.device.write(at, bytes)
@@ -381,10 +387,21 @@ impl Journal {
 /// Returns an error if the device has been truncated.
 fn check_length(device: &dyn BlockDevice) -> Result<(), DatabaseOpenError> {
     let length = device.len()?;
-    if !length.is_multiple_of(GROWTH_STEP) {
+    let is_truncated = !length.is_multiple_of(GROWTH_STEP) || has_data_in_last_sector(device)?;
+    if is_truncated {
         return Err(DatabaseOpenError::Corrupt { part: format!("the journal, which ends at byte {length},") });
     }
     Ok(())
+}
+
+fn has_data_in_last_sector(device: &dyn BlockDevice) -> io::Result<bool> {
+    let Some(offset) = device.len()?.checked_sub(SECTOR_SIZE) else { return Ok(false) };
+    for _ in 0..MAX_READ_ATTEMPTS {
+        if is_blank(&read_to_end(device, offset)?) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 fn apply_changes(rows: &mut RowMap, changes: Vec<RowChange>) {
@@ -522,6 +539,23 @@ mod tests {
         let large = |byte| vec![RowChange::Set { row: vec![byte], value: vec![byte; GROWTH_STEP as usize] }];
         assert_eq!((2..6).map(|byte| database.write(large(byte))).filter(Result::is_ok).count(), 1);
         assert_eq!(database.read(|rows| rows[&vec![1]].clone()), 19_999u32.to_le_bytes());
+    }
+
+    #[test]
+    fn journal_that_is_truncated_to_an_earlier_length_is_refused() {
+        let device = LimitedDevice::new(u64::MAX);
+        let without_compaction = JournalOptions { slack_bytes: u32::MAX, ..JournalOptions::default() };
+        let open = || Database::open_with_options(device.clone(), "test 1", without_compaction);
+
+        // The intact journal must open however close to the end of the device its last record is.
+        while device.len().unwrap() <= GROWTH_STEP {
+            let database = open().unwrap();
+            database.write(vec![RowChange::Set { row: vec![1], value: vec![1; 300] }]).unwrap();
+            database.sync().unwrap();
+        }
+
+        device.set_len(GROWTH_STEP).unwrap();
+        assert!(matches!(open(), Err(DatabaseOpenError::Corrupt { .. })));
     }
 
     /// After a failed compaction, the new header may or may not have reached the device, so no further write is safe.
