@@ -16,7 +16,8 @@ use std::rc::Rc;
 /// The identity of a node's data. It survives a restart, but not the loss of the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Incarnation {
-    /// The disk with which the node founded the cluster.
+    /// The disk with which the node founded the cluster. In a system whose IDs never change, this is also a later disk
+    /// that has caught up.
     Founder,
     /// A later disk, with a random number.
     Replacement(u64),

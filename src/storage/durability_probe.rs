@@ -23,8 +23,8 @@ use std::sync::Mutex;
 /// The interval between probes of a disk that only receives new entries.
 const ROUTINE_PROBE_INTERVAL_NS: u64 = 1_000_000_000;
 
-/// The number of probes at the start of each process or journal that use a disk copy. The first runs before any write, and
-/// the others check the first few writes.
+/// The number of probes at the start of each process or journal that use a disk copy. The first runs before any
+/// write, and the others check the first few writes.
 const INITIAL_COPY_PROBES: u32 = 3;
 
 /// The probe's state as of the previous commit.
@@ -48,16 +48,15 @@ struct ProbeState {
 pub fn durability_probe<E: EngineTypes>(
     host: &Host,
 ) -> impl Fn(&Database, &[StateChange<E>]) -> Option<[EventKind; 2]> + Send + Sync + 'static {
-    let (host, last) = (
-        host.clone(),
-        Mutex::new(ProbeState {
-            generation: None,
-            probes: 0,
-            probed_at_ns: 0,
-            was_routine: true,
-            synced_operations: None,
-        }),
-    );
+    let host = host.clone();
+    let last = Mutex::new(ProbeState {
+        generation: None,
+        probes: 0,
+        probed_at_ns: 0,
+        was_routine: true,
+        synced_operations: None,
+    });
+
     move |database, changes| {
         let now_ns = host.now_ns();
         let is_routine = changes

@@ -10,6 +10,7 @@
 use super::{ClusterState, LeaderId, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{EventKind, HostSet, LogPosition, Trace};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The logs of all leaders of a run. Each continues a prefix of an earlier one.
@@ -66,7 +67,8 @@ impl LogTree {
 
 /// Returns a violation for the first node that reports another configuration than its log holds.
 pub(super) fn check(trace: &Trace) -> Option<Violation> {
-    let tree = LogTree::from_trace(trace);
+    // Most systems do not report their effective configuration.
+    let tree = LazyCell::new(|| LogTree::from_trace(trace));
 
     trace.events.iter().find_map(|event| {
         let EventKind::EffectiveMembers { last, index, voters } = event.kind else { return None };

@@ -2,8 +2,8 @@
 //!
 //! The check makes one pass over the trace. Each property sees every event together with the cluster state *before*
 //! that event, and reports only its first violation, since later ones are usually consequences. The evidence is what
-//! nodes wrote and applied, and the role and configuration that they act on. A trace without Raft events has no violations.
-//! [`check_reported`] checks the state that external programs report instead.
+//! nodes wrote and applied, and the role and configuration that they act on. A trace without Raft events has no
+//! violations. [`check_reported`] checks the state that external programs report instead.
 //!
 //! Sources: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (USENIX ATC 2014), figure 3.
 //! TLA+ names are from Ongaro's `raft.tla`.

@@ -2,7 +2,8 @@
 //!
 //! A client prefers the nodes of its own site, retries with the same request ID, and follows leader hints. After an
 //! unknown outcome, or when its session has expired, it continues as a new process with a new session. A command that
-//! may have been executed is retried only if the system deduplicates requests. A write is not retried after a late refusal.
+//! may have been executed is retried only if the system deduplicates requests. A write is not retried after a late
+//! refusal.
 
 use super::shared_state::SharedClientState;
 use crate::history::{Acknowledger, Operation, OperationStatus};

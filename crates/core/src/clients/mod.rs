@@ -127,11 +127,8 @@ impl ClusterSimulation {
         cluster: Arc<dyn Cluster>,
         customers: Option<Rc<dyn InteractiveCustomers>>,
     ) -> ClusterSimulation {
-        let changes_members = spec
-            .schedule
-            .faults
-            .iter()
-            .any(|fault| matches!(fault.kind, FaultKind::Membership(_) | FaultKind::Wipe(_)));
+        let mut kinds = spec.schedule.faults.iter().map(|fault| &fault.kind);
+        let changes_members = kinds.any(|kind| matches!(kind, FaultKind::Membership(_) | FaultKind::Wipe(_)));
         let administrator = spec.topology.client_hosts().next().map(|(_, host)| host).filter(|_| changes_members);
         let shared = Rc::new(SharedClientState::new(load, cluster, spec, customers));
         ClusterSimulation {

@@ -8,13 +8,33 @@ use crate::fault::kinds::FaultKind;
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{Event, EventKind, HostId, HostSet, LogPosition, Trace};
 
+/// The loss of data that remains at the end of a run.
+pub(super) struct DataLoss {
+    /// The nodes that have a damaged file. They may refuse to start or to serve.
+    pub damaged: HostSet,
+    /// The damaged nodes whose last process has exited. One that runs must converge like any other node.
+    pub stopped: HostSet,
+    /// Whether a quorum still has its data. No system can recover otherwise.
+    pub has_intact_quorum: bool,
+}
+
+impl DataLoss {
+    /// Examines a run. `replaced` holds the nodes that have a new disk and were not added to the cluster again.
+    pub(super) fn new(spec: &SimulationSpec, output: &SimOutput, replaced: HostSet) -> DataLoss {
+        let damaged = damaged_nodes(spec, &output.trace);
+        let stopped: HostSet = damaged.iter().filter(|node| has_exited(output, *node)).collect();
+        let has_intact_quorum = has_quorum_without(stopped.union(replaced), &output.trace);
+        DataLoss { damaged, stopped, has_intact_quorum }
+    }
+}
+
 /// Returns the nodes whose files `event` damages.
 fn damaged_by(spec: &SimulationSpec, event: &Event) -> HostSet {
     targets(spec, event, |kind| matches!(kind, FaultKind::CorruptFile(_)))
 }
 
-/// Returns the nodes that have a damaged file at the end of the run. They may refuse to start or to serve.
-pub(super) fn damaged_nodes(spec: &SimulationSpec, trace: &Trace) -> HostSet {
+/// Returns the nodes that have a damaged file at the end of the run.
+fn damaged_nodes(spec: &SimulationSpec, trace: &Trace) -> HostSet {
     let mut damaged = HostSet::EMPTY;
     for event in &trace.events {
         damaged = damaged.union(damaged_by(spec, event));
@@ -25,13 +45,10 @@ pub(super) fn damaged_nodes(spec: &SimulationSpec, trace: &Trace) -> HostSet {
     damaged
 }
 
-/// Returns the [`damaged_nodes`] whose last process has exited. One that runs must recover like any other node.
-pub(super) fn stopped_nodes(spec: &SimulationSpec, output: &SimOutput) -> HostSet {
-    let has_exited = |node: &HostId| {
-        let last_start_ns = start_times(output, *node).next().unwrap_or(0);
-        output.exits.iter().any(|exit| exit.host == *node && exit.t_ns >= last_start_ns)
-    };
-    damaged_nodes(spec, &output.trace).iter().filter(has_exited).collect()
+/// Returns whether the last process of `node` has exited.
+fn has_exited(output: &SimOutput, node: HostId) -> bool {
+    let last_start_ns = start_times(output, node).next().unwrap_or(0);
+    output.exits.iter().any(|exit| exit.host == node && exit.t_ns >= last_start_ns)
 }
 
 /// Returns each time, in nanoseconds, from which a node may be out of the cluster, with that node.
@@ -54,7 +71,7 @@ pub(super) fn loss_times(spec: &SimulationSpec, trace: &Trace) -> Vec<(u64, Host
 
 /// Returns whether the nodes other than `lost` are a majority of every set of voters that may be in effect at the end
 /// of the run: those of the last committed configuration, and of any later one.
-pub(super) fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
+fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
     if lost.is_empty() {
         return true;
     }

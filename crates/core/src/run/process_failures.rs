@@ -78,12 +78,12 @@ pub(super) fn is_explained(output: &SimOutput, spec: &SimulationSpec, exit: &Nod
     let mut earlier = output.trace.events.iter().take_while(|event| event.t_ns <= exit.t_ns);
     let is_harmful = |kind: &FaultKind| matches!(kind, FaultKind::LostSync(_) | FaultKind::CorruptFile(_));
     let resolver = TargetResolver { topology: &spec.topology, role_holders: Default::default() };
-    let is_removal = |event: &Event| match event.kind {
-        EventKind::FaultStart { fault, .. } => {
-            matches!(spec.schedule.faults[fault as usize].kind.effect(&resolver), FaultEffect::Members(members) if !members.nodes().contains(exit.host))
-        }
-        _ => false,
+    let is_removal = |event: &Event| {
+        let EventKind::FaultStart { fault, .. } = event.kind else { return false };
+        let effect = spec.schedule.faults[fault as usize].kind.effect(&resolver);
+        matches!(effect, FaultEffect::Members(members) if !members.nodes().contains(exit.host))
     };
+
     exit.is_intended
         || follows_disk_error(output, exit.host, start_ns, exit.t_ns)
         || earlier.any(|event| {

@@ -1,15 +1,14 @@
 //! Runs all checks on the output of a simulation and determines the verdict.
 
 use super::connected_majorities::SearchLimitReached;
+use super::data_loss::DataLoss;
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, LivenessResult, RunOutcome};
 use super::plan::RunPlan;
 use super::promised_properties::{self, RecoveryEvidence};
 use super::property_table::{PropertyTable, Verdict};
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use super::{
-    RunError, connected_majorities, coverage_counts, data_loss, metrics, process_failures, warm_up_trial, write_outages,
-};
+use super::{RunError, connected_majorities, coverage_counts, metrics, process_failures, warm_up_trial, write_outages};
 use crate::check::linearizability::WitnessReason;
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
 use crate::clients::ClientReport;
@@ -20,7 +19,7 @@ use crate::host::program_output::wording;
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
 use crate::systems::PromisedAvailability;
-use crate::trace::{EventKind, HostId, HostSet, Trace, digest};
+use crate::trace::{EventKind, HostId, Trace, digest};
 use std::collections::BTreeMap;
 
 /// Runs all checks on the output of a simulation and returns the checked run.
@@ -144,15 +143,7 @@ impl CheckInput<'_> {
             self.output.panics.iter().cloned().partition(|panic| all_nodes.contains(panic.host));
         violations.extend(process_failures::check_panics(self.output, &node_panics));
         violations.extend(process_failures::check_exits(self.output, &self.plan.spec));
-        let invalid = self.clients.invalid_response.iter().map(|invalid| assertion_violation(invalid, history));
-        // The message quotes the response, which differs from run to run.
-        let mut invalid =
-            Vec::from_iter(invalid.map(|violation| Certificate { symptom: String::new(), ..violation.certificate }));
-        for certificate in invalid.iter_mut().filter(|certificate| certificate.at_ns == Some(0)) {
-            certificate.explanation += &warm_up_trial::explain(self.clients.warm_up_exchanges.last());
-        }
-        let invalid = invalid.into_iter();
-        violations.splice(0..0, invalid.map(|certificate| Violation { check: CheckName::ValidResponse, certificate }));
+        violations.splice(0..0, self.check_valid_response());
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
         violations
@@ -165,13 +156,15 @@ impl CheckInput<'_> {
         if self.clients.has_ended_early {
             return Ok(self.results_of_prefix(linearizable, violations));
         }
-        let catch_up = self.catch_up_params();
+
+        let loss = DataLoss::new(&self.plan.spec, self.output, self.clients.replaced_nodes);
+        let catch_up = self.catch_up_params(&loss);
         violations.extend(check::follower_catch_up::check(history, trace, &catch_up));
         let majorities = self.check_connected_majority(&mut violations);
         let requirement = self.liveness_requirement();
         let is_majority_checked = majorities.is_ok() && requirement.is_ok();
         let (liveness, served_clients, recovered_ms) =
-            self.check_liveness(requirement.unwrap_or(None), &mut violations);
+            self.check_liveness(requirement.unwrap_or(None), &loss, &mut violations);
         if self.clients.invalid_response.is_some() {
             // Clients discard an invalid response, so the system would seem to have given none.
             violations.retain(|violation| violation.check.is_safety());
@@ -185,6 +178,19 @@ impl CheckInput<'_> {
         };
         let is_model_checked = linearizable.is_some();
         Ok(CheckResults { is_model_checked, is_majority_checked, evidence, violations, liveness, recovered_ms })
+    }
+
+    /// Returns a violation for the first response that no correct system gives.
+    fn check_valid_response(&self) -> Option<Violation> {
+        let invalid = self.clients.invalid_response.as_ref()?;
+        let mut certificate = assertion_violation(invalid, self.history).certificate;
+
+        // The message quotes the response, which differs from run to run.
+        certificate.symptom.clear();
+        if certificate.at_ns == Some(0) {
+            certificate.explanation += &warm_up_trial::explain(self.clients.warm_up_exchanges.last());
+        }
+        Some(Violation { check: CheckName::ValidResponse, certificate })
     }
 
     /// Returns the results of a run that ended early, which shows nothing about recovery.
@@ -225,25 +231,14 @@ impl CheckInput<'_> {
         first.map_or(u64::MAX, |event| event.t_ns)
     }
 
-    /// Returns the nodes that rightly refuse to run, because a fault has damaged their files.
-    fn stopped_nodes(&self) -> HostSet {
-        data_loss::stopped_nodes(&self.plan.spec, self.output)
-    }
-
-    /// Returns whether a quorum still has its data. No system can recover otherwise.
-    fn has_intact_quorum(&self) -> bool {
-        let lost = self.stopped_nodes().union(self.clients.replaced_nodes);
-        data_loss::has_quorum_without(lost, &self.output.trace)
-    }
-
-    fn catch_up_params(&self) -> check::follower_catch_up::CatchUpParams {
+    fn catch_up_params(&self, loss: &DataLoss) -> check::follower_catch_up::CatchUpParams {
         let RunPlan { spec, load } = self.plan;
         check::follower_catch_up::CatchUpParams {
             last_fault_end_ns: spec.timeline().last_end_ns().unwrap_or(0),
             limit_ns: load.recovery_ms * 1_000_000,
             // External programs do not report which entries they have applied.
-            required: spec.schedule.all_faults_end() && self.has_intact_quorum() && !self.uses_node_protocol(),
-            excused: self.stopped_nodes(),
+            required: spec.schedule.all_faults_end() && loss.has_intact_quorum && !self.uses_node_protocol(),
+            excused: loss.stopped,
         }
     }
 
@@ -314,14 +309,14 @@ impl CheckInput<'_> {
     fn check_liveness(
         &self,
         majority_clients: Option<Vec<u32>>,
+        loss: &DataLoss,
         violations: &mut Vec<Violation>,
     ) -> (LivenessResult, Result<usize, &'static str>, Option<u64>) {
         let RunPlan { spec, load } = self.plan;
         let expected = self.scenario.expect.get(&self.target.name).and_then(|expectation| expectation.live);
         let majority_clients = majority_clients.filter(|_| expected.is_none());
-        let has_intact_quorum = self.has_intact_quorum();
         let required =
-            expected.unwrap_or(spec.schedule.all_faults_end() && has_intact_quorum || majority_clients.is_some());
+            expected.unwrap_or(spec.schedule.all_faults_end() && loss.has_intact_quorum || majority_clients.is_some());
         let majority_history = majority_clients.as_ref().map(|clients| {
             let mut history = self.history.clone();
             history.operations.retain(|operation| clients.contains(&operation.client));
@@ -333,11 +328,11 @@ impl CheckInput<'_> {
             clients: majority_clients.as_ref().map_or(load.client_count(), |clients| clients.len() as u32),
             required,
             has_permanent_fault: majority_clients.is_some(),
-            excused: self.stopped_nodes(),
+            excused: loss.stopped,
         };
         let history = majority_history.as_ref().unwrap_or(self.history);
         let report = check::liveness_after_faults::check(history, &self.output.trace, &params);
-        let damaged = data_loss::damaged_nodes(spec, &self.output.trace).union(self.clients.absent_nodes);
+        let damaged = loss.damaged.union(self.clients.absent_nodes);
         let failed_start = process_failures::check_starts(self.output, report.live, damaged).filter(|_| required);
         // If no client is served, that says more than a list of all nodes.
         let unserving =
@@ -364,7 +359,7 @@ impl CheckInput<'_> {
             }
             (false, true, _) => (LivenessResult::Failed, served),
             (_, _, Some(_)) => (LivenessResult::NotRequired, Err("the scenario does not require recovery")),
-            _ if !has_intact_quorum => (LivenessResult::NotRequired, Err("too many voters have lost their data")),
+            _ if !loss.has_intact_quorum => (LivenessResult::NotRequired, Err("too many voters have lost their data")),
             _ if self.properties.availability == PromisedAvailability::AfterFaults => {
                 (LivenessResult::NotRequired, Err("a fault never ends, and the system does not promise failover"))
             }
