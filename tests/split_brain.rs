@@ -13,12 +13,12 @@
 //! ```
 //!
 //! The defaults are seed 0 and 1,200 conclusive cases, or about 1,500 in all. A failing case is shrunk, persisted in
-//! `tests/split_brain.proptest-regressions`, and printed with its replay command.
-//! `docs/results/mutants.md` shows which bugs these tests detect.
+//! `tests/split_brain.proptest-regressions`, and printed with its replay command. `docs/results/mutants.md` shows which
+//! bugs these tests detect.
 
 mod property_runner;
 
-use property_runner::machine_events::{MachineEvent, machine_events};
+use property_runner::machine_events::{MachineEvent, machine_events, snapshot_often, stall_first_leader};
 use property_runner::{check_property, config, describe_failure, reconfiguration, situations, timed_fault};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -114,7 +114,7 @@ prop_compose! {
             2 => Just(FaultMix::Membership),
             1 => Just(FaultMix::Disks),
         ],
-        mut machine_event in prop::option::weighted(0.5, machine_events()),
+        mut machine_event in prop::option::weighted(0.6, machine_events()),
         mut patterns in vec(prop_oneof![select(raft_patterns()), select(DIVERGENT_LOGS)], 0..=3),
         has_slow_clock in prop::bool::weighted(0.1),
         seed in (0..1_000_000_000u64).no_shrink(),
@@ -268,6 +268,24 @@ fn raft_never_split_brains_in_any_small_schedule() {
     for (number, run) in (1..).zip(bounds.into_iter().flat_map(|bound| every_schedule(bound, RAFT))) {
         assert!(is_safe_and_recovers(&run), "case {number} {}", describe_failure(&run));
         assert!(run.outcome.is_conclusive(), "case {number} {}", describe_failure(&run));
+    }
+}
+
+/// A deposed leader must neither serve a read because of a late response, nor refuse a write that has taken effect. In
+/// generated cases, other faults often prevent both situations.
+#[test]
+fn raft_never_split_brains_while_its_leader_stalls() {
+    let mut scenario = Scenario { nemesis: None, faults: stall_first_leader(3), ..BASE.clone() };
+    scenario.swarm.as_mut().unwrap().nodes = [3; 2];
+    scenario.timing.duration_ms = 1300;
+    scenario.timing.late_refusal_ms = Some(50);
+    snapshot_often(&mut scenario);
+
+    for (number, attempt_timeout_ms) in (1..).zip([100, 1000].repeat(30)) {
+        scenario.timing.attempt_timeout_ms = attempt_timeout_ms;
+        let run = run(&scenario, RAFT, number);
+        assert!(is_safe_and_recovers(&run), "case {number} {}", describe_failure(&run));
+        assert!(run.outcome.leader_changes > 0, "the leader of case {number} was not replaced");
     }
 }
 

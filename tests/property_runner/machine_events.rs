@@ -3,17 +3,24 @@
 use super::timed_fault;
 use proptest::prelude::*;
 use schism_core::fault::kinds::{
-    CorruptFile, CorruptReads, Crash, DiskErrors, ElectionTimeout, FullDisk, Isolate, Membership, Partition, PowerLoss,
-    Wipe,
+    Clock, CorruptFile, CorruptReads, Crash, DiskErrors, ElectionTimeout, FullDisk, Isolate, LeadershipTransfer,
+    Membership, Messages, OneWay, Partition, PowerLoss, SlowDisk, Wipe,
 };
-use schism_core::fault::schedule::{Fault, Target};
+use schism_core::fault::schedule::{Fault, MessageChaos, Target};
 use schism_core::scenario::Scenario;
+use schism_core::trace::MessageKind;
 use std::ops::Range;
 
 /// The time that an administrator allows for a membership change.
 const RECONFIGURATION_MS: u64 = 250;
 /// The interval at which an isolated machine is made to campaign.
 const CAMPAIGN_INTERVAL_MS: u64 = 20;
+/// The time that a machine gets to start before its power can fail again.
+const RESTART_MS: u64 = 20;
+/// The period in which the responses to a leader that is about to stall are delayed.
+const LATE_RESPONSES_MS: Range<u64> = 60..180;
+/// The period for which that leader stalls. It is long enough for another leader to commit a write.
+const STALL_MS: Range<u64> = LATE_RESPONSES_MS.end..800;
 
 /// Something that happens to one machine, or to a group that starts with it.
 #[derive(Debug, Clone)]
@@ -32,6 +39,11 @@ enum MachineEventKind {
     /// The leader crashes for good, just as the machine returns from an isolation in which it has raised its term. The
     /// remaining nodes must elect a leader without its help.
     LeaderLost { campaigns: u64 },
+    /// The clock of the first leader almost stops, as in a suspended virtual machine. Responses that were sent before that
+    /// reach it after it has been replaced.
+    LeaderStalled,
+    /// The machine restarts with a slow disk, and the leader changes while it installs a snapshot.
+    SlowCatchUp { extra_ms: u64 },
     /// The machine loses its disk while it is a voter, and is added again. The new disk may fail one of the operations
     /// that create the journal.
     DiskLost { failed_operation: Option<u64> },
@@ -47,9 +59,9 @@ enum MachineEventKind {
     DiskFull,
     /// A single write or sync fails.
     DiskError { at_operation: u64 },
-    /// The power fails during a write or sync.
+    /// The power fails during a write or sync, twice.
     TornWrite { at_operation: u64 },
-    /// The power fails while the journal is compacted.
+    /// The power fails while the journal is compacted, twice.
     TornCompaction { at_operation: u64 },
 }
 
@@ -57,14 +69,16 @@ enum MachineEventKind {
 pub(crate) fn machine_events() -> impl Strategy<Value = MachineEvent> {
     use MachineEventKind::*;
 
-    let damage = (prop::bool::weighted(0.25), prop::bool::weighted(0.75));
+    let damage = (any::<bool>(), prop::bool::weighted(0.75));
     let kinds = prop_oneof![
         2 => any::<bool>().prop_map(|is_partitioned| Demoted { is_partitioned }),
         2 => (0..=2u64).prop_map(|campaigns| LeaderLost { campaigns }),
         2 => prop::option::of(1..=7u64).prop_map(|failed_operation| DiskLost { failed_operation }),
+        2 => Just(LeaderStalled),
+        2 => (20..=150u64).prop_map(|extra_ms| SlowCatchUp { extra_ms }),
         1 => Just(Replaced),
         1 => Just(MajorityRetired),
-        2 => damage.prop_map(|(truncate, gets_new_disk)| JournalDamaged { truncate, gets_new_disk }),
+        3 => damage.prop_map(|(truncate, gets_new_disk)| JournalDamaged { truncate, gets_new_disk }),
         1 => Just(UnreliableReads),
         1 => Just(DiskFull),
         1 => (1..=12u64).prop_map(|at_operation| DiskError { at_operation }),
@@ -88,6 +102,17 @@ impl MachineEvent {
             // A write fails only once the journal has outgrown its first page.
             MachineEventKind::DiskFull => scenario.workload.operations *= 3,
             MachineEventKind::TornCompaction { .. } => scenario.journal_slack_bytes = Some(0),
+            // Otherwise, most truncations would remove only obsolete records, or all of the current ones.
+            MachineEventKind::JournalDamaged { truncate: true, .. } => scenario.journal_slack_bytes = None,
+            MachineEventKind::SlowCatchUp { .. } => snapshot_often(scenario),
+            MachineEventKind::LeaderStalled => {
+                // A read must be waiting when a response arrives, and no other fault may have deposed the leader.
+                scenario.workload.operations *= 2;
+                scenario.nemesis.as_mut().unwrap().start_ms = STALL_MS.start.midpoint(STALL_MS.end);
+
+                // The leader then learns from a snapshot, which does not tell it the outcome of its last writes.
+                snapshot_often(scenario);
+            }
             _ => {}
         }
     }
@@ -114,6 +139,12 @@ impl MachineEvent {
                 faults
             }
             MachineEventKind::LeaderLost { campaigns } => lose_leader(&target, self.at_ms..replacement.end, campaigns),
+            MachineEventKind::LeaderStalled => stall_first_leader(nodes),
+            MachineEventKind::SlowCatchUp { extra_ms } => vec![
+                timed_fault(self.at_ms..replacement.start, Crash { target: target.clone() }),
+                timed_fault(rest_of_case, SlowDisk { target, extra_ms }),
+                timed_fault(replacement.end..duration_ms, LeadershipTransfer { target: others[0].clone() }),
+            ],
             MachineEventKind::DiskLost { failed_operation: None } => vec![timed_fault(downtime, Wipe { target })],
             MachineEventKind::DiskLost { failed_operation } => vec![
                 timed_fault(downtime, Wipe { target: target.clone() }),
@@ -123,19 +154,7 @@ impl MachineEvent {
                 timed_fault(self.at_ms..replacement.end, Membership::from_voters(others)),
                 timed_fault(replacement, Wipe { target }),
             ],
-            MachineEventKind::MajorityRetired => {
-                let (retired, remaining) = machines.split_at(machines.len() / 2 + 1);
-                let groups = vec![retired.to_vec(), remaining.to_vec()];
-
-                let mut faults = vec![
-                    timed_fault(rest_of_case, Membership::from_voters(remaining.to_vec())),
-                    timed_fault(replacement.start..duration_ms, Partition { groups }),
-                ];
-                for target in retired {
-                    faults.push(timed_fault(replacement.clone(), Wipe { target: target.clone() }));
-                }
-                faults
-            }
+            MachineEventKind::MajorityRetired => retire_majority(&machines, rest_of_case, replacement),
             MachineEventKind::JournalDamaged { truncate, gets_new_disk } => {
                 let damage = CorruptFile { target: target.clone(), file: String::new(), truncate };
                 let mut faults = vec![timed_fault(downtime, damage)];
@@ -156,10 +175,20 @@ impl MachineEvent {
                 // Only a compaction writes anywhere but at the end of the journal.
                 let from_seek = matches!(self.kind, MachineEventKind::TornCompaction { .. });
                 let power_loss = PowerLoss { target, torn: true, at_operation: Some(at_operation), from_seek };
-                vec![timed_fault(rest_of_case, power_loss)]
+                let restart_ms = self.at_ms.midpoint(duration_ms);
+                vec![
+                    timed_fault(self.at_ms..restart_ms, power_loss.clone()),
+                    timed_fault(restart_ms + RESTART_MS..duration_ms, power_loss),
+                ]
             }
         }
     }
+}
+
+/// Makes a node that has missed a few entries need a snapshot.
+pub(crate) fn snapshot_often(scenario: &mut Scenario) {
+    scenario.swarm.as_mut().unwrap().snapshot_entries = [4; 2];
+    scenario.retained_entries = Some(0);
 }
 
 /// Returns the faults of [`MachineEventKind::LeaderLost`].
@@ -172,5 +201,38 @@ fn lose_leader(isolated: &Target, isolation_ms: Range<u64>, campaigns: u64) -> V
 
     let crash = Crash { target: "@leader".into() };
     faults.push(Fault { at_ms: isolation_ms.end, for_ms: None, when: None, kind: crash.into() });
+    faults
+}
+
+/// Returns the faults of [`MachineEventKind::LeaderStalled`].
+pub(crate) fn stall_first_leader(nodes: u16) -> Vec<Fault> {
+    let leader = Target::from("n1");
+    let followers: Vec<Target> = (2..=nodes).map(|number| Target(format!("n{number}"))).collect();
+
+    let late_responses = Messages {
+        from: followers.clone(),
+        to: vec![leader.clone()],
+        kinds: vec![MessageKind::AppendEntriesReply],
+        chaos: MessageChaos { reorder_ppm: 1_000_000, reorder_ms: STALL_MS.end, ..MessageChaos::NONE },
+    };
+    vec![
+        timed_fault(LATE_RESPONSES_MS, late_responses),
+        timed_fault(STALL_MS, OneWay { from: vec![leader.clone()], to: followers }),
+        timed_fault(STALL_MS, Clock { target: leader, offset_ms: 0, drift_ppm: -900_000 }),
+    ]
+}
+
+/// Returns the faults of [`MachineEventKind::MajorityRetired`], for the majority at the start of `machines`.
+fn retire_majority(machines: &[Target], removal_ms: Range<u64>, replacement_ms: Range<u64>) -> Vec<Fault> {
+    let (retired, remaining) = machines.split_at(machines.len() / 2 + 1);
+    let groups = vec![retired.to_vec(), remaining.to_vec()];
+
+    let mut faults = vec![
+        timed_fault(removal_ms.clone(), Membership::from_voters(remaining.to_vec())),
+        timed_fault(replacement_ms.start..removal_ms.end, Partition { groups }),
+    ];
+    for target in retired {
+        faults.push(timed_fault(replacement_ms.clone(), Wipe { target: target.clone() }));
+    }
     faults
 }
