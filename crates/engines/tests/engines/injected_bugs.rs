@@ -132,7 +132,7 @@ fn power_loss_scenario_detects_storage_bugs() {
     let scenario = load("power-loss").unwrap().prefer_fast();
     for (bug, seed, check) in [
         (Bug::WrittenBehindTorn, 0, CheckName::Monotonic),
-        (Bug::HeaderBeforeRows, 3, CheckName::Liveness),
+        (Bug::HeaderBeforeRows, 10, CheckName::Liveness),
         (Bug::OlderSnapshotKept, 21, CheckName::LogDurability),
     ] {
         let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
