@@ -12,7 +12,7 @@
 //! PROPTEST_CASES=5000 PROPTEST_RNG_SEED=1 cargo test --test split_brain
 //! ```
 //!
-//! The defaults are seed 0 and 1,200 conclusive cases, or about 1,500 in all. A failing case is shrunk, persisted in
+//! The defaults are seed 0 and 1,200 conclusive cases, or about 1,600 in all. A failing case is shrunk, persisted in
 //! `tests/split_brain.proptest-regressions`, and printed with its replay command. `docs/results/mutants.md` shows which
 //! bugs these tests detect.
 
