@@ -13,38 +13,36 @@
 //! ```
 //!
 //! The defaults are seed 0 and 1,200 conclusive cases, or about 1,600 in all. A failing case is shrunk, persisted in
-//! `tests/split_brain.proptest-regressions`, and printed with its replay command. `docs/results/mutants.md` shows which
-//! bugs these tests detect.
+//! `tests/split_brain.proptest-regressions`, and explained, with its replay command. `tests/split_brain_schedules.rs`
+//! checks the same property under fixed schedules, and `docs/results/mutants.md` shows which bugs the two detect.
 
+mod generated_cases;
 mod property_runner;
 
-use property_runner::machine_events::{MachineEvent, machine_events, snapshot_often, stall_first_leader};
-use property_runner::{check_property, config, describe_failure, reconfiguration, situations, timed_fault};
+use generated_cases::machine_events::{MachineEvent, machine_events};
+use generated_cases::{check_property, config, situations};
+use property_runner::scenarios::{BASE, timed_fault};
+use property_runner::{Failure, is_safe_and_recovers, run};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use proptest::test_runner::{RngSeed, TestError, TestRunner};
+use proptest::strategy::ValueTree;
+use proptest::test_runner::{RngSeed, TestRunner};
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::{Clock, Messages};
 use schism_core::fault::pattern::FaultPattern;
 use schism_core::fault::schedule::MessageChaos;
-use schism_core::run::{CompletedRun, PropertyStatus, RunOptions, SimulatorKind, System};
-use schism_core::scenario::{self, Nemesis, Scenario, ScheduleBound};
-use schism_core::shrink::{InProcessOracle, ShrinkLimits, shrink};
-use schism_core::trace::HostId;
+use schism_core::run::{CompletedRun, System};
+use schism_core::scenario::{Nemesis, Scenario};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::num::NonZeroUsize;
-use std::sync::LazyLock;
 use strum::VariantArray;
-
-/// The timeouts, the mix of operations, and the kinds of fault.
-static BASE: LazyLock<Scenario> = LazyLock::new(|| scenario::load("small-cluster").unwrap());
 
 /// The patterns after which a node with a long but outdated log campaigns. Independent faults rarely achieve that.
 const DIVERGENT_LOGS: &[FaultPattern] = &[FaultPattern::LeaderChurn, FaultPattern::LongLogCandidate];
 
 /// A cluster, its settings, its clients and its faults.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 struct Case {
     nodes: u16,
     pre_vote: bool,
@@ -81,7 +79,7 @@ struct Case {
 }
 
 /// The kinds of the independent faults. Some rules matter only after several faults of related kinds.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 enum FaultMix {
     /// The kinds of `sims/small-cluster.toml`.
     General,
@@ -213,30 +211,17 @@ impl FaultMix {
     }
 }
 
-fn run(scenario: &Scenario, system: System, seed: u64) -> CompletedRun {
-    let run = schism_core::run::run(scenario, system, seed, &RunOptions::default()).unwrap();
-    assert_eq!(run.outcome.sim, Some(SimulatorKind::Turmoil));
-    run
-}
-
-/// Safety: no split-brain, no lost write, a linearizable history, all invariants of the Raft paper's figure 3, and the
-/// rules of membership changes.
-///
-/// Liveness: a connected majority serves its clients during the faults. Once they have ended, every client is served and
-/// the replicas converge within ten failover times.
-fn is_safe_and_recovers(run: &CompletedRun) -> bool {
-    let outcome = &run.outcome;
-    outcome.two_writers_s == 0.0 && outcome.violations.is_empty()
-}
-
+/// No run has a split-brain, a lost write, a history that is not linearizable or a broken Raft invariant, and each
+/// recovers from its faults.
 #[test]
-fn raft_never_split_brains_in_generated_cases() {
-    let coverage = check_property(config(1200), cases(), |case| case.run(RAFT), is_safe_and_recovers);
+fn raft_never_split_brains_in_generated_cases() -> Result<(), Failure> {
+    let coverage = check_property(config(1200), cases(), RAFT, Case::run, is_safe_and_recovers)?;
     println!("{coverage}");
 
     // Guard against vacuity: the property would also hold if the faults had no effect.
     let rare = coverage.rare_situations();
     assert!(rare.is_empty(), "Raft was safe, but too few cases reached {rare:?}; use PROPTEST_CASES=1000 or more");
+    Ok(())
 }
 
 /// The guard must not be satisfied by anything but the generated faults.
@@ -251,107 +236,36 @@ fn no_guarded_situation_occurs_without_faults() {
     }
 }
 
-/// Runs `system` under every fault schedule within `bound`. `cargo run -- sweep --enumerate` takes larger bounds.
-fn every_schedule(bound: &str, system: System) -> impl Iterator<Item = CompletedRun> {
-    let bound: ScheduleBound = bound.parse().unwrap();
-    let scenario = Scenario { enumerate: Some(bound.clone()), entries_per_message: Some(1), ..BASE.clone() };
-    (0..bound.count()).map(move |seed| run(&scenario, system, seed))
-}
-
-#[test]
-fn raft_never_split_brains_in_any_small_schedule() {
-    let bounds = [
-        "nodes=3,phases=1,links=directed,restarts",
-        "nodes=3,phases=3,links=partitions,until=leader_elected",
-        "nodes=4,phases=2,links=partitions",
-    ];
-    for (number, run) in (1..).zip(bounds.into_iter().flat_map(|bound| every_schedule(bound, RAFT))) {
-        assert!(is_safe_and_recovers(&run), "case {number} {}", describe_failure(&run));
-        assert!(run.outcome.is_conclusive(), "case {number} {}", describe_failure(&run));
-    }
-}
-
-/// A deposed leader must neither serve a read because of a late response, nor refuse a write that has taken effect. In
-/// generated cases, other faults often prevent both situations.
-#[test]
-fn raft_never_split_brains_while_its_leader_stalls() {
-    let mut scenario = Scenario { nemesis: None, faults: stall_first_leader(3), ..BASE.clone() };
-    scenario.swarm.as_mut().unwrap().nodes = [3; 2];
-    scenario.timing.duration_ms = 1300;
-    scenario.timing.late_refusal_ms = Some(50);
-    snapshot_often(&mut scenario);
-
-    for (number, attempt_timeout_ms) in (1..).zip([100, 1000].repeat(30)) {
-        scenario.timing.attempt_timeout_ms = attempt_timeout_ms;
-        let run = run(&scenario, RAFT, number);
-        assert!(is_safe_and_recovers(&run), "case {number} {}", describe_failure(&run));
-        assert!(run.outcome.leader_changes > 0, "the leader of case {number} was not replaced");
-    }
-}
-
-/// The other runs are too short to show that a majority which stays connected is never served.
-#[test]
-fn raft_serves_a_connected_majority_whichever_links_fail() {
-    let three_nodes = every_schedule("nodes=3,phases=1,length=9,links=directed", RAFT);
-    // It takes five nodes for a leader to lose its quorum and still reach a member of the majority.
-    let five_nodes = run(&scenario::load("partial-partition").unwrap(), RAFT, 0);
-
-    let mut majorities = 0;
-    for (number, run) in (1..).zip(three_nodes.chain([five_nodes])) {
-        assert!(is_safe_and_recovers(&run), "case {number} {}", describe_failure(&run));
-        if let PropertyStatus::Held { .. } = run.outcome.properties.0[&CheckName::ConnectedMajority] {
-            majorities += 1;
-        }
-    }
-
-    // Of the 64 schedules of three nodes, 27 disconnect every pair, and one has no fault.
-    assert_eq!(majorities, 36 + 1);
-}
-
-#[test]
-fn raft_stays_available_while_any_node_is_removed_and_added() {
-    let removals = (2..=4).flat_map(|voters| (1..=voters).map(move |removed| (voters, HostId(removed))));
-    for (number, (voters, removed)) in (1..).zip(removals) {
-        let mut scenario = reconfiguration::remove_and_add(&BASE, voters, removed);
-        let undisturbed = run(&scenario, RAFT, number);
-        assert!(is_safe_and_recovers(&undisturbed), "case {number} {}", describe_failure(&undisturbed));
-        if let Some(rule) = reconfiguration::find_broken_rule(&undisturbed, removed) {
-            panic!("case {number} fails: {rule}\n{removed} of {voters} voters was removed");
-        }
-
-        reconfiguration::interrupt_removal(&mut scenario);
-        let interrupted = run(&scenario, RAFT, number);
-        assert!(is_safe_and_recovers(&interrupted), "case {number} {}", describe_failure(&interrupted));
-    }
-}
-
-#[test]
-fn dual_primary_split_brains_under_every_long_partition() {
-    for run in every_schedule("nodes=4,phases=1,length=6,links=partitions", DUAL_PRIMARY) {
-        let faults = run.plan.faults();
-        assert_eq!(run.outcome.violates(CheckName::SplitBrain), !faults.is_empty(), "{faults:?}");
-    }
-}
-
 /// The same search that finds no violation in Raft must find a split-brain in dual-primary, and must shrink the case to
 /// the fault that causes it.
 #[test]
 fn generated_cases_find_a_dual_primary_split_brain_and_shrink_it_to_one_fault() {
     // The failure is expected, so it is not persisted. Shrinking can end in a local minimum, so the environment must
     // not change the search.
-    let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..config(100) };
-    let result = TestRunner::new(config).run(&cases(), |case| {
-        prop_assert!(!case.run(DUAL_PRIMARY).outcome.violates(CheckName::SplitBrain));
-        Ok(())
-    });
-    let Err(TestError::Fail(_, case)) = result else { panic!("dual-primary never split-brained: {result:?}") };
-    let run = case.run(DUAL_PRIMARY);
+    let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(3), failure_persistence: None, ..config(100) };
+    let has_no_split_brain = |run: &CompletedRun| !run.outcome.violates(CheckName::SplitBrain);
+    let Err(failure) = check_property(config, cases(), DUAL_PRIMARY, Case::run, has_no_split_brain) else {
+        panic!("dual-primary never split-brained");
+    };
     // `--nocapture` shows how a failure is reported.
-    println!("{case:?} {}", describe_failure(&run));
-    Scenario::parse("recording", &run.to_recording().to_toml()).expect("the printed replay command should work");
+    println!("{failure:?}");
 
-    let oracle = InProcessOracle { system: DUAL_PRIMARY, options: RunOptions::default() };
-    let limits = ShrinkLimits { jobs: 1, simulated_ms: 1_000_000 };
-    let minimal = shrink(&run.to_recording(), CheckName::SplitBrain.name(), &oracle, &limits).unwrap();
-    assert_eq!((minimal.after.nodes, minimal.after.faults), (2, 1), "{case:?}");
+    assert_eq!(failure.run.outcome.most_specific_failure(), Some(CheckName::SplitBrain));
+    assert_eq!(failure.run.outcome.nodes, 2);
+    assert_eq!(failure.run.plan.faults().len(), 1);
+}
+
+/// A bug that every case exposes shrinks to settings that are rarely generated, and its replay command must still work.
+#[test]
+fn recording_of_a_fully_shrunk_case_replays() {
+    let mut runner = TestRunner::new(config(1));
+    for _ in 0..5 {
+        let mut tree = cases().new_tree(&mut runner).unwrap();
+        while tree.simplify() {}
+        let case = tree.current();
+
+        let original = case.run(RAFT);
+        let recording = Scenario::parse("recording", &original.to_recording().to_toml()).unwrap();
+        assert_eq!(run(&recording, RAFT, case.seed).outcome.digest, original.outcome.digest, "{case:?}");
+    }
 }

@@ -85,7 +85,8 @@ pub struct RaftNode<M: StateMachine> {
 ///
 /// # Errors
 /// Returns an error if the storage cannot be opened or read, or if Raft fails to start.
-pub async fn start_node(
+// If this were public, the build of the unit tests would compile openraft a second time.
+pub(crate) async fn start_node(
     config: &RaftClusterConfig,
     host: &Host,
     shared: &SharedNodeState,

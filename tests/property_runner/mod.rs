@@ -1,97 +1,92 @@
-//! Runs a property over generated cases, and reports a failure as a minimal run.
+//! Runs cases on all cores, and reports a failure as a minimal run with its replay command.
 
-pub(crate) mod machine_events;
-pub(crate) mod reconfiguration;
-pub(crate) mod situations;
+pub(crate) mod scenarios;
 
-use proptest::prelude::*;
-use proptest::test_runner::{FileFailurePersistence, RngSeed, TestError, TestRunner, contextualize_config};
-use schism_core::fault::schedule::{Fault, FaultKind};
-use schism_core::report::recording_file;
-use schism_core::run::CompletedRun;
-use schism_viewer::{command_name, shell_quote};
-use situations::Coverage;
-use std::cell::{Cell, RefCell};
-use std::ops::Range;
+use rayon::prelude::*;
+use schism_commands::report::{FailureReport, Report};
+use schism_core::report::recording_file::{recording_file_name, save_run};
+use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, System};
+use schism_core::scenario::Scenario;
+use schism_core::shrink::{InProcessOracle, ShrinkLimits, shrink};
+use schism_viewer::TerminalStyle;
+use std::fmt;
 use std::path::Path;
-use std::process::Command;
 
-/// Returns a proptest configuration that runs `cases` cases. Environment variables such as `PROPTEST_CASES` and
-/// `PROPTEST_RNG_SEED` override it.
+/// The number of cases that each core gets at a time. With more, cores wait less for each other, but a failure takes
+/// longer to be noticed.
+const CASES_PER_CORE: usize = 12;
+/// The budget for minimizing a failure, in simulated milliseconds. It takes a few seconds.
+const SHRINK_BUDGET_MS: u64 = 300_000;
+
+/// Runs `scenario` on turmoil.
+pub(crate) fn run(scenario: &Scenario, system: System, seed: u64) -> CompletedRun {
+    let run = schism_core::run::run(scenario, system, seed, &RunOptions::default()).unwrap();
+    assert_eq!(run.outcome.sim, Some(SimulatorKind::Turmoil));
+    run
+}
+
+/// Runs `cases` on all cores, a few ahead of the caller. The runs are returned in order, so no result depends on the
+/// number of cores, which `RAYON_NUM_THREADS` overrides.
+pub(crate) fn run_in_parallel<T: Sync>(
+    cases: &[T],
+    run: impl Fn(&T) -> CompletedRun + Sync,
+) -> impl Iterator<Item = CompletedRun> {
+    let batches = cases.chunks(CASES_PER_CORE * rayon::current_num_threads());
+    batches.flat_map(move |batch| batch.par_iter().with_max_len(1).map(&run).collect::<Vec<_>>())
+}
+
+/// The property that Raft must have in every run.
 ///
-/// The seed is fixed, so results are reproducible. Failures are persisted next to the caller's source file. A test fails
-/// if more than about a third of its cases are inconclusive.
-#[track_caller]
-pub(crate) fn config(cases: u32) -> ProptestConfig {
-    let config = contextualize_config(ProptestConfig {
-        cases,
-        rng_seed: RngSeed::Fixed(0),
-        source_file: Some(std::panic::Location::caller().file()),
-        failure_persistence: Some(Box::new(FileFailurePersistence::WithSource("proptest-regressions"))),
-        // Each shrink iteration is a full simulation.
-        max_shrink_iters: 100,
-        ..ProptestConfig::default()
-    });
-    ProptestConfig { max_global_rejects: config.cases / 2 + 10, ..config }
-}
-
-/// Returns a fault that is active during `period_ms`.
-pub(crate) fn timed_fault(period_ms: Range<u64>, kind: impl Into<FaultKind>) -> Fault {
-    Fault { at_ms: period_ms.start, for_ms: Some(period_ms.end - period_ms.start), when: None, kind: kind.into() }
-}
-
-/// Checks that the run of each case `holds`, and returns the situations that the conclusive runs reached.
+/// Safety: no split-brain, no lost write, a linearizable history, all invariants of the Raft paper's figure 3, and the
+/// rules of membership changes.
 ///
-/// # Panics
-/// Panics with the minimal case if one fails, even if its run is inconclusive.
-pub(crate) fn check_property<S: Strategy>(
-    config: ProptestConfig,
-    cases: S,
-    run: impl Fn(&S::Value) -> CompletedRun,
-    holds: impl Fn(&CompletedRun) -> bool,
-) -> Coverage {
-    let tried = Cell::new(0);
-    let first_failure = Cell::new(None);
-    let coverage = RefCell::new(Coverage::default());
-
-    let result = TestRunner::new(config).run(&cases, |case| {
-        let number = tried.get() + 1;
-        tried.set(number);
-
-        let run = run(&case);
-        if !holds(&run) {
-            first_failure.set(first_failure.get().or(Some(number)));
-            return Err(TestCaseError::fail("the property does not hold"));
-        }
-        prop_assume!(run.outcome.is_conclusive(), "inconclusive");
-        coverage.borrow_mut().add(&run);
-        Ok(())
-    });
-    match (result, first_failure.get()) {
-        (Ok(()), _) => println!("The property holds in all {} cases.", tried.get()),
-        (Err(TestError::Fail(_, case)), Some(number)) => {
-            panic!("{case:?}\ncase {number} {}", describe_failure(&run(&case)))
-        }
-        (Err(error), _) => panic!("{error}"),
-    }
-    coverage.into_inner()
+/// Liveness: a connected majority serves its clients during the faults. Once they have ended, every client is served and
+/// the replicas converge within ten failover times.
+pub(crate) fn is_safe_and_recovers(run: &CompletedRun) -> bool {
+    run.outcome.violations.is_empty() && run.outcome.two_writers_s == 0.0
 }
 
-/// Records `run`, which failed a test. Returns the failed checks, the run's minimal faults and
-/// operations, and the command that replays them. `PROPTEST_MAX_SHRINK_ITERS=0` turns the minimization off.
-pub(crate) fn describe_failure(run: &CompletedRun) -> String {
-    let path =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(recording_file::recording_file_name(&run.to_recording(), ""));
-    recording_file::save_run(run, &path).unwrap();
-    let mut failed = run.outcome.failed_checks();
-    failed.extend((run.outcome.two_writers_s > 0.0).then(|| "two leaders served writes".to_owned()));
-    let problem =
-        if failed.is_empty() { "is inconclusive".to_owned() } else { format!("fails: {}", failed.join(", ")) };
-    let replay = format!("{} replay {}", command_name(), shell_quote(&path.display().to_string()));
-    let mut text = format!("{problem}\nreplay: {replay}\n");
-    if !run.outcome.violations.is_empty() && config(0).max_shrink_iters > 0 {
-        let shrunk = Command::new(env!("CARGO_BIN_EXE_schism-kv")).arg("shrink").arg(&path).output().unwrap();
-        text += &format!("\nminimized: {}", String::from_utf8_lossy(&[shrunk.stdout, shrunk.stderr].concat()));
+/// A case that has failed a test. A test that returns it prints the explanation and the replay command.
+pub(crate) struct Failure {
+    /// The position of the case in its test, counted from 1.
+    number: usize,
+    /// The minimized run.
+    pub run: Box<CompletedRun>,
+    /// The path of its recording, relative to the package.
+    recording: String,
+}
+
+impl Failure {
+    /// Minimizes and records a run of `system`.
+    pub(crate) fn new(number: usize, system: System, failed: CompletedRun) -> Failure {
+        let run = minimize(failed, system);
+        let recording = format!("target/schism/{}", recording_file_name(&run.to_recording(), ""));
+        save_run(&run, Path::new(&recording)).unwrap();
+        Failure { number, run: Box::new(run), recording }
     }
-    text
+}
+
+/// Removes the faults, operations and nodes without which the most specific check still fails.
+fn minimize(failed: CompletedRun, system: System) -> CompletedRun {
+    let Some(check) = failed.outcome.most_specific_failure() else { return failed };
+
+    let oracle = InProcessOracle { system, options: RunOptions::default() };
+    let limits = ShrinkLimits { jobs: rayon::current_num_threads(), simulated_ms: SHRINK_BUDGET_MS };
+    let minimal = shrink(&failed.to_recording(), check.name(), &oracle, &limits).expect("a recording should replay");
+    run(&minimal.scenario, system, failed.outcome.seed)
+}
+
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Failure { number, run, recording } = self;
+        match run.outcome.most_specific_failure() {
+            Some(check) => {
+                writeln!(f, "case {number} fails {}, and was minimized to this run:", check.name())?;
+                f.write_str(&FailureReport(run).to_text(TerminalStyle::PLAIN))?;
+            }
+            None if run.outcome.two_writers_s > 0.0 => writeln!(f, "case {number} has two leaders that serve writes")?,
+            None => writeln!(f, "case {number} is inconclusive: {}", run.outcome.inconclusive.join("; "))?,
+        }
+        write!(f, "replay: cargo run -- replay {recording}")
+    }
 }

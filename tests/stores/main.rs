@@ -11,9 +11,8 @@ mod membership;
 mod raft_store;
 mod readme;
 mod regressions;
-mod simulator_agreement;
 
-use schism_core::run::{CompletedRun, RunOptions, RunOutcome, System, Verdict, run};
+use schism_core::run::{CompletedRun, RunOptions, System, Verdict, run};
 use schism_core::scenario::Scenario;
 
 /// Returns a scenario of six seconds with `faults`, which are TOML tables. n1 is the first leader, and a follower's timer
@@ -40,10 +39,4 @@ fn run_expecting(verdict: Verdict, scenario: &Scenario, system: System) -> Compl
     let run = run(scenario, system, 0, &RunOptions::default()).unwrap();
     assert_eq!(run.outcome.verdict, verdict, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
     run
-}
-
-/// Returns a line with the command that repeats a run of a built-in scenario.
-fn reproduce_hint(RunOutcome { scenario, system, seed, sim, .. }: &RunOutcome) -> String {
-    let sim = sim.expect("a store should run on a simulator");
-    format!("reproduce: `cargo run -- run {scenario} --system {system} --seed {seed} --sim {sim}`")
 }

@@ -17,12 +17,14 @@ pub mod majority_durability;
 pub mod one_leader_per_term;
 pub mod raft;
 pub mod replica_convergence;
+mod rules;
 pub mod split_brain;
 
 pub use linearizability::SearchBudget;
 pub use linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
+pub use rules::sort_most_specific_first;
 
-use schism_trace::{Event, EventKind, HostId, MessageId, Trace};
+use schism_trace::{Event, EventId, EventKind, HostId, MessageId, Trace};
 use serde::{Deserialize, Serialize};
 
 /// A violation of a checked property, with its evidence.
@@ -44,8 +46,15 @@ impl Violation {
 
     /// Creates a violation that occurred at the time of `event`.
     fn from_event(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], explanation: String) -> Violation {
-        let (nodes, terms, at_ns) = (nodes.to_vec(), terms.to_vec(), Some(event.t_ns));
-        Violation { check, certificate: Certificate { explanation, nodes, terms, at_ns, ..Certificate::default() } }
+        let certificate = Certificate {
+            explanation,
+            nodes: nodes.to_vec(),
+            terms: terms.to_vec(),
+            at_ns: Some(event.t_ns),
+            event: Some(event.id()),
+            ..Certificate::default()
+        };
+        Violation { check, certificate }
     }
 }
 
@@ -75,6 +84,9 @@ pub struct Certificate {
     /// The time at which the violation became certain, in simulated nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_ns: Option<u64>,
+    /// The event that broke the rule, if there is a single one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event: Option<EventId>,
     /// Whether the violation is only latent. A latent violation did not occur, but would have if a node had lost power
     /// at that time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -175,6 +187,8 @@ pub enum CheckName {
     /// Each node uses the latest configuration in its log, and a leader changes it only in safe steps (Raft
     /// dissertation, chapter 4).
     Membership,
+    /// A healthy cluster stays available while its members change (Raft dissertation, section 4.2).
+    Reconfiguration,
 }
 
 /// Formats simulated nanoseconds as seconds, for example `1.250 s`.

@@ -6,7 +6,7 @@ use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files;
 use super::terminal::Terminal;
-use crate::report::{RunReport, log_text, text_timeline};
+use crate::report::{FailureReport, RunReport, log_text, text_timeline};
 use clap::Args;
 use schism_core::report::event_log::event_log;
 use schism_core::report::html::render_html_report;
@@ -18,6 +18,9 @@ use std::path::{Path, PathBuf};
 /// The output options for a single run.
 #[derive(Args, Clone, Default, PartialEq)]
 pub(crate) struct RunOutputArgs {
+    /// In the replay of a violation, also print the other violations and the metrics.
+    #[arg(long, short)]
+    verbose: bool,
     /// Also print a timeline of the run.
     #[arg(long)]
     timeline: bool,
@@ -111,7 +114,12 @@ impl RunOutputArgs {
             self.print_log(run, terminal)?;
         }
         if !terminal.json {
-            terminal.print_report(&RunReport(run));
+            // A failure is replayed to see why it fails, and the metrics would push that off the screen.
+            if is_recorded && run.outcome.verdict == Verdict::Violation && !self.verbose {
+                terminal.print_report(&FailureReport(run));
+            } else {
+                terminal.print_report(&RunReport(run));
+            }
         }
         if self.timeline && !terminal.json {
             terminal.print(&format!("\n{}", text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)));

@@ -43,7 +43,7 @@ pub(crate) struct ShrinkArgs {
     seed: SeedArg,
     #[command(flatten)]
     sim: SimArg,
-    /// Check that must keep failing [default: the most severe one that fails].
+    /// Check that must keep failing [default: the most specific one that fails].
     #[arg(long, value_name = "NAME")]
     check: Option<String>,
     #[command(flatten)]

@@ -2,8 +2,11 @@
 
 pub use schism_scenario::shrink::*;
 
+use crate::history::Operation;
+use crate::kv::Op;
 use crate::run::{CompletedRun, RunError, RunOptions, System, Verdict, run};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, ScriptedOp};
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The simulated time that costs about as much as starting unmodified programs does, in milliseconds.
@@ -74,9 +77,25 @@ impl From<CompletedRun> for TrialResult {
                 + if run.inputs.has_processes() { START_COST_MS } else { 0 },
             // A recording hashes the programs of the run, and only that of a failure is used.
             explicit: (!failed.is_empty()).then(|| run.to_recording()),
+            probes: if failed.is_empty() { Vec::new() } else { list_probes(&run) },
             failed,
         }
     }
+}
+
+/// Returns scripted operations that repeat the probes of `run`.
+fn list_probes(run: &CompletedRun) -> Vec<ScriptedOp> {
+    let first_nodes: BTreeMap<_, _> =
+        run.attempts.iter().rev().map(|attempt| (attempt.operation, attempt.node)).collect();
+    let to_scripted = |probe: &Operation| ScriptedOp {
+        id: probe.id,
+        client: probe.client,
+        at_us: probe.start_ns / 1000,
+        op: probe.op,
+        fixed_expectation: matches!(probe.op, Op::Cas { .. }),
+        node: first_nodes.get(&probe.id).copied(),
+    };
+    run.history.operations.iter().filter(|operation| run.plan.is_probe(operation)).map(to_scripted).collect()
 }
 
 #[cfg(test)]

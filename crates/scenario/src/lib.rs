@@ -139,6 +139,10 @@ pub struct Scenario {
     /// Whether the nodes of an external program must report their Raft state.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requires_raft_state: bool,
+    /// Whether the cluster must stay available while its members change, by the rules of the Raft dissertation's
+    /// section 4.2.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requires_available_reconfiguration: bool,
     /// Whether the scenario is that of one seed of an adaptive scenario. The run then ends soon after it has failed, and
     /// `faults` are a background that need not be exercised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -28,7 +28,14 @@ pub fn materialize(scenario: &Scenario, seed: u64) -> MaterializedRun {
         };
     }
     let mut faults = scenario.faults.clone();
-    faults.extend(scenario.nemesis.iter().flat_map(|nemesis| nemesis.generate(&scenario.topology(), seed)));
+    for mut fault in scenario.nemesis.iter().flat_map(|nemesis| nemesis.generate(&scenario.topology(), seed)) {
+        // A nemesis does not know the length of the run, which no valid delay exceeds.
+        if let Some(trigger) = &mut fault.when {
+            trigger.delay_ms = trigger.delay_ms.min(scenario.timing.duration_ms);
+        }
+        faults.push(fault);
+    }
+
     // The sort is stable, so faults with the same start time keep their original order.
     faults.sort_by_key(|fault| fault.at_ms);
     MaterializedRun { schedule: FaultSchedule { faults }, script: script(scenario, seed), message_faults: None }
@@ -71,12 +78,29 @@ impl Scenario {
     /// The recorded verdict is "inconclusive".
     pub fn to_explicit(&self, system: &str, seed: u64) -> Scenario {
         let sampled = self.sample_for_seed(seed);
-        let MaterializedRun { schedule, script, message_faults } = materialize(&sampled, seed);
-        let (checks, digest) = (Vec::new(), digest::compute(""));
-        let verdict = RecordedVerdict { verdict: "inconclusive".into(), checks, ended_early_ms: None, digest };
-        let (system, schedule) = (system.to_owned(), schedule.faults);
-        let (leaders, inputs) = Default::default();
-        let explicit = Some(ExplicitRun { seed, system, schedule, script, message_faults, verdict, leaders, inputs });
-        Scenario { explicit, sim: Some(self.simulator()), ..sampled }
+        let run = materialize(&sampled, seed);
+        sampled.with_simulator(self.simulator()).with_run(system, seed, run)
+    }
+
+    /// Like [`Scenario::to_explicit`], for a scenario whose faults and operations have already been generated.
+    #[must_use]
+    pub fn with_run(self, system: &str, seed: u64, run: MaterializedRun) -> Scenario {
+        let verdict = RecordedVerdict {
+            verdict: "inconclusive".into(),
+            checks: Vec::new(),
+            ended_early_ms: None,
+            digest: digest::compute(""),
+        };
+        let explicit = ExplicitRun {
+            seed,
+            system: system.to_owned(),
+            schedule: run.schedule.faults,
+            script: run.script,
+            message_faults: run.message_faults,
+            verdict,
+            leaders: Vec::new(),
+            inputs: Default::default(),
+        };
+        Scenario { explicit: Some(explicit), ..self }
     }
 }

@@ -212,8 +212,14 @@ pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler:
     let nodes = within(swarm.nodes);
     let sites = within(swarm.sites).min(nodes);
     let clients = within(swarm.clients).max(1);
-    let names = sampled.sites.iter().map(|site| site.name.clone());
-    let names: Vec<String> = names.chain((1..=sites).map(|n| format!("site-{n}"))).collect();
+
+    let mut names: Vec<String> = sampled.sites.iter().map(|site| site.name.clone()).collect();
+    for name in (1..=sites).map(|number| format!("site-{number}")) {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+
     let per_site = |all: u16, site: u16| all / sites + u16::from(site < all % sites);
     let site = |(index, name): (u16, &String)| SiteConfig {
         name: name.clone(),
@@ -228,6 +234,14 @@ pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler:
     let [min, max] = swarm.keys.map(u64::from);
     sampled.workload.keys = sampler.uniform_between(min, max) as u32 + sampled.workload.clients.cold_keys;
     sampled.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
+
+    // The file may refer to clients, keys and sites that this seed does not have.
+    sampled.names.clients.truncate(clients.into());
+    sampled.names.keys.truncate(sampled.workload.keys as usize);
+    let has_clients = |name: &String| sampled.sites.iter().any(|site| site.name == *name && site.clients > 0);
+    for expectation in sampled.expect.values_mut() {
+        expectation.availability.retain(|bound| has_clients(&bound.site));
+    }
 }
 
 /// Samples a duration below, near or far above one of `thresholds`, clamped to `1..=max`.

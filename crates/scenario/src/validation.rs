@@ -225,8 +225,8 @@ pub(super) fn validate_sites(scenario: &Scenario) -> ValidationResult {
                 "give each site a unique name",
             );
         }
-        if site.nodes == 0 {
-            return invalid(field_path("nodes"), "site has no nodes", "allowed: 1 or more");
+        if site.nodes == 0 && site.clients == 0 {
+            return invalid(field_path("nodes"), "site has no nodes and no clients", "add either, or remove the site");
         }
         if site.witness && site.standby {
             return invalid(
@@ -243,7 +243,10 @@ pub(super) fn validate_sites(scenario: &Scenario) -> ValidationResult {
             );
         }
     }
-    if !scenario.sites.iter().any(|site| !site.witness && !site.standby) {
+    if !scenario.sites.is_empty() && scenario.sites.iter().all(|site| site.nodes == 0) {
+        return invalid(path!["sites", 0, "nodes"], "no site has nodes", "allowed: 1 or more");
+    }
+    if !scenario.sites.iter().any(|site| site.nodes > 0 && !site.witness && !site.standby) {
         let help = "remove `standby` or `witness` from at least one site";
         return invalid(path!["sites"], "every site is a witness or a standby", help);
     }

@@ -185,6 +185,22 @@ pub struct Event {
     pub kind: EventKind,
 }
 
+impl Event {
+    /// Returns the event's ID, which is unique in its run.
+    pub fn id(&self) -> EventId {
+        EventId { host: self.host, seq: self.seq }
+    }
+}
+
+/// An event identifier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventId {
+    /// The host on which the event occurred.
+    pub host: HostId,
+    /// The per-host sequence number.
+    pub seq: u32,
+}
+
 /// The kind and payload of a trace event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -16,7 +16,9 @@ pub mod postcard_encoding;
 pub mod rng;
 
 pub use attempt_id::AttemptId;
-pub use event::{DropReason, Event, EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role, StorageItem};
+pub use event::{
+    DropReason, Event, EventId, EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role, StorageItem,
+};
 pub use event_labels::EventLabels;
 pub use fault_assumptions::FaultAssumptions;
 pub use host_set::HostSet;

@@ -1,4 +1,4 @@
-// The first section of the report of a failing run: the certificate of a violation, and the history of its key.
+// The first section of the report of a failing run: the certificate of a violation, its explanation, and the history of its key.
 import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "./format.mjs";
 import { buildElement } from "./inspector.mjs";
 import { certificateTime } from "./run_model.mjs";
@@ -52,17 +52,54 @@ function historyTable(run, certificate, onSelect) {
   render();
   const columns = ["operation", "client", "request", "from", "until", "result"].map((name) => buildElement("th", { scope: "col" }, name));
   return buildElement("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "History" },
-    buildElement("table", {}, buildElement("caption", {}, `History of ${subject}`), buildElement("thead", {}, buildElement("tr", {}, columns)), body));
+    buildElement("table", { class: "history" }, buildElement("caption", {}, `History of ${subject}`), buildElement("thead", {}, buildElement("tr", {}, columns)), body));
 }
 
-/** Shows the first violation of `run` in `container`, with a menu of the others. `onSelect` receives a clicked operation. */
-export function setUpCertificate(container, run, view, onSelect) {
-  const violations = run.outcome.violations.map((violation) => ({ ...violation, t: certificateTime(run, violation.certificate) })).sort((a, b) => a.t - b.t);
+/** Returns a table of the steps that led to a violation. A click on a time moves the view there. */
+function stepsTable(run, { steps, omitted_faults }, view) {
+  const rows = steps.map(({ t_ns, actor, text, is_evidence }) => {
+    const time = buildElement("button", { type: "button", class: "link", onclick: () => view.go(t_ns / 1e6) }, formatSeconds(t_ns / 1e6));
+    const cells = [time, run.substituteNames(actor), run.substituteNames(text)].map((cell) => buildElement("td", {}, cell));
+    return buildElement("tr", { class: is_evidence ? "evidence" : null }, cells);
+  });
+
+  const omitted = omitted_faults ? `, after ${formatCount(omitted_faults, "earlier fault")}` : "";
+  return buildElement("table", { class: "steps" }, buildElement("caption", {}, `What led to it${omitted}`), buildElement("tbody", {}, rows));
+}
+
+/** Returns a table with the log of each node in a column. */
+function nodeLogsTable({ caption, rows: [names, ...rows] }) {
+  const head = buildElement("tr", {}, names.map((name) => buildElement("th", { scope: "col" }, name)));
+  const body = rows.map(([heading, ...cells]) =>
+    buildElement("tr", {}, buildElement("th", { scope: "row" }, heading), cells.map((cell) => buildElement("td", {}, cell))));
+
+  const table = buildElement("table", { class: "logs" }, buildElement("caption", {}, caption), buildElement("thead", {}, head), buildElement("tbody", {}, body));
+  return buildElement("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "Logs" }, table);
+}
+
+/** Returns the rule, steps and logs that `replay` also prints. */
+function explanationSection(run, explanation, view) {
+  const rule = buildElement("p", { class: "broken-rule" }, buildElement("b", {}, "Rule: "), explanation.rule);
+  const steps = explanation.steps.length ? stepsTable(run, explanation, view) : "";
+  const logs = explanation.logs ? nodeLogsTable(explanation.logs) : "";
+  return buildElement("div", {}, rule, buildElement("div", { class: "cause" }, steps, logs));
+}
+
+/**
+* Shows the most specific violation of `run` and its `explanation` in `container`, with a menu of the other violations.
+* `onSelect` receives a clicked operation.
+*/
+export function setUpCertificate(container, run, explanation, view, onSelect) {
+  const violations = run.outcome.violations.map((violation) => ({ ...violation, t: certificateTime(run, violation.certificate) }));
   const title = ({ check, t }) => `${formatCheckName(check)} at ${formatSeconds(t)}`;
   const [heading, details] = [buildElement("h2"), buildElement("div")];
   const show = (violation) => {
     heading.textContent = `\u2717 ${run.system} fails the check ${title(violation)}`;
-    details.replaceChildren(buildElement("p", { class: "explanation" }, run.substituteNames(violation.certificate.explanation)), historyTable(run, violation.certificate, onSelect) ?? "");
+    details.replaceChildren(
+      buildElement("p", { class: "explanation" }, run.substituteNames(violation.certificate.explanation)),
+      violation === violations[0] ? explanationSection(run, explanation, view) : "",
+      historyTable(run, violation.certificate, onSelect) ?? "",
+    );
   };
   const onchange = ({ target }) => {
     show(violations[target.selectedIndex]);

@@ -9,7 +9,7 @@ import { buildElement, renderInspector } from "./inspector.mjs";
 import { createTimeScale, layoutTimeline } from "./timeline_layout.mjs";
 import { setUpLog } from "./log_view.mjs";
 import { indexMessages } from "./messages.mjs";
-import { buildRun } from "./run_model.mjs";
+import { buildRun, certificateTime } from "./run_model.mjs";
 import { createOverview, withRingIndexes } from "./overview.mjs";
 import { playbackStartTime, stillFrameTime } from "./playback_speed.mjs";
 import { RaftView } from "./raft_view.mjs";
@@ -75,11 +75,11 @@ async function start() {
   setUpKeys(view, playback, tour);
   setUpZoom(view);
   view.set({ t: stops[0]?.t ?? 0 });
-  const violation = page.log?.find((entry) => entry.kind === "violation");
+  const violation = page.explanation && runs[0].outcome.violations[0];
   if (page.log) setUpLog(document.getElementById("log"), page.log, runs[0], view);
-  if (violation) setUpCertificate(document.getElementById("certificate"), runs[0], view, onSelect);
+  if (violation) setUpCertificate(document.getElementById("certificate"), runs[0], page.explanation, view, onSelect);
   if (violation && !location.hash) {
-    const t = violation.t_ns / 1e6;
+    const t = certificateTime(runs[0], violation.certificate);
     view.show(t - VIOLATION_LEAD_MS, t + VIOLATION_LEAD_MS / 4, { t });
   }
   setUpOverview(view, runs, overview, violation ? null : playback.player);

@@ -18,7 +18,9 @@ mod leader_completeness;
 mod log_durability;
 mod log_matching;
 mod monotonic;
+mod node_summary;
 mod read_index;
+pub mod reconfiguration;
 mod replicas;
 mod reported;
 mod snapshot_agreement;
@@ -29,6 +31,7 @@ use super::{CheckName, Violation, format_seconds};
 use replicas::{ClusterState, LeaderId};
 use schism_trace::{Event, EventKind, HostId, Trace};
 
+pub use node_summary::{NodeSummary, StoredEntry, summarize_nodes};
 pub use reported::check_reported;
 
 /// A Raft property that is checked one event at a time.

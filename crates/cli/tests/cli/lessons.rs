@@ -522,6 +522,7 @@ mod chapters {
     //! Checks that each lesson's chapter contains the lesson's actual output.
 
     use super::*;
+    use rayon::prelude::*;
     use schism_classroom::lessons::case_study::all_cases;
     use std::path::{Path, PathBuf};
 
@@ -573,7 +574,9 @@ mod chapters {
     #[test]
     fn lesson_transcripts_are_current() {
         let dir = TestDir::checkout();
-        builtin_lessons().iter().for_each(|file| check_transcript(&format!("{}.md", file.name), &commands(file), &dir));
+        let chapters: Vec<_> =
+            builtin_lessons().iter().map(|file| (format!("{}.md", file.name), commands(file))).collect();
+        chapters.par_iter().with_max_len(1).for_each(|(page, commands)| check_transcript(page, commands, &dir));
     }
 
     #[test]

@@ -274,7 +274,7 @@ test("the timeline starts within one screen of the summary, and the legend is op
 
 test("a single run opens at its violation, and its log can be searched and filtered by node", async () => {
   const { page, context, errors } = await openFile(browser, pagePath("violation"));
-  const first = Math.min(...readJsonLines("violation").at(-1).violations.map(({ certificate }) => certificate.at_ns));
+  const first = readJsonLines("violation").at(-1).violations[0].certificate.at_ns;
   assert.equal((await viewOf(page)).t, first / 1e6);
   assert.match(await page.locator(".log-line[aria-current]").getAttribute("class"), /violation/);
   await page.locator("#log-query").fill("PUT k0");
@@ -287,16 +287,30 @@ test("a single run opens at its violation, and its log can be searched and filte
   await context.close();
 });
 
+test("a failure of Raft opens with the rule, steps and logs that the terminal shows", async () => {
+  const { page, context, errors } = await openFile(browser, pagePath("explained"));
+  const withoutSpaces = (text) => text.replace(/\s/g, "").toLowerCase();
+  const printed = withoutSpaces(fs.readFileSync(pagePath("explained").replace(/html$/, "txt"), "utf8"));
+
+  for (const selector of [".broken-rule", ".steps td:last-child", ".logs tr"]) {
+    const shown = page.locator(`#certificate ${selector}`);
+    assert.ok((await shown.first().boundingBox()).y < page.viewportSize().height, selector);
+    for (const text of await shown.allTextContents()) assert.ok(printed.includes(withoutSpaces(text)), text);
+  }
+  assert.deepEqual([errors, await accessibilityViolations(page)], [[], []]);
+  await context.close();
+});
+
 test("a failing run opens with its certificate and the history of its key, and a passing run does not", async () => {
   const { page, context, errors } = await openFile(browser, pagePath("violation"));
-  const certificates = readJsonLines("violation").at(-1).violations.map(({ certificate }) => certificate).sort((a, b) => a.at_ns - b.at_ns);
+  const certificates = readJsonLines("violation").at(-1).violations.map(({ certificate }) => certificate);
   const textsOf = (selector) => page.locator(`#certificate ${selector}`).allTextContents();
   for (const index of [0, certificates.length - 1]) {
     if (index) await page.locator("#certificate select").selectOption({ index });
     const { explanation, operations } = certificates[index];
     assert.deepEqual(await textsOf(".explanation"), [explanation]);
     assert.deepEqual((await textsOf(".cited button")).sort(), operations.map((id) => `#${id}`).sort());
-    assert.ok((await page.locator("#certificate .cited").first().boundingBox()).y < page.viewportSize().height);
+    assert.ok((await page.locator("#certificate :is(.evidence, .cited)").first().boundingBox()).y < page.viewportSize().height);
   }
   while ((await textsOf(".gap")).length) await page.locator("#certificate .gap button").first().click();
   const onKey = await page.evaluate((id) => schism.runs[0].operations.filter(({ key }) => key === schism.runs[0].byId.get(id).key).map(({ id }) => id), certificates.at(-1).operations[0]);

@@ -1,12 +1,14 @@
 //! The report of one run: its verdict and metrics.
 
 use super::comparison_rows::{describe_occurrence, describe_two_writers};
+use super::failure_explanation::write_explanation;
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use schism_core::check::CheckName;
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
+use schism_core::report::explanation::Explanation;
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
 use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
 use schism_core::trace::EventKind;
@@ -16,8 +18,6 @@ use std::cmp::Reverse;
 
 /// The column at which the value of a metric starts.
 const VALUE_COLUMN: usize = 17;
-/// The largest number of operations that are listed as evidence. `replay --log` marks all of them.
-const MAX_OPERATIONS_SHOWN: usize = 8;
 
 /// The report of one run. Its JSON form is the run's [`RunOutcome`].
 pub struct RunReport<'a>(pub &'a CompletedRun);
@@ -32,79 +32,133 @@ impl Report for RunReport<'_> {
     const KIND: &'static str = "outcome";
 
     fn write_text(&self, text: &mut TextBuilder) {
-        let (run, outcome) = (self.0, &self.0.outcome);
-        let highlight = match outcome.verdict {
-            Verdict::Pass => Highlight::Good,
-            Verdict::Violation => Highlight::Bad,
-            Verdict::Inconclusive => Highlight::Warn,
-        };
-        let RunOutcome { scenario, system, seed, sim, .. } = outcome;
-        let title = format!("{scenario} under {system}, seed {seed}{}: ", simulator_suffix(*sim));
-        text.prefixed_paragraph(highlight, &title, outcome.verdict.name(), 2);
-        for certificate in format_certificates(outcome, MAX_CERTIFICATES_SHOWN, usize::MAX) {
-            text.certificate("  ", &certificate);
+        let run = self.0;
+        write_verdict(run, text);
+        for certificate in format_certificates(&run.outcome, 1, usize::MAX).iter().skip(1) {
+            text.certificate("  ", certificate);
         }
-        outcome.inconclusive.iter().for_each(|reason| text.list_item(Highlight::Warn, reason));
-        let mut metric = |name: &str, value: String| text.row(VALUE_COLUMN, &format!("  {name}"), value);
-        describe_evidence(run).into_iter().for_each(|operations| metric("evidence", operations));
-        outcome.system_version.iter().for_each(|version| metric("version", version.clone()));
-        for rows in format_properties(&outcome.properties).chunk_by(|(left, _), (right, _)| left == right) {
-            metric(&rows[0].0, rows[0].1.clone());
-            rows[1..].iter().for_each(|(_, properties)| metric("", properties.clone()));
+        for reason in &run.outcome.inconclusive {
+            text.list_item(Highlight::Warn, reason);
         }
-        let period = main_period(run);
-        metric("availability", describe_period(run, period));
-        for entry in availability::sites(run, period) {
-            metric("", format!("{}: {}", describe_site(run, &entry.site), format_served(entry.served)));
-        }
-        metric("", availability::definition(run));
-        metric("requests", describe_requests(run));
-        let nodes: Vec<String> = outcome.acks_by_node.iter().map(|(node, acks)| format!("{acks} by {node}")).collect();
-        metric("served", nodes.join(", "));
-        if outcome.properties.0.contains_key(&CheckName::LostWrite) {
-            let RunOutcome { lost_acked_writes: lost, conflicting_acks: conflicting, .. } = outcome;
-            metric("writes", format!("{lost} acknowledged but lost, {conflicting} conflicting"));
-        }
-        longest_outages(&outcome.outages).into_iter().for_each(|found| metric("write stall", describe_outage(found)));
-        if run.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. })) {
-            metric("leaders", describe_leaders(run));
-        }
-        metric("messages", format_message_counters(&outcome.counters));
-        metric("faults", format_fault_counters(&outcome.counters));
-        outcome
-            .exits
-            .iter()
-            .take(MAX_CERTIFICATES_SHOWN)
-            .for_each(|exit| metric("exit", exit.split("; its last output").next().unwrap_or_default().into()));
-        for (name, is_met) in [("covered", true), ("not covered", false)] {
-            let messages = outcome.sometimes.iter().filter(|(_, count)| (**count > 0) == is_met);
-            let messages: Vec<_> = messages.map(|(message, _)| escape_control_chars(message)).collect();
-            Some(messages.join("; ")).filter(|text| !text.is_empty()).into_iter().for_each(|text| metric(name, text));
-        }
-        if outcome.verdict != Verdict::Pass && !outcome.refused_calls.is_empty() {
-            let calls = Vec::from_iter(outcome.refused_calls.iter().cloned()).join(", ");
-            metric("simulator", format!("refused these system calls, which it does not implement: {calls}"));
-        }
-        if outcome.hardware_randomness {
-            metric(
-                "simulator",
-                "cannot hide `rdrand` from a program on this processor; the seed does not control it".into(),
-            );
-        }
-        metric("digest", outcome.digest.to_string());
+
+        write_metrics(run, text);
+        write_simulator_limits(&run.outcome, text);
+        write_metric(text, "digest", run.outcome.digest.to_string());
     }
 }
 
-/// Lists the operations in the first certificate of `linearizability`, whose sentence names neither keys nor nodes.
-fn describe_evidence(run: &CompletedRun) -> Option<String> {
-    let violation = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Linearizability)?;
-    let cited = run.history.operations.iter().filter(|op| violation.certificate.operations.contains(&op.id));
-    let texts = Vec::from_iter(cited.take(MAX_OPERATIONS_SHOWN).map(|operation| {
-        let request = run.requests.get(&operation.id).cloned().unwrap_or_else(|| operation.op.to_string());
-        let node = operation.acknowledger().map(|by| format!(" at {}", run.trace.name(by.node)));
-        format!("#{} {request}{}", operation.id, node.unwrap_or_default())
-    }));
-    (!texts.is_empty()).then(|| format!("the first linearizability violation cites {}", texts.join(", ")))
+/// The report of a run with a violation. Unlike a [`RunReport`], it omits the metrics, so that it fits on one screen.
+pub struct FailureReport<'a>(pub &'a CompletedRun);
+
+impl Serialize for FailureReport<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        RunReport(self.0).serialize(serializer)
+    }
+}
+
+impl Report for FailureReport<'_> {
+    const KIND: &'static str = RunReport::KIND;
+
+    fn write_text(&self, text: &mut TextBuilder) {
+        let outcome = &self.0.outcome;
+        write_verdict(self.0, text);
+
+        let others: Vec<_> = outcome.violations_by_check().skip(1).map(|found| found[0].check.name()).collect();
+        if !others.is_empty() {
+            write_metric(text, "also violated", others.join(", "));
+        }
+        if let Some(exit) = outcome.exits.last() {
+            write_metric(text, "last exit", without_output(exit));
+        }
+        write_simulator_limits(outcome, text);
+    }
+}
+
+/// Appends the verdict, and the explanation of a violation.
+fn write_verdict(run: &CompletedRun, text: &mut TextBuilder) {
+    let RunOutcome { scenario, system, seed, sim, verdict, .. } = &run.outcome;
+    let highlight = match verdict {
+        Verdict::Pass => Highlight::Good,
+        Verdict::Violation => Highlight::Bad,
+        Verdict::Inconclusive => Highlight::Warn,
+    };
+    let title = format!("{scenario} under {system}, seed {seed}{}: ", simulator_suffix(*sim));
+    text.prefixed_paragraph(highlight, &title, verdict.name(), 2);
+
+    if let Some(explanation) = Explanation::from_run(run) {
+        write_explanation(&explanation, text);
+    }
+}
+
+fn write_metric(text: &mut TextBuilder, name: &str, value: impl AsRef<str>) {
+    text.row(VALUE_COLUMN, &format!("  {name}"), value);
+}
+
+fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
+    let outcome = &run.outcome;
+    let mut metric = |name: &str, value: String| write_metric(text, name, value);
+
+    if let Some(version) = &outcome.system_version {
+        metric("version", version.clone());
+    }
+    for rows in format_properties(&outcome.properties).chunk_by(|(left, _), (right, _)| left == right) {
+        metric(&rows[0].0, rows[0].1.clone());
+        for (_, properties) in &rows[1..] {
+            metric("", properties.clone());
+        }
+    }
+
+    let period = main_period(run);
+    metric("availability", describe_period(run, period));
+    for entry in availability::sites(run, period) {
+        metric("", format!("{}: {}", describe_site(run, &entry.site), format_served(entry.served)));
+    }
+    metric("", availability::definition(run));
+
+    metric("requests", describe_requests(run));
+    let nodes: Vec<String> = outcome.acks_by_node.iter().map(|(node, acks)| format!("{acks} by {node}")).collect();
+    metric("served", nodes.join(", "));
+    if outcome.properties.0.contains_key(&CheckName::LostWrite) {
+        let RunOutcome { lost_acked_writes: lost, conflicting_acks: conflicting, .. } = outcome;
+        metric("writes", format!("{lost} acknowledged but lost, {conflicting} conflicting"));
+    }
+    for outage in longest_outages(&outcome.outages) {
+        metric("write stall", describe_outage(outage));
+    }
+
+    if run.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. })) {
+        metric("leaders", describe_leaders(run));
+    }
+    metric("messages", format_message_counters(&outcome.counters));
+    metric("faults", format_fault_counters(&outcome.counters));
+    for exit in outcome.exits.iter().take(MAX_CERTIFICATES_SHOWN) {
+        metric("exit", without_output(exit).into());
+    }
+
+    for (name, is_met) in [("covered", true), ("not covered", false)] {
+        let messages = outcome.sometimes.iter().filter(|(_, count)| (**count > 0) == is_met);
+        let messages: Vec<_> = messages.map(|(message, _)| escape_control_chars(message)).collect();
+        if !messages.is_empty() {
+            metric(name, messages.join("; "));
+        }
+    }
+}
+
+/// Removes the quoted output of a program from the description of its exit.
+fn without_output(exit: &str) -> &str {
+    exit.split("; its last output").next().unwrap_or_default()
+}
+
+fn write_simulator_limits(outcome: &RunOutcome, text: &mut TextBuilder) {
+    if outcome.verdict != Verdict::Pass && !outcome.refused_calls.is_empty() {
+        let calls: Vec<&str> = outcome.refused_calls.iter().map(String::as_str).collect();
+        let limit = format!("refused these system calls, which it does not implement: {}", calls.join(", "));
+        write_metric(text, "simulator", limit);
+    }
+    if outcome.hardware_randomness {
+        let limit = "cannot hide `rdrand` from a program on this processor; the seed does not control it";
+        write_metric(text, "simulator", limit);
+    }
 }
 
 /// Returns the longest outages, at most [`MAX_CERTIFICATES_SHOWN`], in chronological order.
@@ -127,6 +181,11 @@ fn describe_outage(outage: &WriteOutage) -> String {
 
 fn describe_requests(run: &CompletedRun) -> String {
     let OperationCounts { offered, served_in_time, late, unserved } = run.outcome.operation_counts("run");
+    if offered == 0 {
+        let probes = run.history.operations.iter().filter(|operation| run.plan.is_probe(operation)).count();
+        return format!("none from the script, and {}", pluralize(probes as u64, "probe"));
+    }
+
     let deadline = availability::deadline(run);
     format!("{offered} in all: {served_in_time} served within {deadline}, {late} late, {unserved} never")
 }

@@ -110,9 +110,8 @@ impl Report for ShrinkReport<'_> {
         );
         write_list(text, "operations", describe_script(scenario, self.history));
         if explicit.script.is_empty() {
-            let closing = "none from the script; each client's closing requests and the final reads are enough to \
-                           show the violation";
-            text.prefixed_paragraph(None, "operations: ", closing, 2);
+            let note = "none; the clients send only the probes that are part of every run";
+            text.prefixed_paragraph(None, "operations: ", note, 2);
         }
         if let Some(explanation) = &shrunk.explanation {
             text.certificate("", &format!("{check}: {explanation}"));

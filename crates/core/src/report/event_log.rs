@@ -102,8 +102,9 @@ fn add_attempts(run: &CompletedRun, log: &mut Vec<LogEntry>) {
             reply => matches!(reply, Some((_, 0))),
         };
         let (id, node) = (attempt.operation, attempt.node);
-        let Some(Operation { client, op, .. }) = operations.get(&id) else { continue };
-        let request = run.requests.get(&id).cloned().unwrap_or_else(|| op.to_string());
+        let Some(operation @ Operation { client, .. }) = operations.get(&id) else { continue };
+        let probe = if run.plan.is_probe(operation) && !is_warm_up { " (probe)" } else { "" };
+        let request = run.describe_request(operation) + probe;
         let kind = if cited.contains(&id) { LogKind::Evidence } else { LogKind::Attempt };
         let source = if is_warm_up { "warm-up".to_owned() } else { format!("client {client}") };
         let mut add = |t_ns, text| log.push(LogEntry { t_ns, kind, host: Some(node), source: source.clone(), text });

@@ -3,6 +3,7 @@
 pub mod atomic_file;
 pub mod availability;
 pub mod event_log;
+pub mod explanation;
 pub mod html;
 pub mod json_lines;
 pub mod recording_file;

@@ -4,28 +4,21 @@ use crate::kv;
 use crate::run::compare::{CompletionStatus, ObservedResult};
 use crate::run::{OperationDifference, PropertyStatus, PropertyTable, RunOutcome};
 use schism_viewer::terminal_style::{format_seconds, pluralize};
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// The number of certificates per check that reports show by default.
 pub const MAX_CERTIFICATES_SHOWN: usize = 3;
 
 /// Formats the certificates of up to `max_checks` checks, with up to `max_per_check` certificates for each check. The
 /// output states how many were omitted.
-///
-/// The most specific check comes first. For example, split-brain precedes the linearizability violation that it
-/// implies.
 pub fn format_certificates(outcome: &RunOutcome, max_per_check: usize, max_checks: usize) -> Vec<String> {
-    let mut by_check: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for violation in &outcome.violations {
-        let key = (!violation.check.is_safety(), Reverse(violation.check));
-        by_check.entry(key).or_default().push(&violation.certificate.explanation);
-    }
     let mut texts = Vec::new();
-    for ((_, Reverse(check)), messages) in by_check.into_iter().take(max_checks) {
-        texts.extend(messages.iter().take(max_per_check).map(|message| format!("{}: {message}", check.name())));
-        if messages.len() > max_per_check && max_per_check > 1 {
-            texts.push(format!("{}: and {} more", check.name(), messages.len() - max_per_check));
+    for violations in outcome.violations_by_check().take(max_checks) {
+        let check = violations[0].check.name();
+        for violation in violations.iter().take(max_per_check) {
+            texts.push(format!("{check}: {}", violation.certificate.explanation));
+        }
+        if violations.len() > max_per_check && max_per_check > 1 {
+            texts.push(format!("{check}: and {} more", violations.len() - max_per_check));
         }
     }
     texts

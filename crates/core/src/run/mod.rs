@@ -62,10 +62,11 @@ pub use crate::sim::SimulatorKind;
 
 use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCustomers};
 use crate::host::lock;
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, ScenarioError};
 use crate::sim::{SimulationError, simulate_while};
 use crate::systems::ExecutorRequirement;
 use measurement::Measurement;
+use plan::build_valid_plan;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Mutex;
@@ -75,6 +76,9 @@ use std::sync::Mutex;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RunError {
+    /// The scenario, or what the seed has generated from it, is invalid. A recording of the run could not be loaded.
+    #[error("{}", .0.to_plain_text())]
+    InvalidScenario(#[from] Box<ScenarioError>),
     /// The simulation failed.
     #[error(transparent)]
     Simulation(#[from] SimulationError),
@@ -105,7 +109,7 @@ impl RunError {
 /// Runs `scenario` on `system` with `seed`, and checks the result.
 ///
 /// # Errors
-/// Returns an error if the schedule is invalid for the topology, or if the build is not deterministic.
+/// Returns an error if the scenario is invalid, or if the build is not deterministic.
 ///
 /// # Panics
 /// Panics if the system under test panics.
@@ -168,7 +172,7 @@ pub fn run_with_hooks(
     hooks: RunHooks<'_>,
 ) -> Result<CompletedRun, RunError> {
     let scenario = &adapt_scenario(scenario, system, Some(seed))?.sample_for_seed(seed);
-    let plan = build_plan(scenario, seed);
+    let plan = build_valid_plan(scenario, seed)?;
     let target = system.instantiate(scenario, &build_deployment(scenario, &plan));
     let mut run = run_plan(scenario, plan, &target, options, hooks)?;
     // The files of a simulated process are known exactly.
@@ -198,7 +202,7 @@ pub fn run_target(
     options: &RunOptions,
 ) -> Result<CompletedRun, RunError> {
     let scenario = &scenario.sample_for_seed(seed);
-    run_plan(scenario, build_plan(scenario, seed), target, options, RunHooks::default())
+    run_plan(scenario, build_valid_plan(scenario, seed)?, target, options, RunHooks::default())
 }
 
 fn run_plan(

@@ -7,9 +7,10 @@ use super::property_table::{PropertyTable, Verdict};
 use crate::check::{CheckName, Violation};
 use crate::clients::attempt_log::AttemptRecord;
 use crate::fault::message_chaos::MessageFault;
-use crate::history::History;
+use crate::history::{History, Operation};
 use crate::host::program_inputs::ProgramInputs;
 use crate::host::program_output::ProgramOutput;
+use crate::scenario::size_limits::MAX_MESSAGE_FAULTS;
 use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario, ScriptedOp};
 use crate::sim::SimulatorKind;
 use crate::trace::Trace;
@@ -58,6 +59,11 @@ impl CompletedRun {
         self.outcome.decide(&self.reasons);
     }
 
+    /// Describes the request of `operation` in the terms of the workload, such as `put k0=3`.
+    pub fn describe_request(&self, operation: &Operation) -> String {
+        self.requests.get(&operation.id).cloned().unwrap_or_else(|| operation.op.to_string())
+    }
+
     /// Returns the script. For unmodified programs, each operation names the node that it first went to, which then
     /// does not change if the shrinker removes earlier ones.
     fn recorded_script(&self) -> Vec<ScriptedOp> {
@@ -78,7 +84,8 @@ impl CompletedRun {
             system: outcome.system.clone(),
             schedule: self.plan.faults().to_vec(),
             script: self.recorded_script(),
-            message_faults: Some(self.message_faults.clone()),
+            // If a file cannot hold the list, the replay derives the same faults from the seed.
+            message_faults: (self.message_faults.len() <= MAX_MESSAGE_FAULTS).then(|| self.message_faults.clone()),
             verdict: outcome.to_recorded_verdict(),
             leaders: leaders.filter(|leaders| leaders.iter().any(|leader| !leader.is_empty())).unwrap_or_default(),
             inputs: (&self.inputs).into(),
@@ -218,7 +225,7 @@ pub struct RunOutcome {
     /// The property against which the history was checked.
     #[serde(default = "default_model")]
     pub model: CheckName,
-    /// The violations that were found.
+    /// The violations that were found, grouped by check, the most specific check first.
     pub violations: Vec<Violation>,
     /// The reasons why the run is inconclusive, if any.
     pub inconclusive: Vec<String>,
@@ -321,6 +328,16 @@ impl RunOutcome {
         let rows = self.availability.iter().filter(|row| row.during == during);
         rows.for_each(|row| total += row.served);
         total
+    }
+
+    /// Returns the violations of each failed check, the most specific check first.
+    pub fn violations_by_check(&self) -> impl Iterator<Item = &[Violation]> {
+        self.violations.chunk_by(|left, right| left.check == right.check)
+    }
+
+    /// Returns the most specific check that failed, which is the one that reports explain and that shrinking preserves.
+    pub fn most_specific_failure(&self) -> Option<CheckName> {
+        self.violations.first().map(|violation| violation.check)
     }
 
     /// Returns the safety violations.

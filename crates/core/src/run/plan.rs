@@ -3,7 +3,8 @@
 use crate::clients::ClientLoadConfig;
 use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::Fault;
-use crate::scenario::{Scenario, materialize};
+use crate::history::Operation;
+use crate::scenario::{MaterializedRun, Scenario, ScenarioError, materialize};
 use crate::sim::SimulationSpec;
 use crate::systems::{Deployment, SiteNodes};
 use std::time::Duration;
@@ -32,6 +33,11 @@ impl RunPlan {
         &self.spec.schedule.faults
     }
 
+    /// Returns `true` if a client made `operation` outside its script: in the warm-up, or to test the recovery.
+    pub fn is_probe(&self, operation: &Operation) -> bool {
+        self.load.script.last().is_none_or(|last| operation.id > last.id)
+    }
+
     /// Extends the recovery deadline if the system's own `election_timeout` is longer than the scenario's.
     pub fn extend_recovery(&mut self, election_timeout: Option<Duration>) {
         let election_ms = election_timeout.unwrap_or_default().as_millis() as u64;
@@ -41,7 +47,22 @@ impl RunPlan {
 
 /// Generates the plan for running `scenario` with `seed`.
 pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
+    plan_materialized(scenario, seed, materialize(scenario, seed))
+}
+
+/// Like [`build_plan`], but returns the error that loading a recording of the run would return.
+pub(super) fn build_valid_plan(scenario: &Scenario, seed: u64) -> Result<RunPlan, Box<ScenarioError>> {
+    scenario.validate()?;
+
+    // The generated faults and operations have limits of their own.
     let materialized = materialize(scenario, seed);
+    if scenario.explicit.is_none() {
+        scenario.clone().with_run("", seed, materialized.clone()).validate()?;
+    }
+    Ok(plan_materialized(scenario, seed, materialized))
+}
+
+fn plan_materialized(scenario: &Scenario, seed: u64, materialized: MaterializedRun) -> RunPlan {
     let (topology, timing) = (scenario.topology(), &scenario.timing);
     let election_ms = timing.election_max_ms.max(timing.failover_ms.unwrap_or(0));
     // Clients that wait for longer than a failover need a few attempts to find the new leader.

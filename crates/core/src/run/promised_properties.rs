@@ -14,6 +14,8 @@ use crate::trace::{EventKind, HostSet, Role};
 pub(super) struct RecoveryEvidence {
     /// The number of clients that were served after the faults, or the reason why they did not have to be.
     pub served_clients: Result<usize, &'static str>,
+    /// The number of membership changes after which the cluster had to be stable.
+    pub settled_changes: usize,
     /// The number of connected majorities that lasted long enough to be checked.
     pub majorities: usize,
     /// Whether the run had an idle period in which the members had to catch up.
@@ -153,6 +155,9 @@ impl TableBuilder<'_> {
         if properties.availability == PromisedAvailability::WithMajority {
             self.not_applicable(&[ConnectedMajority], "no majority stayed connected for long enough during faults");
             self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
+        }
+        if self.input.scenario.requires_available_reconfiguration {
+            self.require(&[Reconfiguration], recovery.settled_changes, "undisturbed membership change");
         }
         if recovery.has_idle_period && !self.input.uses_node_protocol() {
             let commits = self.count_events(|kind| matches!(kind, EventKind::Commit { .. }));

@@ -10,6 +10,7 @@ use super::property_table::{PropertyTable, Verdict};
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
 use super::{RunError, connected_majorities, coverage_counts, metrics, process_failures, warm_up_trial, write_outages};
 use crate::check::linearizability::WitnessReason;
+use crate::check::raft::reconfiguration::{self, ReconfigurationParams};
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
 use crate::clients::ClientReport;
 use crate::executor::process_table::NodePanic;
@@ -21,6 +22,10 @@ use crate::sim::SimOutput;
 use crate::systems::PromisedAvailability;
 use crate::trace::{EventKind, HostId, Trace, digest};
 use std::collections::BTreeMap;
+
+/// The time in which a cluster must have a stable leader after a membership change, as a multiple of the maximum
+/// election timeout. It allows for the lease of a removed leader, and for a split vote.
+const RECONFIGURATION_ELECTION_TIMEOUTS: u64 = 4;
 
 /// Runs all checks on the output of a simulation and returns the checked run.
 ///
@@ -171,6 +176,7 @@ impl CheckInput<'_> {
         }
         let evidence = RecoveryEvidence {
             served_clients,
+            settled_changes: self.check_reconfiguration(&mut violations),
             majorities: majorities.unwrap_or(0),
             has_idle_period: catch_up.required
                 && check::follower_catch_up::first_idle_period(history, trace, &catch_up).is_some(),
@@ -200,8 +206,13 @@ impl CheckInput<'_> {
         violations
             .retain(|Violation { check, .. }| check.is_safety() && (has_final_reads || *check != CheckName::LostWrite));
         let served_clients = Err("the run ended early");
-        let evidence =
-            RecoveryEvidence { served_clients, majorities: 0, has_idle_period: false, conforms_to_model: false };
+        let evidence = RecoveryEvidence {
+            served_clients,
+            settled_changes: 0,
+            majorities: 0,
+            has_idle_period: false,
+            conforms_to_model: false,
+        };
         let (is_model_checked, liveness) = (linearizable.is_some(), LivenessResult::NotRequired);
         CheckResults { is_model_checked, is_majority_checked: true, evidence, violations, liveness, recovered_ms: None }
     }
@@ -240,6 +251,27 @@ impl CheckInput<'_> {
             required: spec.schedule.all_faults_end() && loss.has_intact_quorum && !self.uses_node_protocol(),
             excused: loss.stopped,
         }
+    }
+
+    /// Checks the availability during membership changes if the scenario requires it, and returns the number of changes
+    /// that were examined.
+    fn check_reconfiguration(&self, violations: &mut Vec<Violation>) -> usize {
+        if !self.scenario.requires_available_reconfiguration {
+            return 0;
+        }
+
+        let timing = &self.scenario.timing;
+        let other_faults = self.plan.faults().iter().filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
+        let healthy_until_ms = other_faults.map(|fault| fault.at_ms).min().unwrap_or(timing.duration_ms);
+        let params = ReconfigurationParams {
+            settle_ns: RECONFIGURATION_ELECTION_TIMEOUTS * timing.election_max_ms * 1_000_000,
+            // Lost or late messages can also depose a leader.
+            healthy_until_ns: if self.output.message_faults.is_empty() { healthy_until_ms * 1_000_000 } else { 0 },
+        };
+
+        let report = reconfiguration::check(&self.output.trace, &params);
+        violations.extend(report.violation);
+        report.settled_changes
     }
 
     /// Returns the largest delay that does not make a link or a node unhealthy, in nanoseconds.
@@ -441,14 +473,15 @@ impl CheckInput<'_> {
         };
         outcome.decide(reasons);
         outcome.digest = run_digest(&outcome, trace, history);
+        // The order is a matter of presentation, so the digest does not depend on it.
+        check::sort_most_specific_first(&mut outcome.violations);
         outcome
     }
 
-    /// Returns the history of scripted operations only. Probes and final reads have larger IDs.
+    /// Returns the history of scripted operations only.
     fn scripted_history(&self) -> History {
-        let last = self.plan.load.script.last().map(|op| op.id);
         let mut scripted = self.history.clone();
-        scripted.operations.retain(|operation| Some(operation.id) <= last);
+        scripted.operations.retain(|operation| !self.plan.is_probe(operation));
         scripted
     }
 }

@@ -1,10 +1,21 @@
 //! Tests of the files and JSON lines that describe a run.
 
 use crate::fixtures;
+use proptest::prelude::*;
+use proptest::sample::{select, subsequence};
+use proptest::test_runner::RngSeed;
+use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
+use schism_core::fault::pattern::FaultPattern;
+use schism_core::fault::schedule::FaultKind;
 use schism_core::report::json_lines::outcome_to_json_line;
 use schism_core::report::recording_file::{RecordedTrace, decode_trace, encode_trace};
-use schism_core::run::RunOutcome;
+use schism_core::run::{RunError, RunOptions, RunOutcome, SimulatorKind, run};
+use schism_core::scenario::size_limits::MAX_MESSAGE_FAULTS;
+use schism_core::scenario::{Nemesis, Scenario, load};
+use schism_core::trace::{HostId, MessageKind};
+use schism_kv::{DUAL_PRIMARY, RAFT};
 use serde_json::Value;
+use strum::VariantArray;
 
 #[test]
 fn trace_round_trips_and_corruption_is_detected() {
@@ -23,4 +34,81 @@ fn outcome_round_trips_through_json() {
     assert_eq!((value["schema"].as_u64(), value["kind"].as_str()), (Some(1), Some("outcome")));
     assert_eq!(value["violations"][0]["check"], "split_brain");
     assert_eq!(serde_json::from_str::<RunOutcome>(&text).unwrap(), run.outcome);
+}
+
+prop_compose! {
+    /// Generates scenarios whose settings are mostly at their lower limits, where shrinking ends. Some are invalid.
+    fn extreme_scenarios()(
+        nodes in select(&[1, 2, 3, 3, 3, 4][..]),
+        sites in 1..=2usize,
+        operations in select(&[0, 1, 1, 2, 2, 20, 20][..]),
+        duration_ms in select(&[1, 2, 7, 400, 1203][..]),
+        faults in select(&[0, 1, 6][..]),
+        kinds in subsequence(FaultKind::NAMES, 0..3),
+        patterns in subsequence(FaultPattern::VARIANTS, 0..2),
+        has_failover: bool,
+        is_swarm: bool,
+        loss_ppm in select(&[0, 0, 50_000, 1_000_000][..]),
+        simulator in select(&[SimulatorKind::Turmoil, SimulatorKind::Fast][..]),
+    ) -> Scenario {
+        let mut scenario = load("small-cluster").unwrap().with_simulator(simulator);
+        scenario.sites[1].nodes = 0;
+        scenario.sites.truncate(sites);
+        scenario.sites[0].name = "site-1".into();
+        scenario.sites[0].nodes = nodes;
+        scenario.names.keys = vec!["first".into(), "second".into()];
+        scenario.timing.duration_ms = duration_ms;
+        scenario.workload.operations = operations;
+        scenario.workload.start_ms = 0;
+        scenario.messages.loss_ppm = loss_ppm;
+        if !is_swarm {
+            scenario.swarm = None;
+        }
+
+        let possible_kinds = Nemesis::possible_kinds(&scenario.topology());
+        let nemesis = scenario.nemesis.as_mut().unwrap();
+        nemesis.faults = faults;
+        nemesis.kinds = kinds.into_iter().filter(|kind| possible_kinds.contains(kind)).map(String::from).collect();
+        nemesis.patterns = patterns;
+        nemesis.triggered_percent = 50;
+        nemesis.failover_ms = if has_failover { duration_ms / 2 } else { 0 };
+        nemesis.start_ms = 0;
+        nemesis.until_ms = duration_ms - nemesis.failover_ms;
+        nemesis.min_ms = 1;
+        nemesis.max_ms = nemesis.until_ms;
+        scenario
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 150, rng_seed: RngSeed::Fixed(0), ..ProptestConfig::default() })]
+
+    #[test]
+    fn whatever_runs_has_a_recording_that_loads_and_replays(
+        scenario in extreme_scenarios(),
+        system in select(&[RAFT, DUAL_PRIMARY][..]),
+        seed: u64,
+    ) {
+        let options = RunOptions::default();
+        let original = match run(&scenario, system, seed, &options) {
+            Err(RunError::InvalidScenario(error)) => {
+                prop_assert!(scenario.validate().is_err(), "a valid scenario was refused: {error}");
+                return Err(TestCaseError::reject("the scenario is invalid"));
+            }
+            result => result?,
+        };
+
+        let recording = Scenario::parse("recording", &original.to_recording().to_toml())?;
+        let replayed = run(&recording, system, seed, &options)?;
+        prop_assert_eq!(replayed.outcome.to_recorded_verdict(), original.outcome.to_recorded_verdict());
+    }
+}
+
+#[test]
+fn recording_loads_even_if_the_run_had_more_message_faults_than_a_file_can_list() {
+    let key = MessageKey { from: HostId(1), to: HostId(2), kind: MessageKind::Vote, n: 1 };
+    let mut run = fixtures::passing_run();
+    run.message_faults = vec![MessageFault { key, action: MessageFaultKind::Lose, us: 0 }; MAX_MESSAGE_FAULTS + 1];
+
+    Scenario::parse("recording", &run.to_recording().to_toml()).unwrap();
 }

@@ -357,6 +357,7 @@ prop_compose! {
             disk_bytes: None,
             crash_model: None,
             requires_raft_state: false,
+requires_available_reconfiguration: false,
             is_sampled: false,
             version: 1,
             name,

@@ -167,7 +167,12 @@ fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Opti
         !check.is_safety() || matches!(check, Linearizability | LostWrite | SplitBrain | Service)
     };
     let internal = violations.iter().filter(|violation| !is_symptom(violation));
-    (internal.min_by_key(|cause| cause.certificate.at_ns.unwrap_or(u64::MAX)), violations.iter().find(is_symptom))
+    let cause = internal.min_by_key(|cause| cause.certificate.at_ns.unwrap_or(u64::MAX));
+
+    // Whether a wrong result also proves a lost write depends on the seed, and a trial's hint must not.
+    let is_nonlinearizable = violations.iter().any(|violation| violation.check == Linearizability);
+    let mut symptoms = violations.iter().filter(is_symptom);
+    (cause, symptoms.find(|symptom| !(is_nonlinearizable && symptom.check == LostWrite)))
 }
 
 /// Explains a run in which clients gave up on operations, and none was acknowledged.

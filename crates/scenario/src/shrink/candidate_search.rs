@@ -7,6 +7,7 @@
 use super::oracle::{ShrinkOracle, TrialResult};
 use super::{NotReproducedError, ShrinkLimits};
 use crate::{ExplicitRun, Scenario};
+use schism_check_core::CheckName;
 use schism_trace::rng;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct ShrinkSearch<'a> {
     oracle: &'a dyn ShrinkOracle,
     check: &'a str,
+    /// Whether `check` was the most specific one that failed. It must then remain so, because a replay explains that one.
+    must_fail_first: bool,
     /// Whether the failure must depend only on scripted operations.
     requires_scripted_evidence: bool,
     limits: ShrinkLimits,
@@ -46,11 +49,14 @@ impl<'a> ShrinkSearch<'a> {
         }
         let best = trial.explicit.clone().unwrap_or_else(|| recorded.clone());
         let spent_ms = trial.simulated_ms;
-        let requires_scripted_evidence = !oracle.is_slow() && has_scripted_evidence(&trial, check, recorded);
+        let cites_operations = !trial.cited_operations(check).is_empty();
+        let requires_scripted_evidence =
+            !oracle.is_slow() && cites_operations && cites_no_probe(&trial, check, recorded);
         let cache = BTreeMap::new();
         Ok(ShrinkSearch {
             oracle,
             check,
+            must_fail_first: trial.fails_first(check),
             requires_scripted_evidence,
             limits: *limits,
             best,
@@ -94,6 +100,11 @@ impl<'a> ShrinkSearch<'a> {
         self.oracle.is_cancelled()
     }
 
+    /// Returns `true` if the whole budget suffices for `runs` runs of the best scenario.
+    pub(super) fn can_afford(&self, runs: u64) -> bool {
+        runs * self.trial.simulated_ms <= self.limits.simulated_ms
+    }
+
     /// Returns [`ShrinkOracle::is_slow`].
     pub(super) fn is_slow(&self) -> bool {
         self.oracle.is_slow()
@@ -111,6 +122,16 @@ impl<'a> ShrinkSearch<'a> {
         std::mem::replace(&mut self.requires_scripted_evidence, false)
     }
 
+    /// Accepts only candidates from now on whose certificate cites nothing but scripted operations.
+    pub(super) fn require_scripted_evidence(&mut self) {
+        self.requires_scripted_evidence = true;
+    }
+
+    /// Returns `true` if the certificate of the best scenario cites only scripted operations, if any.
+    pub(super) fn cites_no_probe(&self) -> bool {
+        cites_no_probe(&self.trial, self.check, &self.best)
+    }
+
     /// Tries `candidates` in order, accepts the first that reproduces the failure, and returns its index.
     ///
     /// `None` entries, invalid scenarios and candidates equal to the current best are skipped at no cost.
@@ -121,7 +142,7 @@ impl<'a> ShrinkSearch<'a> {
             let mut batch: Vec<(usize, Scenario, u64)> = Vec::new();
             while batch.len() < jobs {
                 let Some((index, candidate)) = candidates.next() else { break };
-                let valid = candidate.filter(|candidate| *candidate != self.best && candidate.validate().is_ok());
+                let valid = candidate.filter(|candidate| self.is_eligible(candidate));
                 if let Some(candidate) = valid {
                     let key = cache_key(&candidate);
                     // Skip candidates that are known to pass, so that they do not occupy a thread.
@@ -154,15 +175,25 @@ impl<'a> ShrinkSearch<'a> {
         }
     }
 
-    /// Accepts `candidate` if it reproduces the failure, even if the budget is exhausted. Use sparingly.
-    pub(super) fn try_ignoring_budget(&mut self, candidate: Scenario) {
-        if self.is_cancelled() || candidate == self.best || candidate.validate().is_err() {
-            return;
+    /// Accepts `candidate` if it reproduces the failure, even if the budget is exhausted. Returns whether it was
+    /// accepted. Use sparingly.
+    pub(super) fn try_ignoring_budget(&mut self, candidate: Scenario) -> bool {
+        if self.is_cancelled() || !self.is_eligible(&candidate) {
+            return false;
         }
         let key = cache_key(&candidate);
         self.run(&[(0, candidate.clone(), key)]);
         self.charge(key);
-        self.accept_if_failing(candidate, key);
+        self.accept_if_failing(candidate, key)
+    }
+
+    /// Returns `true` if `candidate` is worth running.
+    fn is_eligible(&self, candidate: &Scenario) -> bool {
+        // Even a correct cluster may never serve if a node fails while it is founded, which would be another failure.
+        let disturbs_start_up = self.check == CheckName::Liveness.name()
+            && count_start_up_faults(candidate) > count_start_up_faults(&self.best);
+
+        !disturbs_start_up && *candidate != self.best && candidate.validate().is_ok()
     }
 
     /// Makes an already executed candidate the best one if it reproduces the failure.
@@ -202,11 +233,13 @@ impl<'a> ShrinkSearch<'a> {
     /// understand if scripted operations expose it. While `requires_scripted_evidence` is set, a candidate therefore
     /// counts only if its scripted operations expose the failure.
     fn reproduces_failure(&self, trial: &TrialResult, candidate: &Scenario) -> bool {
-        if self.requires_scripted_evidence {
-            has_scripted_evidence(trial, self.check, candidate)
-        } else {
-            trial.failure(self.check).is_some()
+        if self.must_fail_first && !trial.fails_first(self.check) {
+            return false;
         }
+        if self.requires_scripted_evidence && !cites_no_probe(trial, self.check, candidate) {
+            return false;
+        }
+        trial.failure(self.check).is_some()
     }
 
     fn charge(&mut self, key: u64) {
@@ -238,6 +271,7 @@ impl<'a> ShrinkSearch<'a> {
             if trial.failure(check).is_none() {
                 // Only the verdict is needed, and the script is large.
                 trial.explicit = None;
+                trial.probes = Vec::new();
             }
             self.cache.insert(key, CachedTrial { trial, is_charged: false });
         }
@@ -256,11 +290,15 @@ pub(super) fn with_explicit(scenario: &Scenario, change: impl FnOnce(&mut Explic
     scenario
 }
 
-/// Returns `true` if some certificate of the failure refers only to scripted operations.
-fn has_scripted_evidence(trial: &TrialResult, check: &str, scenario: &Scenario) -> bool {
+/// Returns `true` if the first certificate of the failure refers only to scripted operations.
+fn cites_no_probe(trial: &TrialResult, check: &str, scenario: &Scenario) -> bool {
     let script: BTreeSet<u32> = explicit_run(scenario).script.iter().map(|op| op.id).collect();
-    let is_scripted = |operations: &Vec<u32>| !operations.is_empty() && operations.iter().all(|id| script.contains(id));
-    trial.failure(check).is_some_and(|failed| failed.operations.iter().any(is_scripted))
+    trial.cited_operations(check).iter().all(|id| script.contains(id))
+}
+
+/// Counts the faults that start within the first election timeout.
+fn count_start_up_faults(scenario: &Scenario) -> usize {
+    explicit_run(scenario).schedule.iter().filter(|fault| fault.at_ms < scenario.timing.election_min_ms).count()
 }
 
 fn cache_key(scenario: &Scenario) -> u64 {

@@ -1,6 +1,7 @@
 //! Reductions that remove unused fields, message faults, faults, operations and keys.
 
 use super::candidate_search::{explicit_run, with_explicit};
+use crate::size_limits::MAX_TITLE_CHARS;
 use crate::{Scenario, WorkloadConfig};
 use schism_sim::fault::definition::FaultFamily;
 use schism_sim::fault::schedule::MessageChaos;
@@ -12,7 +13,7 @@ use std::collections::BTreeSet;
 /// overrides them.
 pub(super) fn without_unused_fields(base: &Scenario, title: &str) -> Scenario {
     let mut bare = sync_workload(base);
-    bare.title = title.to_owned();
+    bare.title = title.chars().take(MAX_TITLE_CHARS).collect();
     bare.description = String::new();
     bare.faults = Vec::new();
     bare.nemesis = None;

@@ -13,6 +13,7 @@
 //! * `list_reductions`, `time_reductions`, `host_reductions`: the reductions.
 //! * `episodes`: cuts a long run of unmodified programs down to a few faults.
 //! * `random_restart`: samples small scenarios, for violations that depend on a race.
+//! * `script_rewrites`: lists the probes that a certificate cites, and makes IDs and values small.
 //! * `fault_necessity`: determines whether each remaining fault is needed.
 
 mod candidate_search;
@@ -23,6 +24,7 @@ mod host_reductions;
 mod list_reductions;
 mod oracle;
 mod random_restart;
+mod script_rewrites;
 #[cfg(test)]
 mod tests;
 mod time_reductions;
@@ -153,7 +155,37 @@ pub fn shrink(
     if !finished && can_test_each_fault(&search) {
         remove_unnecessary_faults(&mut search);
     }
+    make_script_readable(&mut search, check);
     Ok(build_result(search, before, check, finished))
+}
+
+/// Makes the script list the operations that the certificate cites, with small IDs and values. This takes few runs, and
+/// ignores the budget.
+fn make_script_readable(search: &mut ShrinkSearch<'_>, check: &str) {
+    search.require_scripted_evidence();
+    if !search.cites_no_probe() && !list_cited_probes(search, check) {
+        // Some failures show only in probes, such as those in the final reads of an eventually consistent service.
+        search.allow_unscripted_evidence();
+    }
+
+    search.try_ignoring_budget(script_rewrites::with_small_values(search.best()));
+    search.try_ignoring_budget(script_rewrites::with_small_ids(search.best()));
+}
+
+/// Adds the probes that expose the failure to the script. Returns `false` if the run then no longer fails.
+fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: &str) -> bool {
+    let trial = search.best_trial();
+    let candidates = script_rewrites::with_scripted_probes(search.best(), &trial.probes, trial.cited_operations(check));
+    if !candidates.into_iter().any(|candidate| search.try_ignoring_budget(candidate)) {
+        return false;
+    }
+
+    // Not every probe that was added is needed.
+    let operations = explicit_run(search.best()).script.len();
+    for index in (0..operations).rev().take(MAX_READABLE_ITEMS) {
+        search.try_ignoring_budget(list_reductions::without_operations(search.best(), index, index + 1));
+    }
+    true
 }
 
 /// Rebuilds the result of [`shrink`] for an already minimized scenario. `before` is the size of the original run.
@@ -193,7 +225,7 @@ fn can_test_each_fault(search: &ShrinkSearch<'_>) -> bool {
 /// Tries the large reductions that usually succeed, for runs that are too slow to find them by bisection.
 fn reduce_to_episode(search: &mut ShrinkSearch<'_>, check: &str) {
     let (base, trial) = (search.best().clone(), search.best_trial());
-    let evidence = trial.failure(check).and_then(|failed| failed.operations.first().cloned()).unwrap_or_default();
+    let evidence = trial.cited_operations(check).to_vec();
     let at_ms = trial.at_ns.map_or(base.timing.duration_ms, |ns| ns / 1_000_000);
     search.try_candidates(episodes::candidates(&base, &evidence, at_ms));
     let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
@@ -284,7 +316,8 @@ fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
     let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
     search.try_candidates(selections.into_iter().map(Some));
     // A scenario that is still large either depends on a race or is slow to shrink.
-    let restarts = if search.is_slow() { 0 } else { RESTARTS_PER_ROUND };
+    let can_restart = !search.is_slow() && search.can_afford(RESTARTS_PER_ROUND * random_restart::RUNS_PER_RESTART);
+    let restarts = if can_restart { RESTARTS_PER_ROUND } else { 0 };
     for restart in 0..restarts {
         if size(search).operations > MAX_READABLE_ITEMS || size(search).message_faults > MAX_READABLE_ITEMS {
             let base = search.best().clone();

@@ -1,6 +1,6 @@
 //! The interface that the shrinker uses to test candidates.
 
-use crate::Scenario;
+use crate::{Scenario, ScriptedOp};
 use schism_check_core::Violation;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ pub trait ShrinkOracle: Sync {
 /// The result of running one shrink candidate.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TrialResult {
-    /// The failed checks, most severe first. Empty if none failed.
+    /// The failed checks, most specific first. Empty if none failed.
     pub failed: Vec<FailedCheck>,
     /// A short verdict for the necessity table, such as `passes`, `inconclusive: ...` or `split_brain`.
     pub verdict: String,
@@ -39,6 +39,8 @@ pub struct TrialResult {
     pub simulated_ms: u64,
     /// The run in explicit form, with its actual message faults and verdict, if available.
     pub explicit: Option<Scenario>,
+    /// The requests that the clients of a failed run made outside the script, at the times at which they started.
+    pub probes: Vec<ScriptedOp>,
 }
 
 /// A check that failed in a run.
@@ -89,6 +91,16 @@ impl TrialResult {
     /// Returns the failure of the check named `check`, if any.
     pub(super) fn failure(&self, check: &str) -> Option<&FailedCheck> {
         self.failed.iter().find(|failed| failed.check == check)
+    }
+
+    /// Returns `true` if `check` is the most specific check that failed.
+    pub(super) fn fails_first(&self, check: &str) -> bool {
+        self.failed.first().is_some_and(|failed| failed.check == check)
+    }
+
+    /// Returns the IDs of the operations in the first certificate of `check`, which is the one that reports show.
+    pub(super) fn cited_operations(&self, check: &str) -> &[u32] {
+        self.failure(check).and_then(|failed| failed.operations.first()).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the IDs of the operations in the certificates, which are the most likely to be necessary.

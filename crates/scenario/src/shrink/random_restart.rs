@@ -20,6 +20,8 @@ const SAMPLES_PER_SIZE: u64 = 24;
 /// Limits on the shift of a fault's start or end, in ticks. Each sample uses one of them.
 const MAX_SHIFT_TICKS: [u64; 3] = [3, 12, 60];
 const SCRIPT_SIZES: [usize; 7] = [0, 1, 2, 4, 8, 16, 32];
+/// The usual number of candidates of one restart.
+pub(super) const RUNS_PER_RESTART: u64 = SAMPLES_PER_SIZE * SCRIPT_SIZES.len() as u64;
 
 /// Returns small scenarios similar to `base`, smallest first. Each `round` produces different ones.
 pub(super) fn candidates(base: &Scenario, round: u64) -> impl Iterator<Item = Option<Scenario>> {

@@ -28,6 +28,7 @@ impl<F: Fn(&Scenario) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
             at_ns: Some(20_000_000_000),
             simulated_ms: candidate.timing.duration_ms,
             explicit: Some(candidate.clone()),
+            probes: Vec::new(),
         }
     }
 }
@@ -108,6 +109,44 @@ fn unnecessary_faults_are_removed_when_budget_runs_out() {
     assert!(!shrunk.finished && shrunk.after.operations > 1, "{:?}", shrunk.after);
     assert_eq!((shrunk.before.faults > 1, shrunk.after.faults, shrunk.after.message_faults), (true, 1, 0));
     assert!(shrunk.necessity.iter().all(|row| row.needed), "{:?}", shrunk.necessity);
+}
+
+#[test]
+fn most_specific_check_stays_the_most_specific() {
+    /// An oracle for which `broken` always fails, but comes first only while there is a fault.
+    struct TwoChecksOracle;
+
+    impl ShrinkOracle for TwoChecksOracle {
+        fn run(&self, candidate: &Scenario) -> TrialResult {
+            let mut trial = FakeOracle(|_: &Scenario| true).run(candidate);
+            if explicit_run(candidate).schedule.is_empty() {
+                trial.failed.insert(0, FailedCheck::new("other", ""));
+            }
+            trial
+        }
+    }
+
+    assert_eq!(shrink(&recorded(3), "broken", &TwoChecksOracle, &LIMITS).unwrap().after.faults, 1);
+}
+
+#[test]
+fn fault_of_a_liveness_failure_is_not_moved_into_the_start_up() {
+    /// An oracle for which any fault prevents the recovery.
+    struct LivenessOracle;
+
+    impl ShrinkOracle for LivenessOracle {
+        fn run(&self, candidate: &Scenario) -> TrialResult {
+            let mut trial =
+                FakeOracle(|scenario: &Scenario| !explicit_run(scenario).schedule.is_empty()).run(candidate);
+            for failed in &mut trial.failed {
+                failed.check = "liveness".into();
+            }
+            trial
+        }
+    }
+
+    let shrunk = shrink(&recorded(3), "liveness", &LivenessOracle, &LIMITS).unwrap().scenario;
+    assert!(explicit_run(&shrunk).schedule[0].at_ms >= shrunk.timing.election_min_ms);
 }
 
 #[test]

@@ -108,7 +108,9 @@ impl ClusterLayout {
     pub fn initial_leader(&self, rule: InitialLeader) -> HostId {
         let site = match rule {
             InitialLeader::LargestSite => self.sites.iter().rev().max_by_key(|nodes| nodes.len()),
-            InitialLeader::SmallestSite => self.sites.iter().rev().min_by_key(|nodes| nodes.len()),
+            InitialLeader::SmallestSite => {
+                self.sites.iter().rev().filter(|nodes| !nodes.is_empty()).min_by_key(|nodes| nodes.len())
+            }
         };
         site.map_or(HostId(1), |nodes| nodes[0])
     }

@@ -19,7 +19,7 @@ use crate::run::measurement::{self, Measurement};
 use crate::run::{
     CompletedRun, InconclusiveReason, PropertyTable, RunError, RunOptions, RunTarget, Verdict, run_target,
 };
-use crate::scenario::{CoveragePoint, KnownFailure, Scenario, SweepTolerance, SystemProfile};
+use crate::scenario::{CoveragePoint, KnownFailure, Scenario, ScriptedOp, SweepTolerance, SystemProfile};
 use crate::shrink::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 use crate::trace::digest::Digest;
 use schism_core::clock::interpose;
@@ -60,7 +60,7 @@ pub(super) static RUNS_PROGRAMS: AtomicBool = AtomicBool::new(false);
 /// The result of one run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct RunResult {
-    /// The failed checks, panic or hang, most severe first.
+    /// The failed checks, panic or hang, most specific first.
     pub failed: Vec<FailedCheck>,
     /// The time at which the failure became certain, in simulated nanoseconds.
     pub at_ns: Option<u64>,
@@ -89,6 +89,8 @@ pub(super) struct RunResult {
     pub inputs: ProgramInputs,
     /// The run in explicit form as TOML, if it completed, and failed or the trace was requested.
     pub explicit: Option<String>,
+    /// The requests outside the script, if the run failed.
+    pub probes: Vec<ScriptedOp>,
     /// The path of the HTML report, if requested.
     pub html_report: Option<PathBuf>,
     /// What the run shows of the service's timing, if requested.
@@ -125,9 +127,9 @@ impl RunResult {
         };
         // The trial has the recording of a run that fails.
         let requested = (capture.trace && run.outcome.violations.is_empty()).then(|| run.to_recording());
-        let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
+        let TrialResult { failed, at_ns, simulated_ms, explicit, probes, .. } = TrialResult::from(run);
         let explicit = explicit.or(requested).map(|explicit| explicit.to_toml());
-        RunResult { failed, at_ns, simulated_ms, explicit, ..partial }
+        RunResult { failed, at_ns, simulated_ms, explicit, probes, ..partial }
     }
 
     pub(super) fn verdict(&self) -> Verdict {
@@ -477,6 +479,7 @@ impl ShrinkOracle for HarnessOracle<'_> {
             failed: result.failed,
             verdict,
             at_ns: result.at_ns,
+            probes: result.probes,
             // An aborted run has no simulated duration.
             simulated_ms: if result.simulated_ms > 0 { result.simulated_ms } else { candidate.timing.duration_ms },
             explicit: result.explicit.and_then(|text| Scenario::parse("explicit", &text).ok()),

@@ -290,7 +290,7 @@ fn env_assignment(lines: &[String], label: &str) -> (String, String) {
 #[test]
 fn bug_is_found_shrunk_and_replayed() {
     let first_report = failure_output("loses_data", &[]);
-    assert!(first_report[0].starts_with("harness::loses_data failed with seed 0 (1 of 4): linearizability"));
+    assert!(first_report[0].starts_with("harness::loses_data failed with seed 0 (1 of 4): lost_write"));
     assert!(first_report.iter().any(|line| line.starts_with("minimized to 1 of 3 faults")), "{first_report:#?}");
     assert!(first_report.iter().any(|line| line.contains("n1") && line.contains("without it")), "{first_report:#?}");
     for label in ["reproduce:", "minimized:"] {

@@ -1,14 +1,12 @@
 //! The summary at the top of an HTML report: the scenario, the result for each system, and the command to reproduce it.
 //! It is static HTML, so it is readable without JavaScript.
 
-use crate::check::Violation;
 use crate::report::availability::{self, describe_period, describe_site, format_served, main_period};
 use crate::report::violation_text::{format_certificates, format_properties};
 use crate::run::compare::unmet_expectations;
 use crate::run::{CompletedRun, RunOutcome, SystemComparison, Verdict};
 use schism_viewer::html_page::escape_html;
 use schism_viewer::terminal_style::pluralize;
-use std::cmp::Reverse;
 
 /// Renders the header and one card per run.
 pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemComparison>, command: &str) -> String {
@@ -64,7 +62,7 @@ fn render_card(run: &CompletedRun) -> String {
     } else {
         format!("<p>{}</p>", escape_html(&describe_availability(run)))
     };
-    let witness = most_specific_violation(outcome).map_or_else(String::new, |violation| {
+    let witness = outcome.violations.first().map_or_else(String::new, |violation| {
         format!(
             "<blockquote><b>Witness ({}).</b> {}.</blockquote>",
             violation.check.name().replace('_', " "),
@@ -94,11 +92,6 @@ fn render_properties(outcome: &RunOutcome) -> String {
 /// Returns `true` if the scenario has an expectation for the run's system. Without one, no result is unexpected.
 fn has_expectation(run: &CompletedRun) -> bool {
     run.scenario.expect.contains_key(&run.outcome.system)
-}
-
-/// Returns the most specific violation.
-fn most_specific_violation(outcome: &RunOutcome) -> Option<&Violation> {
-    outcome.violations.iter().min_by_key(|violation| (!violation.check.is_safety(), Reverse(violation.check)))
 }
 
 /// Renders all certificates except the first, which the card already shows.

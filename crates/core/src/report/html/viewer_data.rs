@@ -12,6 +12,7 @@ use crate::fault::topology::{RoleHolders, Topology};
 use crate::history::columnar::MAX_TIME_NS;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{Op, Response};
+use crate::report::explanation::Explanation;
 use crate::report::request_span_encoding::RequestSpanTable;
 use crate::report::violation_text;
 use crate::run::compare::unmet_expectations;
@@ -30,11 +31,13 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write;
 
-/// Returns the viewer data for `runs`, compressed and base64-encoded. That of a single run includes its log.
+/// Returns the viewer data for `runs`, compressed and base64-encoded. That of a single run includes its log, and
+/// the explanation of its failure.
 pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> String {
     let mut json = runs_to_json(runs, comparison);
     if let [run] = runs {
         json["log"] = json!(crate::report::event_log::event_log(run));
+        json["explanation"] = json!(Explanation::from_run(run));
     }
     compress_to_base64(&json.to_string())
 }

@@ -1,14 +1,13 @@
 //! The events in the life of a machine that independent faults do not produce.
 
-use super::timed_fault;
+use crate::property_runner::scenarios::{STALL_MS, snapshot_often, stall_first_leader, timed_fault};
 use proptest::prelude::*;
 use schism_core::fault::kinds::{
-    Clock, CorruptFile, CorruptReads, Crash, DiskErrors, ElectionTimeout, FullDisk, Isolate, LeadershipTransfer,
-    Membership, Messages, OneWay, Partition, PowerLoss, SlowDisk, Wipe,
+    CorruptFile, CorruptReads, Crash, DiskErrors, ElectionTimeout, FullDisk, Isolate, LeadershipTransfer, Membership,
+    Partition, PowerLoss, SlowDisk, Wipe,
 };
-use schism_core::fault::schedule::{Fault, MessageChaos, Target};
+use schism_core::fault::schedule::{Fault, Target};
 use schism_core::scenario::Scenario;
-use schism_core::trace::MessageKind;
 use std::ops::Range;
 
 /// The time that an administrator allows for a membership change.
@@ -17,13 +16,9 @@ const RECONFIGURATION_MS: u64 = 250;
 const CAMPAIGN_INTERVAL_MS: u64 = 20;
 /// The time that a machine gets to start before its power can fail again.
 const RESTART_MS: u64 = 20;
-/// The period in which the responses to a leader that is about to stall are delayed.
-const LATE_RESPONSES_MS: Range<u64> = 60..180;
-/// The period for which that leader stalls. It is long enough for another leader to commit a write.
-const STALL_MS: Range<u64> = LATE_RESPONSES_MS.end..800;
 
 /// Something that happens to one machine, or to a group that starts with it.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct MachineEvent {
     kind: MachineEventKind,
     /// The index of the machine, modulo the size of the cluster. Machine 0 initializes the cluster and leads first.
@@ -32,7 +27,7 @@ pub(crate) struct MachineEvent {
     downtime_ms: u64,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 enum MachineEventKind {
     /// The machine is a learner for the rest of the case. A partition may leave it alone with the first leader.
     Demoted { is_partitioned: bool },
@@ -185,12 +180,6 @@ impl MachineEvent {
     }
 }
 
-/// Makes a node that has missed a few entries need a snapshot.
-pub(crate) fn snapshot_often(scenario: &mut Scenario) {
-    scenario.swarm.as_mut().unwrap().snapshot_entries = [4; 2];
-    scenario.retained_entries = Some(0);
-}
-
 /// Returns the faults of [`MachineEventKind::LeaderLost`].
 fn lose_leader(isolated: &Target, isolation_ms: Range<u64>, campaigns: u64) -> Vec<Fault> {
     let mut faults = vec![timed_fault(isolation_ms.clone(), Isolate { target: isolated.clone(), from_clients: false })];
@@ -202,24 +191,6 @@ fn lose_leader(isolated: &Target, isolation_ms: Range<u64>, campaigns: u64) -> V
     let crash = Crash { target: "@leader".into() };
     faults.push(Fault { at_ms: isolation_ms.end, for_ms: None, when: None, kind: crash.into() });
     faults
-}
-
-/// Returns the faults of [`MachineEventKind::LeaderStalled`].
-pub(crate) fn stall_first_leader(nodes: u16) -> Vec<Fault> {
-    let leader = Target::from("n1");
-    let followers: Vec<Target> = (2..=nodes).map(|number| Target(format!("n{number}"))).collect();
-
-    let late_responses = Messages {
-        from: followers.clone(),
-        to: vec![leader.clone()],
-        kinds: vec![MessageKind::AppendEntriesReply],
-        chaos: MessageChaos { reorder_ppm: 1_000_000, reorder_ms: STALL_MS.end, ..MessageChaos::NONE },
-    };
-    vec![
-        timed_fault(LATE_RESPONSES_MS, late_responses),
-        timed_fault(STALL_MS, OneWay { from: vec![leader.clone()], to: followers }),
-        timed_fault(STALL_MS, Clock { target: leader, offset_ms: 0, drift_ppm: -900_000 }),
-    ]
 }
 
 /// Returns the faults of [`MachineEventKind::MajorityRetired`], for the majority at the start of `machines`.

@@ -1,14 +1,14 @@
 //! Tests that the two simulators agree. Each implements latency, partitions and crashes independently, so each checks
 //! the other.
 //!
-//! `SCHISM_SEEDS=20 cargo test --test stores simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
+//! `SCHISM_SEEDS=20 cargo test -p schism-core --test core simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
 //! availability.
 
-use crate::reproduce_hint;
+use rayon::prelude::*;
 use schism_core::check::leader_tenures::tenures;
 use schism_core::rng::seed_range::SeedRange;
 use schism_core::run::compare::unmet_expectations;
-use schism_core::run::{CompletedRun, OperationCounts, RunOptions, SimulatorKind, System, run};
+use schism_core::run::{CompletedRun, OperationCounts, RunOptions, RunOutcome, SimulatorKind, System, run};
 use schism_core::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
 use schism_core::trace::{DropReason, EventKind, HostId};
 use schism_kv::{DUAL_PRIMARY, RAFT};
@@ -25,10 +25,16 @@ fn run_on(simulator: SimulatorKind, scenario: &Scenario, system: System, seed: u
 /// Runs every built-in scenario on both simulators and compares verdicts and availability.
 fn assert_simulators_agree(system: System) {
     let seeds = SeedRange::from_env(1).expect("SCHISM_SEEDS should be a range or a count");
-    let (mut errors, mut gaps) = (Vec::new(), Vec::new());
-    for scenario in built_in_scenarios() {
-        let mut served_percent = |simulator, seed| {
-            let outcome = run_on(simulator, &scenario, system, seed).outcome;
+    let scenarios = built_in_scenarios();
+    let run_seeds = |scenario| -> Vec<[RunOutcome; 2]> {
+        seeds.iter().map(|seed| SIMULATORS.map(|simulator| run_on(simulator, scenario, system, seed).outcome)).collect()
+    };
+    let results: Vec<_> = scenarios.par_iter().with_max_len(1).map(run_seeds).collect();
+
+    let mut errors = Vec::new();
+    let mut gaps = Vec::new();
+    for (scenario, outcomes) in scenarios.into_iter().zip(results) {
+        let mut served_percent = |outcome: RunOutcome| {
             if let Some(expected) = scenario.expect.get(system.name()) {
                 let mut problems = unmet_expectations(&scenario, &outcome);
                 // A generated schedule may be inconclusive. A handwritten one must not be, unless the scenario
@@ -42,9 +48,8 @@ fn assert_simulators_agree(system: System) {
             let OperationCounts { offered, served_in_time, .. } = outcome.operation_counts("run");
             100.0 * served_in_time as f64 / offered as f64
         };
-        let difference =
-            |seed| served_percent(SimulatorKind::Turmoil, seed) - served_percent(SimulatorKind::Fast, seed);
-        let (mean, error) = mean_and_standard_error(&seeds.iter().map(difference).collect::<Vec<_>>());
+        let difference = |[on_turmoil, on_fast]: [RunOutcome; 2]| served_percent(on_turmoil) - served_percent(on_fast);
+        let (mean, error) = mean_and_standard_error(&outcomes.into_iter().map(difference).collect::<Vec<_>>());
         // The result of a single run depends on which node wins the election, so a systematic difference shows only
         // over many seeds.
         if seeds.count() >= 10 {
@@ -62,6 +67,12 @@ fn assert_simulators_agree(system: System) {
     assert!(errors.is_empty(), "{}", errors.join("\n"));
     let close = gaps.iter().filter(|gap| **gap <= 1.0).count();
     assert!(3 * close >= 2 * gaps.len(), "availability is within one point in only {close} scenarios: {gaps:.1?}");
+}
+
+/// Returns a line with the command that repeats a run of a built-in scenario.
+fn reproduce_hint(RunOutcome { scenario, system, seed, sim, .. }: &RunOutcome) -> String {
+    let sim = sim.expect("a store should run on a simulator");
+    format!("reproduce: `cargo run -- run {scenario} --system {system} --seed {seed} --sim {sim}`")
 }
 
 fn mean_and_standard_error(samples: &[f64]) -> (f64, f64) {

@@ -1,0 +1,245 @@
+//! The rules that keep a cluster available while its members change (Raft dissertation, section 4.2).
+//!
+//! A correct Raft may omit them, so they are checked only if a scenario asks for them. Other faults can have the same
+//! effects as their absence, so leaders and replication are examined only before the first such fault.
+
+use super::{format_seconds, violation};
+use crate::leader_tenures::{LeaderTenure, tenures};
+use crate::{Certificate, CheckName, Violation};
+use schism_trace::{Event, EventKind, HostId, HostSet, Trace};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Parameters of the check.
+#[derive(Debug, Clone, Copy)]
+pub struct ReconfigurationParams {
+    /// The time in which a healthy cluster completes a change and elects a leader, in nanoseconds.
+    pub settle_ns: u64,
+    /// The start of the first fault that is not a membership change, or else the end of the run, in nanoseconds.
+    pub healthy_until_ns: u64,
+}
+
+/// The result of the check.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ReconfigurationReport {
+    /// The number of new configurations that stayed in effect for long enough to be examined.
+    pub settled_changes: usize,
+    /// The violation, if there is one.
+    pub violation: Option<Violation>,
+}
+
+/// A configuration, and the event in which it first appears.
+struct Configuration<'a> {
+    event: &'a Event,
+    voters: HostSet,
+    members: HostSet,
+}
+
+/// Checks the membership changes in a sorted trace.
+pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationReport {
+    let configurations = list_configurations(trace);
+    let leaders = tenures(trace);
+    let mut settled_changes = 0;
+    let mut violation = None;
+
+    for (position, configuration) in configurations.iter().enumerate().skip(1) {
+        let replaced_ns = configurations.get(position + 1).map_or(u64::MAX, |next| next.event.t_ns);
+        let settled_ns = configuration.event.t_ns + params.settle_ns..replaced_ns.min(params.healthy_until_ns);
+        if settled_ns.is_empty() {
+            continue;
+        }
+
+        settled_changes += 1;
+        violation = violation
+            .or_else(|| check_leader(&leaders, configuration, &settled_ns))
+            .or_else(|| check_replication(trace, configuration, &settled_ns, params.settle_ns));
+    }
+
+    let violation = violation.or_else(|| check_promotions(trace, &configurations));
+    ReconfigurationReport { settled_changes, violation }
+}
+
+fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
+    let mut configurations = Vec::new();
+    let mut latest = None;
+
+    for event in &trace.events {
+        if let EventKind::Members { at, voters, joint, learners } = event.kind
+            && latest < Some(at)
+        {
+            latest = Some(at);
+            let voters = voters.union(joint);
+            configurations.push(Configuration { event, voters, members: voters.union(learners) });
+        }
+    }
+    configurations
+}
+
+/// Checks that one member leads throughout `settled_ns`.
+fn check_leader(leaders: &[LeaderTenure], configuration: &Configuration, settled_ns: &Range<u64>) -> Option<Violation> {
+    let is_current = |tenure: &&LeaderTenure| (tenure.from_ns..tenure.until_ns).contains(&settled_ns.start);
+    let Some(leader) = leaders.iter().find(is_current) else {
+        return Some(configuration.violation(settled_ns.start, &[], "the cluster had no leader (section 4.2.3)"));
+    };
+
+    let node = leader.node;
+    if !configuration.members.contains(node) {
+        let problem = format!("{node} had not stepped down (section 4.2.2)");
+        return Some(configuration.violation(settled_ns.start, &[node], &problem));
+    }
+    if leader.until_ns < settled_ns.end {
+        let problem = format!("{node} was deposed without a fault (section 4.2.3)");
+        return Some(configuration.violation(leader.until_ns, &[node], &problem));
+    }
+    None
+}
+
+/// Checks that every member stores an entry within `limit_ns` of the first append in `settled_ns`.
+fn check_replication(
+    trace: &Trace,
+    configuration: &Configuration,
+    settled_ns: &Range<u64>,
+    limit_ns: u64,
+) -> Option<Violation> {
+    let (first, index) = stored_indices(trace).find(|(event, _)| settled_ns.contains(&event.t_ns))?;
+    let deadline_ns = first.t_ns + limit_ns;
+    if deadline_ns > settled_ns.end {
+        return None;
+    }
+
+    let node = configuration.members.iter().find(|node| last_stored_index(trace, *node, deadline_ns) < index)?;
+    let problem = format!(
+        "{node} still lacked index {index}, which {} had at {} (section 4.2.1)",
+        first.host,
+        format_seconds(first.t_ns)
+    );
+    Some(configuration.violation(deadline_ns, &[node, first.host], &problem))
+}
+
+/// Checks that a node becomes a voter only once it has the entries that were committed before it joined.
+fn check_promotions(trace: &Trace, configurations: &[Configuration]) -> Option<Violation> {
+    let mut missed_indices = BTreeMap::new();
+
+    for (old, new) in configurations.iter().zip(configurations.iter().skip(1)) {
+        let now_ns = new.event.t_ns;
+        for node in new.members.difference(old.members).iter() {
+            missed_indices.insert(node, commit_index(trace, now_ns));
+        }
+
+        for node in new.voters.difference(old.voters).iter() {
+            let Some(missed) = missed_indices.remove(&node) else { continue };
+            let stored = last_stored_index(trace, node, now_ns);
+            if stored < missed {
+                let message = format!(
+                    "{node} became a voter at {} with entries up to index {stored}, although index {missed} was \
+                     committed before it joined (section 4.2.1)",
+                    format_seconds(now_ns)
+                );
+                return Some(violation(CheckName::Reconfiguration, new.event, &[node, new.event.host], &[], message));
+            }
+        }
+    }
+    None
+}
+
+/// Returns each event that extends a log, with the new last index.
+fn stored_indices(trace: &Trace) -> impl Iterator<Item = (&Event, u64)> {
+    trace.events.iter().filter_map(|event| match event.kind {
+        EventKind::Append { at, .. } | EventKind::SnapshotInstalled { upto: Some(at), .. } => Some((event, at.index)),
+        _ => None,
+    })
+}
+
+fn last_stored_index(trace: &Trace, node: HostId, at_ns: u64) -> u64 {
+    let stored = stored_indices(trace).filter(|(event, _)| event.host == node && event.t_ns <= at_ns);
+    stored.map(|(_, index)| index).max().unwrap_or(0)
+}
+
+/// Returns the highest index that any node committed before `at_ns`.
+fn commit_index(trace: &Trace, at_ns: u64) -> u64 {
+    let commits = trace.events.iter().filter_map(|event| match event.kind {
+        EventKind::Commit { upto } if event.t_ns < at_ns => Some(upto.index),
+        _ => None,
+    });
+    commits.max().unwrap_or(0)
+}
+
+impl Configuration<'_> {
+    fn violation(&self, at_ns: u64, nodes: &[HostId], problem: &str) -> Violation {
+        let explanation = format!(
+            "the members were {} from {}, but at {}, {problem}",
+            self.members,
+            format_seconds(self.event.t_ns),
+            format_seconds(at_ns)
+        );
+        let certificate =
+            Certificate { explanation, nodes: nodes.to_vec(), at_ns: Some(at_ns), ..Certificate::default() };
+        Violation { check: CheckName::Reconfiguration, certificate }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_trace::{KeyScope, LogPosition, Role};
+
+    type Step = (u64, u16, EventKind);
+
+    fn position(index: u64) -> LogPosition {
+        LogPosition { term: 1, leader: HostId(1), index }
+    }
+
+    fn voters(index: u64, nodes: &[u16]) -> EventKind {
+        let voters = nodes.iter().copied().map(HostId).collect();
+        EventKind::Members { at: position(index), voters, joint: HostSet::EMPTY, learners: HostSet::EMPTY }
+    }
+
+    fn role(role: Role) -> EventKind {
+        EventKind::Role { role, scope: KeyScope::All, term: 1 }
+    }
+
+    fn append(index: u64) -> EventKind {
+        EventKind::Append { at: position(index), payload: 0, command: None }
+    }
+
+    /// Checks a run in which n1 removes n3 at time 10, and `steps` follow. A fault starts at time 100.
+    fn problem_after(steps: &[Step]) -> Option<String> {
+        let start = [(0, 1, voters(0, &[1, 2, 3])), (1, 1, role(Role::Leader)), (10, 1, voters(1, &[1, 2]))];
+        let end = [(200, 1, EventKind::Final { state: 0 })];
+        let trace = crate::test_trace(3, [&start, steps, &end].concat());
+
+        let report = check(&trace, &ReconfigurationParams { settle_ns: 10, healthy_until_ns: 100 });
+        assert!(report.settled_changes > 0);
+        report.violation.map(|violation| violation.certificate.explanation)
+    }
+
+    #[test]
+    fn removed_leader_must_step_down() {
+        let removal = (30, 1, voters(2, &[2]));
+        assert!(problem_after(&[removal]).unwrap().contains("n1 had not stepped down"));
+
+        let step_down = (31, 1, role(Role::Follower));
+        assert!(problem_after(&[removal, step_down]).unwrap().contains("no leader"));
+        assert_eq!(problem_after(&[removal, step_down, (39, 2, role(Role::Leader))]), None);
+    }
+
+    #[test]
+    fn only_a_fault_may_depose_the_leader() {
+        assert!(problem_after(&[(99, 1, role(Role::Follower))]).unwrap().contains("n1 was deposed"));
+        assert_eq!(problem_after(&[(100, 1, role(Role::Follower))]), None);
+    }
+
+    #[test]
+    fn every_member_must_receive_entries() {
+        assert!(problem_after(&[(30, 1, append(2))]).unwrap().contains("n2 still lacked index 2"));
+        assert_eq!(problem_after(&[(30, 1, append(2)), (35, 2, append(2))]), None);
+    }
+
+    #[test]
+    fn new_voter_must_have_caught_up() {
+        let commit = (110, 1, EventKind::Commit { upto: position(5) });
+        let promotion = (130, 1, voters(6, &[1, 2, 3]));
+        assert!(problem_after(&[commit, (120, 3, append(4)), promotion]).unwrap().contains("n3 became a voter"));
+        assert_eq!(problem_after(&[commit, (120, 3, append(5)), promotion]), None);
+    }
+}

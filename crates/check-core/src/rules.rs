@@ -1,0 +1,171 @@
+//! The rule that each check enforces, and the order in which violations are reported.
+
+use crate::CheckName::{self, *};
+use crate::Violation;
+use std::collections::BTreeMap;
+
+/// The kinds of violation, from the one that says most about its cause to the one that says least.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Specificity {
+    /// A node broke an invariant or an assertion.
+    Invariant,
+    SplitBrain,
+    LostWrite,
+    /// The history has no valid explanation.
+    History,
+    /// Certain nodes did not make progress.
+    Progress,
+    /// Clients were not served.
+    Unavailability,
+}
+
+/// Groups `violations` by check, and moves the check that is closest to their cause to the front.
+///
+/// A broken invariant explains what the clients saw, and a wrong result says more than a missing one. Of two similar
+/// checks, the one that failed first comes first, because the other is usually its consequence.
+pub fn sort_most_specific_first(violations: &mut [Violation]) {
+    let mut first_failures = BTreeMap::new();
+    for (position, Violation { check, certificate }) in violations.iter().enumerate() {
+        first_failures.entry(*check).or_insert((certificate.at_ns.unwrap_or(u64::MAX), position));
+    }
+
+    violations.sort_by_key(|violation| (violation.check.specificity(), first_failures[&violation.check]));
+}
+
+impl CheckName {
+    fn specificity(self) -> Specificity {
+        match self {
+            ElectionSafety | LogMatching | LeaderCompleteness | StateMachineSafety | CommittedImmutable | Monotonic
+            | CommitQuorum | LogDurability | ExactlyOnce | ReadIndex | SnapshotAgreement | StorageContract
+            | Membership | ReportedState | LeaseExclusivity | VersionQuorum | Panic | Assertion | ValidResponse
+            | Determinism => Specificity::Invariant,
+            SplitBrain => Specificity::SplitBrain,
+            LostWrite => Specificity::LostWrite,
+            Linearizability | Service => Specificity::History,
+            Reconfiguration | CatchUp | Convergence => Specificity::Progress,
+            Liveness | ConnectedMajority | FaultCoverage => Specificity::Unavailability,
+        }
+    }
+
+    /// Returns the rule that a violation of this check has broken, with its source if it has one.
+    ///
+    /// The Raft paper is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)",
+    /// and the dissertation is Ongaro, "Consensus: Bridging Theory and Practice", both of 2014.
+    #[expect(clippy::too_many_lines, reason = "one arm for each check")]
+    pub fn rule(self) -> &'static str {
+        match self {
+            Linearizability => {
+                "Each operation takes effect at one instant between its request and its response, and a refused one \
+                 never does (Herlihy and Wing 1990; Raft paper, section 8)."
+            }
+            LostWrite => {
+                "An acknowledged write stays in effect until a later write replaces it (Raft paper, sections 5.3 \
+                 and 8)."
+            }
+            SplitBrain => {
+                "Two nodes never both acknowledge writes as leader without knowing of each other's (Raft paper, \
+                 sections 5.2 and 5.3)."
+            }
+            Liveness => {
+                "Once a majority runs and can communicate, every client is served (Raft paper, sections 2 and 5.6)."
+            }
+            Convergence => {
+                "Once the faults have ended, all replicas reach the same state (Raft paper, sections 2 and 5.3)."
+            }
+            ElectionSafety => {
+                "A node leads only after a majority has saved a vote for it, and only until it accepts a later \
+                 leader (Raft paper, section 5.2)."
+            }
+            LogMatching => {
+                "Logs that share an entry are identical up to it. A follower accepts entries only after a matching \
+                 one, and deletes those that conflict (Raft paper, sections 5.3 and 7)."
+            }
+            LeaderCompleteness => {
+                "A leader has every committed entry. A node votes only for a candidate whose last entry has a later \
+                 term than its own, or the same term and at least the same index (Raft paper, section 5.4.1)."
+            }
+            StateMachineSafety => "All nodes apply the same committed entries, in order (Raft paper, section 5.4.3).",
+            CommittedImmutable => {
+                "A committed entry is never deleted or replaced, and a node applies only committed entries (Raft \
+                 paper, sections 5.3 and 5.4)."
+            }
+            Monotonic => {
+                "A node makes its term and vote durable before it responds. Its term, commit index and applied \
+                 index never decrease (Raft paper, figure 2)."
+            }
+            CommitQuorum => {
+                "A leader commits an entry only when it, or a later one, is of the leader's own term and is durable \
+                 on a majority of each set of voters (Raft paper, sections 5.3, 5.4.2 and 6)."
+            }
+            LogDurability => {
+                "A node makes each change of its log or snapshot durable before it responds, and finds it after a \
+                 restart (Raft paper, figure 2 and section 7)."
+            }
+            ExactlyOnce => {
+                "A command takes effect once, however often its client retries it (Raft paper, section 8; \
+                 dissertation, section 6.3)."
+            }
+            ReadIndex => {
+                "Before it serves a read, a leader commits an entry of its own term, has a majority confirm that it \
+                 still leads, and applies what was committed (Raft paper, section 8; dissertation, section 6.4)."
+            }
+            LeaseExclusivity => "A lease has at most one holder at a time (Gray and Cheriton 1989).",
+            SnapshotAgreement => {
+                "The same entries lead to the same state, including the sessions and the membership, in memory, on \
+                 disk and in a snapshot (Raft paper, sections 2 and 7)."
+            }
+            Panic => "A process does not panic, crash or exit, unless a fault explains it.",
+            Service => "The responses of a service conform to its model.",
+            CatchUp => "A leader retries until every member has all committed entries (Raft paper, section 5.3).",
+            StorageContract => {
+                "Storage returns the vote, log and membership that were written to it (Raft paper, figure 2 and \
+                 section 7)."
+            }
+            VersionQuorum => {
+                "A version is durable on a majority before a client sees it (Attiya, Bar-Noy and Dolev 1995)."
+            }
+            ConnectedMajority => {
+                "A majority that stays connected serves the clients that can reach it (Raft paper, sections 2 and \
+                 5.2)."
+            }
+            Assertion => "The assertions of the test and of the system hold.",
+            ReportedState => {
+                "A node reports its Raft state, and responds to a write only after its entry is committed (Raft \
+                 paper, section 5.3)."
+            }
+            ValidResponse => "A response is well formed, and holds only values that clients write.",
+            FaultCoverage => "The faults take effect where clients can observe them.",
+            Determinism => "A node responds to the same events in the same way.",
+            Membership => {
+                "A node uses the latest configuration in its log or snapshot, only voters campaign, and a leader \
+                 makes one change at a time, with overlapping majorities (Raft paper, section 6; dissertation, \
+                 chapter 4)."
+            }
+            Reconfiguration => {
+                "A new node catches up before it votes, a removed leader steps down, and a removed node does not \
+                 depose the leader (Raft paper, section 6; dissertation, section 4.2)."
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Certificate;
+
+    #[test]
+    fn earliest_invariant_precedes_its_consequences() {
+        let found =
+            [(Liveness, 1), (Linearizability, 2), (LostWrite, 3), (Panic, 9), (LeaderCompleteness, 8), (SplitBrain, 4)];
+        let mut violations = found.map(|(check, at_ns)| Violation {
+            check,
+            certificate: Certificate { at_ns: Some(at_ns), ..Certificate::default() },
+        });
+
+        sort_most_specific_first(&mut violations);
+
+        let expected = [LeaderCompleteness, Panic, SplitBrain, LostWrite, Linearizability, Liveness];
+        assert_eq!(violations.map(|violation| violation.check), expected);
+    }
+}

@@ -1,0 +1,105 @@
+//! The explanation of a failure on one screen: the broken rule, the steps that led there, and the logs of the nodes.
+//!
+//! It is derived from the trace and the history alone, so it exists for every system. A system that records no log has
+//! no table of logs. The terminal and the HTML viewer show the same data.
+
+mod log_table;
+mod steps;
+
+pub use log_table::LogTable;
+pub use steps::Step;
+
+use crate::check::Violation;
+use crate::history::Operation;
+use crate::kv::RequestId;
+use crate::run::CompletedRun;
+use crate::trace::{Event, HostSet};
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// The explanation of the most specific violation of a run.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Explanation<'a> {
+    /// The violation.
+    #[serde(skip)]
+    pub violation: &'a Violation,
+    /// The rule that it breaks, with its source.
+    pub rule: &'static str,
+    /// The faults, elections and operations that matter most, in order of time.
+    pub steps: Vec<Step>,
+    /// The number of earlier faults for which `steps` has no room.
+    pub omitted_faults: usize,
+    /// The logs of the nodes concerned, just before the violation.
+    pub logs: Option<LogTable>,
+}
+
+impl<'a> Explanation<'a> {
+    /// Explains the failure of `run`, or returns `None` if it has no violation.
+    pub fn from_run(run: &'a CompletedRun) -> Option<Explanation<'a>> {
+        let violation = run.outcome.violations.first()?;
+        let context = ViolationContext::new(run, violation);
+        let (steps, omitted_faults) = steps::select(&context);
+        Some(Explanation {
+            violation,
+            rule: violation.check.rule(),
+            steps,
+            omitted_faults,
+            logs: LogTable::new(&context),
+        })
+    }
+}
+
+/// The part of a run that precedes a violation.
+struct ViolationContext<'a> {
+    run: &'a CompletedRun,
+    /// The time of the violation, in nanoseconds.
+    at_ns: u64,
+    /// The events before the violation.
+    earlier_events: &'a [Event],
+    /// The event that broke the rule, if the certificate names one.
+    violating_event: Option<&'a Event>,
+    /// The operations that the certificate cites.
+    cited: Vec<&'a Operation>,
+    /// The nodes that the certificate names or that served those operations, or else all nodes.
+    nodes: HostSet,
+    operations: BTreeMap<RequestId, &'a Operation>,
+}
+
+impl<'a> ViolationContext<'a> {
+    fn new(run: &'a CompletedRun, Violation { certificate, .. }: &Violation) -> ViolationContext<'a> {
+        let events = &run.trace.events;
+        let at_ns = certificate.at_ns.or(events.last().map(|event| event.t_ns)).unwrap_or(0);
+        let position = events.iter().position(|event| Some(event.id()) == certificate.event);
+        let end = position.unwrap_or_else(|| events.partition_point(|event| event.t_ns <= at_ns));
+
+        let history = &run.history.operations;
+        let cited: Vec<_> = history.iter().filter(|operation| certificate.operations.contains(&operation.id)).collect();
+
+        let all_nodes: HostSet = run.trace.node_ids().collect();
+        let acknowledgers = cited.iter().filter_map(|operation| Some(operation.acknowledger()?.node));
+        let named: HostSet = certificate.nodes.iter().copied().chain(acknowledgers).collect();
+        let named = named.intersection(all_nodes);
+
+        ViolationContext {
+            run,
+            at_ns,
+            earlier_events: &events[..end],
+            violating_event: position.map(|position| &events[position]),
+            cited,
+            nodes: if named.is_empty() { all_nodes } else { named },
+            operations: history.iter().map(|operation| (operation.request_id, operation)).collect(),
+        }
+    }
+
+    /// Names an operation, as in `#3 put k0=3`. A probe has a large ID and value, which matter only if it is cited.
+    fn name_operation(&self, operation: &Operation) -> String {
+        let request = self.run.describe_request(operation);
+        if !self.run.plan.is_probe(operation) {
+            format!("#{} {request}", operation.id)
+        } else if self.cited.contains(&operation) || !operation.op.is_write() || !self.run.requests.is_empty() {
+            format!("probe {request}")
+        } else {
+            format!("probe write {}", operation.key())
+        }
+    }
+}

@@ -1,0 +1,348 @@
+//! Selects the few steps of a run that explain a violation.
+//!
+//! The evidence is always shown. The remaining lines are shared between several lists, such as the faults and the
+//! elections, each of which contributes its latest steps. A minimized run usually fits completely.
+
+use super::ViolationContext;
+use crate::history::columnar::MAX_TIME_NS;
+use crate::history::{Operation, OperationStatus};
+use crate::run::fault_spans::fault_spans;
+use crate::trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};
+use schism_viewer::event_format::describe_event;
+use schism_viewer::terminal_style::format_seconds;
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// The number of steps that leaves room on a screen for the rule and the logs.
+const MAX_STEPS: usize = 15;
+/// The largest number of cited operations among them.
+const MAX_CITED_OPERATIONS: usize = 8;
+/// The largest number of steps from each list of details: other operations, messages, and writes to storage.
+const MAX_DETAILS: usize = 3;
+
+/// One line of an explanation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Step {
+    /// The time of an event, the start of a fault or the end of an operation, in nanoseconds.
+    pub t_ns: u64,
+    /// The node or client that acted, or `fault`.
+    pub actor: String,
+    /// The action.
+    pub text: String,
+    /// Whether the certificate cites this step.
+    pub is_evidence: bool,
+    /// The order among simultaneous steps.
+    #[serde(skip)]
+    order: StepOrder,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum StepOrder {
+    /// The index of a fault in the schedule.
+    Fault(usize),
+    /// The position of an event in the trace.
+    Event(usize),
+    /// The start of an operation in nanoseconds, and its ID.
+    Operation(u64, u32),
+}
+
+/// Returns the steps in order of time, and the number of faults that they omit.
+pub(super) fn select(context: &ViolationContext) -> (Vec<Step>, usize) {
+    let mut steps = context.evidence();
+    let mut faults = context.faults();
+    let mut elections = context.elections();
+    let mut other_lists = [
+        context.cited_reads(),
+        context.node_changes(),
+        context.message_faults(),
+        context.other_operations(),
+        context.storage_writes(),
+        context.received_messages(),
+    ];
+
+    for _ in 0..MAX_STEPS {
+        // Faults and elections get a double share, because everything else follows from them.
+        for _ in 0..2 {
+            move_latest(&mut faults, &mut steps);
+            move_latest(&mut elections, &mut steps);
+        }
+        for list in &mut other_lists {
+            move_latest(list, &mut steps);
+        }
+    }
+
+    steps.sort_by_key(|step| (step.t_ns, step.order));
+    (steps, faults.len())
+}
+
+fn move_latest(list: &mut Vec<Step>, selected: &mut Vec<Step>) {
+    if selected.len() >= MAX_STEPS {
+        return;
+    }
+    let Some(step) = list.pop() else { return };
+
+    // A leader often sends a heartbeat and its entries at the same instant.
+    let is_repeated = |other: &Step| other.t_ns == step.t_ns && other.actor == step.actor && other.text == step.text;
+    if !selected.iter().any(is_repeated) {
+        selected.push(step);
+    }
+}
+
+/// Returns the last `count` of `items`, or all if there are fewer.
+fn last<T>(items: &[T], count: usize) -> &[T] {
+    &items[items.len().saturating_sub(count)..]
+}
+
+impl ViolationContext<'_> {
+    fn evidence(&self) -> Vec<Step> {
+        let cited = last(&self.cited, MAX_CITED_OPERATIONS);
+        let mut steps: Vec<Step> = cited.iter().map(|operation| self.operation_step(operation)).collect();
+        steps.extend(self.violating_event.map(|event| self.event_step(self.earlier_events.len(), event)));
+
+        for step in &mut steps {
+            step.is_evidence = true;
+        }
+        steps
+    }
+
+    /// Returns the faults in the order in which they end, so that the active ones are selected first.
+    fn faults(&self) -> Vec<Step> {
+        let mut spans: Vec<_> = fault_spans(&self.run.trace).into_iter().collect();
+        spans.retain(|(_, span)| span.from_ns <= self.at_ns);
+        spans.sort_by_key(|(_, span)| span.until_ns.min(self.at_ns));
+
+        let mut steps = Vec::new();
+        for (index, span) in spans {
+            let kind = &self.run.plan.faults()[index].kind;
+            let mut text = kind.to_string();
+            if let Some(node) = kind.role().and_then(|role| span.role_holders.get(role)) {
+                text += &format!(" ({node})");
+            }
+            if span.until_ns < u64::MAX {
+                text += &format!(", until {}", format_seconds(span.until_ns));
+            }
+            steps.push(Step {
+                t_ns: span.from_ns,
+                actor: "fault".into(),
+                text,
+                is_evidence: false,
+                order: StepOrder::Fault(index),
+            });
+        }
+        steps
+    }
+
+    /// Returns the elections, and the ends of the leaders' terms.
+    fn elections(&self) -> Vec<Step> {
+        let mut leaders = BTreeSet::new();
+        self.latest_events(MAX_STEPS, |event| match event.kind {
+            EventKind::Role { role: Role::Leader, scope, .. } => {
+                leaders.insert((event.host, scope));
+                true
+            }
+            EventKind::Role { scope, .. } => leaders.remove(&(event.host, scope)),
+            EventKind::Crash => {
+                leaders.retain(|(leader, _)| *leader != event.host);
+                false
+            }
+            _ => false,
+        })
+    }
+
+    /// Returns the new configurations, and the rare events of the nodes concerned, such as restarts.
+    fn node_changes(&self) -> Vec<Step> {
+        let mut configurations = BTreeSet::new();
+        self.latest_events(MAX_STEPS, |event| match event.kind {
+            EventKind::Members { at, .. } => configurations.insert(at) && at.index > 0,
+            _ if event.t_ns == 0 || !self.nodes.contains(event.host) => false,
+            // A fault that starts with a crash already says so.
+            EventKind::Crash => self.run.plan.faults().iter().all(|fault| fault.at_ms * 1_000_000 != event.t_ns),
+            EventKind::Panic
+            | EventKind::Wipe
+            | EventKind::PowerOff { .. }
+            | EventKind::FoundLog { .. }
+            | EventKind::Truncate { .. }
+            | EventKind::SnapshotInstalled { .. } => true,
+            _ => false,
+        })
+    }
+
+    /// Returns the events of the reads in the evidence at the nodes, whose state may have changed before the response.
+    fn cited_reads(&self) -> Vec<Step> {
+        let reads = self.cited.iter().filter(|operation| !operation.op.is_write());
+        let mut requests: Vec<_> = reads.map(|read| read.request_id).collect();
+        if let Some(Event { kind: EventKind::Acknowledge { request_id, .. }, .. }) = self.violating_event {
+            requests.push(*request_id);
+        }
+
+        self.latest_events(MAX_DETAILS, |event| match event.kind {
+            EventKind::LocalRead { request_id, .. } | EventKind::Acknowledge { request_id, .. } => {
+                requests.contains(&request_id)
+            }
+            _ => false,
+        })
+    }
+
+    fn message_faults(&self) -> Vec<Step> {
+        self.latest_events(MAX_DETAILS, |event| match event.kind {
+            EventKind::Drop { to, reason: DropReason::Loss, .. }
+            | EventKind::Delay { to, .. }
+            | EventKind::Duplicate { to, .. } => self.nodes.contains(event.host) || self.nodes.contains(to),
+            _ => false,
+        })
+    }
+
+    /// Returns the latest operations that the certificate does not cite. If it cites any, they are on the same keys.
+    fn other_operations(&self) -> Vec<Step> {
+        let is_relevant = |operation: &&Operation| {
+            let shares_key = self.cited.is_empty() || self.cited.iter().any(|cited| cited.key() == operation.key());
+            let is_served_read = !operation.op.is_write() && operation.outcome().is_some();
+            // The operations of the warm-up end at time 0.
+            (1..=self.at_ns).contains(&operation.end_ns)
+                && shares_key
+                && !is_served_read
+                && !self.cited.contains(operation)
+        };
+
+        let mut operations: Vec<&Operation> = self.run.history.operations.iter().filter(is_relevant).collect();
+        operations.sort_by_key(|operation| operation.end_ns);
+        last(&operations, MAX_DETAILS).iter().map(|operation| self.operation_step(operation)).collect()
+    }
+
+    fn storage_writes(&self) -> Vec<Step> {
+        self.latest_events(MAX_DETAILS, |event| {
+            let is_write = matches!(
+                event.kind,
+                EventKind::Vote { committed: false, .. }
+                    | EventKind::Append { .. }
+                    | EventKind::Commit { .. }
+                    | EventKind::SnapshotBuilt { .. }
+                    | EventKind::JournalCompacted
+            );
+            is_write && self.nodes.contains(event.host)
+        })
+    }
+
+    /// Returns the last Raft messages that the node which broke the rule had received.
+    fn received_messages(&self) -> Vec<Step> {
+        use MessageKind::{AppendEntries, AppendEntriesReply, InstallSnapshot, Vote, VoteReply};
+
+        let receivers = self.violating_event.map_or(self.nodes, |event| HostSet::singleton(event.host));
+        self.latest_events(MAX_DETAILS, |event| match event.kind {
+            EventKind::Deliver {
+                class: AppendEntries | AppendEntriesReply | Vote | VoteReply | InstallSnapshot,
+                ..
+            } => receivers.contains(event.host),
+            _ => false,
+        })
+    }
+
+    /// Passes each earlier event to `is_wanted` in order, and returns the last `count` that it accepts.
+    fn latest_events(&self, count: usize, mut is_wanted: impl FnMut(&Event) -> bool) -> Vec<Step> {
+        let events: Vec<_> = self.earlier_events.iter().enumerate().filter(|(_, event)| is_wanted(event)).collect();
+        last(&events, count).iter().map(|(position, event)| self.event_step(*position, event)).collect()
+    }
+
+    fn event_step(&self, position: usize, event: &Event) -> Step {
+        Step {
+            t_ns: event.t_ns,
+            actor: self.run.trace.name(event.host).to_owned(),
+            text: self.describe(event, &self.earlier_events[..position]),
+            is_evidence: false,
+            order: StepOrder::Event(position),
+        }
+    }
+
+    /// Describes `event`, with what the `earlier` events add to it.
+    fn describe(&self, event: &Event, earlier: &[Event]) -> String {
+        let text = describe_event(&self.run.trace, event);
+        match event.kind {
+            EventKind::Role { role: Role::Leader, term, .. } => text + &describe_votes(earlier, event.host, term),
+            EventKind::Vote { term, candidate, committed: true } => text + &describe_votes(earlier, candidate, term),
+            EventKind::Deliver { message, class, .. } => {
+                text.replace(&format!("{class} {message}"), class.name()) + &describe_sending(earlier, message)
+            }
+            EventKind::Drop { message, .. } => text.replace(&format!(" {message}"), ""),
+            EventKind::Delay { message, .. } | EventKind::Duplicate { message, .. } => {
+                let class =
+                    find_sending(&self.run.trace.events, message).map_or("a message", |(_, class)| class.name());
+                text.replace(&message.to_string(), class)
+            }
+            EventKind::LocalRead { request_id, key }
+            | EventKind::Acknowledge { request_id, key, .. }
+            | EventKind::Apply { request_id, key, .. } => {
+                let operation = self.operations.get(&request_id).map(|operation| self.name_operation(operation));
+                // Only the reads of the stale-read probe are missing from the history.
+                text.replace(&format!("{request_id} on {key}"), &operation.unwrap_or(format!("probe get {key}")))
+            }
+            EventKind::Append { command: Some(id), .. } | EventKind::ApplyEntry { command: Some(id), .. } => {
+                match self.operations.get(&id) {
+                    Some(operation) => text.replace(&id.to_string(), &self.name_operation(operation)),
+                    None => text,
+                }
+            }
+            _ => text,
+        }
+    }
+
+    fn operation_step(&self, operation: &Operation) -> Step {
+        let mut text = format!(
+            "{}, sent at {}: {}",
+            self.name_operation(operation),
+            format_seconds(operation.start_ns),
+            self.describe_result(operation)
+        );
+        if operation.attempts > 1 {
+            text += &format!(" (attempt {})", operation.attempts);
+        }
+
+        // An operation that was in flight at the end of the run has no end time.
+        let t_ns = if operation.end_ns >= MAX_TIME_NS { operation.start_ns } else { operation.end_ns };
+        let order = StepOrder::Operation(operation.start_ns, operation.id);
+        Step { t_ns, actor: format!("client {}", operation.client), text, is_evidence: false, order }
+    }
+
+    fn describe_result(&self, operation: &Operation) -> String {
+        let last_attempt = self.run.attempts.iter().rfind(|attempt| attempt.operation == operation.id);
+        let node = operation.acknowledger().map(|by| by.node).or(last_attempt.map(|attempt| attempt.node));
+
+        let result = match operation.status {
+            // The history of another model holds placeholders instead of responses.
+            OperationStatus::Ok { .. } if self.run.requests.contains_key(&operation.id) => {
+                self.run.responses.get(&operation.id).map_or("ok", String::as_str).to_owned()
+            }
+            OperationStatus::Ok { outcome, .. } => outcome.to_string(),
+            OperationStatus::Fail => "refused".to_owned(),
+            OperationStatus::Info => return "outcome unknown".to_owned(),
+        };
+        match node {
+            Some(node) => format!("{result} at {node}"),
+            None => result,
+        }
+    }
+}
+
+/// Lists the nodes that have saved a vote for `leader` in `leader_term`. Empty if there are none.
+fn describe_votes(events: &[Event], leader: HostId, leader_term: u64) -> String {
+    let vote = EventKind::Vote { term: leader_term, candidate: leader, committed: false };
+    let voters: HostSet = events.iter().filter(|event| event.kind == vote).map(|event| event.host).collect();
+    if voters.is_empty() { String::new() } else { format!(" (votes: {voters})") }
+}
+
+/// Returns the position of the event that sent `wanted`, and the kind of that message.
+fn find_sending(events: &[Event], wanted: MessageId) -> Option<(usize, MessageKind)> {
+    events.iter().enumerate().find_map(|(position, event)| match event.kind {
+        EventKind::Send { message, class, .. } if message == wanted => Some((position, class)),
+        _ => None,
+    })
+}
+
+/// Describes when `message` was sent, and the term that its sender had saved by then.
+fn describe_sending(events: &[Event], message: MessageId) -> String {
+    let Some((position, _)) = find_sending(events, message) else { return String::new() };
+    let term = events[..position].iter().rev().find_map(|event| match event.kind {
+        EventKind::Vote { term, .. } if event.host == message.host => Some(format!(", term {term}")),
+        _ => None,
+    });
+    format!(" (sent {}{})", format_seconds(events[position].t_ns), term.unwrap_or_default())
+}

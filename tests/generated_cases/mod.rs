@@ -1,0 +1,118 @@
+//! Checks a property in the cases that proptest generates.
+
+pub(crate) mod machine_events;
+pub(crate) mod situations;
+
+use crate::property_runner::{Failure, run_in_parallel};
+use proptest::prelude::*;
+use proptest::test_runner::{FileFailurePersistence, RngSeed, TestError, TestRunner, contextualize_config};
+use schism_core::run::{CompletedRun, System};
+use situations::Coverage;
+use std::cell::RefCell;
+
+/// Returns a proptest configuration that runs `cases` cases. Environment variables such as `PROPTEST_CASES` and
+/// `PROPTEST_RNG_SEED` override it.
+///
+/// The seed is fixed, so results are reproducible. Failures are persisted next to the caller's source file. A test fails
+/// if more than about a third of its cases are inconclusive.
+#[track_caller]
+pub(crate) fn config(cases: u32) -> ProptestConfig {
+    let config = contextualize_config(ProptestConfig {
+        cases,
+        rng_seed: RngSeed::Fixed(0),
+        source_file: Some(std::panic::Location::caller().file()),
+        failure_persistence: Some(Box::new(FileFailurePersistence::WithSource("proptest-regressions"))),
+        // Each shrink iteration is a full simulation.
+        max_shrink_iters: 50,
+        ..ProptestConfig::default()
+    });
+    ProptestConfig { max_global_rejects: config.cases / 2 + 10, ..config }
+}
+
+/// Checks that the run of `system` `holds` in each case, and returns the situations that the conclusive runs reached.
+///
+/// # Errors
+/// Returns the first case that fails, even if its run is inconclusive. proptest first shrinks its settings, and
+/// [`Failure`] then its faults and operations. Both preserve the most specific check that failed.
+pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
+    config: ProptestConfig,
+    strategy: impl Strategy<Value = T>,
+    system: System,
+    run: impl Fn(&T, System) -> CompletedRun + Sync,
+    holds: impl Fn(&CompletedRun) -> bool,
+) -> Result<Coverage, Failure> {
+    // proptest asks for one result at a time. The cases are known in advance, so that they can run in parallel.
+    let cases = list_cases(&config, &strategy);
+    let runs = RefCell::new(cases.iter().zip(run_in_parallel(&cases, |case| run(case, system))));
+    let search = RefCell::new(Search::default());
+
+    // proptest would print a warning at its own limit, which nearly every failure reaches.
+    let max_shrink_runs = config.max_shrink_iters;
+    let mut runner = TestRunner::new(ProptestConfig { max_shrink_iters: 1_000_000, ..config });
+
+    let result = runner.run(&strategy, |case| {
+        let mut search = search.borrow_mut();
+        if let Some(smallest) = &search.smallest_failure {
+            let check = smallest.outcome.most_specific_failure();
+            search.shrink_runs += 1;
+            if search.shrink_runs > max_shrink_runs {
+                return Ok(());
+            }
+
+            let candidate = run(&case, system);
+            let is_same = candidate.outcome.most_specific_failure() == check;
+            return if is_same && !holds(&candidate) { search.fail(candidate) } else { Ok(()) };
+        }
+
+        let (listed, run) = runs.borrow_mut().next().expect("every case should be listed");
+        assert_eq!(*listed, case, "one seed should always generate the same cases");
+        search.tried += 1;
+        if !holds(&run) {
+            return search.fail(run);
+        }
+
+        prop_assume!(run.outcome.is_conclusive(), "inconclusive");
+        search.coverage.add(&run);
+        Ok(())
+    });
+
+    let Search { tried, coverage, smallest_failure, .. } = search.into_inner();
+    match (result, smallest_failure) {
+        (Ok(()), _) => {
+            println!("The property holds in all {tried} cases.");
+            Ok(coverage)
+        }
+        (Err(TestError::Fail(..)), Some(run)) => Err(Failure::new(tried, system, run)),
+        (Err(error), _) => panic!("{error}"),
+    }
+}
+
+/// The progress of [`check_property`].
+#[derive(Default)]
+struct Search {
+    /// The number of cases up to the first failure.
+    tried: usize,
+    coverage: Coverage,
+    /// The number of simpler cases that proptest has proposed since then.
+    shrink_runs: u32,
+    smallest_failure: Option<CompletedRun>,
+}
+
+impl Search {
+    fn fail(&mut self, run: CompletedRun) -> Result<(), TestCaseError> {
+        self.smallest_failure = Some(run);
+        Err(TestCaseError::fail("the property does not hold"))
+    }
+}
+
+/// Returns every case that a runner with `config` may try, in order. Persisted failures come first.
+fn list_cases<S: Strategy>(config: &ProptestConfig, strategy: &S) -> Vec<S::Value> {
+    let config = ProptestConfig { cases: config.cases + config.max_global_rejects, ..config.clone() };
+    let cases = RefCell::new(Vec::new());
+    let record = |case| {
+        cases.borrow_mut().push(case);
+        Ok(())
+    };
+    TestRunner::new(config).run(strategy, record).unwrap();
+    cases.into_inner()
+}

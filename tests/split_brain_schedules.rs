@@ -1,0 +1,160 @@
+//! The property of `tests/split_brain.rs` under fixed fault schedules: all of those within small bounds, and a few that
+//! generated cases rarely reach.
+//!
+//! Cargo runs these tests only if the generated cases pass, so a bug that breaks all of them is explained only once.
+
+mod property_runner;
+
+use property_runner::scenarios::{BASE, snapshot_often, stall_first_leader, timed_fault};
+use property_runner::{Failure, is_safe_and_recovers, run, run_in_parallel};
+use schism_core::check::CheckName;
+use schism_core::fault::kinds::{Crash, Membership, Messages, SlowDisk};
+use schism_core::fault::schedule::{MessageChaos, Target};
+use schism_core::run::{CompletedRun, RunOutcome};
+use schism_core::scenario::{self, Scenario, ScheduleBound};
+use schism_core::trace::{HostId, MessageKind};
+use schism_kv::{DUAL_PRIMARY, RAFT};
+use std::ops::Range;
+
+/// The period for which [`remove_and_add`] removes a node. It lasts for several election timeouts.
+const REMOVAL_MS: Range<u64> = 300..2200;
+
+struct Case {
+    scenario: Scenario,
+    seed: u64,
+}
+
+/// Checks that the run of Raft `holds` in each case, and returns the outcomes.
+fn check_raft(cases: &[Case], holds: impl Fn(&CompletedRun) -> bool) -> Result<Vec<RunOutcome>, Failure> {
+    let mut outcomes = Vec::new();
+    for run in run_in_parallel(cases, |case| run(&case.scenario, RAFT, case.seed)) {
+        if !holds(&run) {
+            return Err(Failure::new(outcomes.len() + 1, RAFT, run));
+        }
+        outcomes.push(run.outcome);
+    }
+    Ok(outcomes)
+}
+
+/// Counts the runs in which `check` had evidence, and found no violation.
+fn count_held(outcomes: &[RunOutcome], check: CheckName) -> usize {
+    outcomes.iter().filter(|outcome| outcome.properties.has_held(check) == Some(true)).count()
+}
+
+/// Returns a case for every fault schedule within `bound`. `cargo run -- sweep --enumerate` takes larger bounds.
+fn every_schedule(bound: &str) -> Vec<Case> {
+    let bound: ScheduleBound = bound.parse().unwrap();
+    let scenario = Scenario { enumerate: Some(bound.clone()), entries_per_message: Some(1), ..BASE.clone() };
+    (0..bound.count()).map(|seed| Case { scenario: scenario.clone(), seed }).collect()
+}
+
+#[test]
+fn raft_never_split_brains_in_any_small_schedule() -> Result<(), Failure> {
+    let bounds = [
+        "nodes=3,phases=1,links=directed,restarts",
+        "nodes=3,phases=3,links=partitions,until=leader_elected",
+        "nodes=4,phases=2,links=partitions",
+    ];
+    let cases: Vec<Case> = bounds.into_iter().flat_map(every_schedule).collect();
+
+    check_raft(&cases, |run| is_safe_and_recovers(run) && run.outcome.is_conclusive())?;
+    Ok(())
+}
+
+#[test]
+fn dual_primary_split_brains_under_every_long_partition() {
+    let cases = every_schedule("nodes=4,phases=1,length=6,links=partitions");
+    for run in run_in_parallel(&cases, |case| run(&case.scenario, DUAL_PRIMARY, case.seed)) {
+        let faults = run.plan.faults();
+        assert_eq!(run.outcome.violates(CheckName::SplitBrain), !faults.is_empty(), "{faults:?}");
+    }
+}
+
+/// A deposed leader must neither serve a read because of a late response, nor refuse a write that has taken effect. In
+/// generated cases, other faults often prevent both situations.
+#[test]
+fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
+    let mut scenario = Scenario { nemesis: None, faults: stall_first_leader(3), ..BASE.clone() };
+    scenario.swarm.as_mut().unwrap().nodes = [3; 2];
+    scenario.timing.duration_ms = 1300;
+    scenario.timing.late_refusal_ms = Some(50);
+    snapshot_often(&mut scenario);
+
+    let mut cases = Vec::new();
+    for (seed, attempt_timeout_ms) in (1..).zip([100, 1000].repeat(30)) {
+        scenario.timing.attempt_timeout_ms = attempt_timeout_ms;
+        cases.push(Case { scenario: scenario.clone(), seed });
+    }
+
+    for outcome in check_raft(&cases, is_safe_and_recovers)? {
+        assert!(outcome.leader_changes > 0, "the leader was not replaced with seed {}", outcome.seed);
+    }
+    Ok(())
+}
+
+/// The other runs are too short to show that a majority which stays connected is never served.
+#[test]
+fn raft_serves_a_connected_majority_whichever_links_fail() -> Result<(), Failure> {
+    let mut cases = every_schedule("nodes=3,phases=1,length=9,links=directed");
+    // It takes five nodes for a leader to lose its quorum and still reach a member of the majority.
+    cases.push(Case { scenario: scenario::load("partial-partition").unwrap(), seed: 0 });
+
+    let outcomes = check_raft(&cases, is_safe_and_recovers)?;
+
+    // Of the 64 schedules of three nodes, 27 disconnect every pair, and one has no fault.
+    assert_eq!(count_held(&outcomes, CheckName::ConnectedMajority), 36 + 1);
+    Ok(())
+}
+
+/// The rules of the Raft dissertation's section 4.2 can be checked only without other faults.
+#[test]
+fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Failure> {
+    let removals = (2..=4).flat_map(|voters| (1..=voters).map(move |removed| (voters, HostId(removed))));
+    let mut cases = Vec::new();
+    for (seed, (voters, removed)) in (1..).zip(removals) {
+        let scenario = remove_and_add(voters, removed);
+        cases.push(Case { scenario: Scenario { requires_available_reconfiguration: true, ..scenario.clone() }, seed });
+        cases.push(Case { scenario: interrupt_removal(scenario), seed });
+    }
+
+    let outcomes = check_raft(&cases, is_safe_and_recovers)?;
+
+    assert_eq!(count_held(&outcomes, CheckName::Reconfiguration), cases.len() / 2);
+    Ok(())
+}
+
+/// Returns a scenario with `voters` voters, one learner and a healthy network. The voter `removed` leaves, and returns
+/// with a slow disk.
+fn remove_and_add(voters: u16, removed: HostId) -> Scenario {
+    let target = |node: HostId| Target(node.to_string());
+    let learners = vec![target(HostId(voters + 1))];
+    let initial = Membership { voters: (1..=voters).map(HostId).map(target).collect(), learners };
+    let mut reduced = initial.clone();
+    reduced.voters.retain(|voter| *voter != target(removed));
+
+    let mut scenario = Scenario { nemesis: None, ..BASE.clone() };
+    scenario.swarm.as_mut().unwrap().nodes = [voters + 1; 2];
+    // A pre-vote would keep the removed node from requesting votes at all.
+    scenario.pre_vote = Some(false);
+    scenario.faults = vec![
+        timed_fault(0..REMOVAL_MS.end, initial),
+        timed_fault(REMOVAL_MS, reduced),
+        timed_fault(REMOVAL_MS.end..BASE.timing.duration_ms, SlowDisk { target: target(removed), extra_ms: 40 }),
+    ];
+    scenario
+}
+
+/// Changes a scenario of [`remove_and_add`], so that the leader restarts while only its own log has the removal.
+fn interrupt_removal(mut scenario: Scenario) -> Scenario {
+    let lost_entries = Messages {
+        from: vec!["n1".into()],
+        to: Vec::new(),
+        kinds: vec![MessageKind::AppendEntries],
+        chaos: MessageChaos { loss_ppm: 1_000_000, ..MessageChaos::NONE },
+    };
+
+    let start_ms = REMOVAL_MS.start;
+    scenario.faults.push(timed_fault(start_ms..start_ms + 150, lost_entries));
+    scenario.faults.push(timed_fault(start_ms + 100..start_ms + 150, Crash { target: "n1".into() }));
+    scenario
+}
