@@ -63,13 +63,20 @@ fn endless_or_oversized_trace_is_rejected() {
         assert_eq!(output.code, 65, "{}{}", output.out, output.err);
         assert!(output.err.contains("kept.trace") && output.err.replace("\n ", "").contains(reason), "{}", output.err);
     };
-    let trace = |plain: &[u8], times: usize| {
-        let mut bytes = b"schism-trace 3\n".to_vec();
-        let mut encoder = flate2::write::ZlibEncoder::new(&mut bytes, Compression::fast());
+    // The trace starts with `plain`, and continues with `mib` MiB of zeros. Only two of those need to be compressed,
+    // because the blocks of the second refer to nothing but zeros, and can be repeated.
+    let trace = |plain: &[u8], mib: usize| {
+        let mut encoder = flate2::write::ZlibEncoder::new(b"schism-trace 3\n".to_vec(), Compression::fast());
         encoder.write_all(plain).unwrap();
-        (0..times).for_each(|_| encoder.write_all(&[0; 1 << 20]).unwrap());
-        encoder.finish().unwrap();
-        std::fs::write(dir.path("kept.trace"), bytes).unwrap();
+        let mut compress_zeros = || {
+            encoder.write_all(&[0; 1 << 20]).unwrap();
+            encoder.flush().unwrap();
+            std::mem::take(encoder.get_mut())
+        };
+
+        let start = compress_zeros();
+        let rest = compress_zeros().repeat(mib - 1);
+        std::fs::write(dir.path("kept.trace"), [start, rest].concat()).unwrap();
     };
     let endless = [0xff, 0xff, 0xff, 0xff, 0xf];
     // After the build ID "b" comes an endless list of unnamed hosts or, in the second case, of empty events.

@@ -5,7 +5,7 @@ import json
 import mmap
 import os
 import signal
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from socketserver import StreamRequestHandler, TCPServer
 
 bug, data = os.environ["BUG"], json.load(open("data")) if os.path.exists("data") else {}
 faulthandler.register(signal.SIGUSR1)
@@ -26,14 +26,26 @@ elif bug == "unsynced-installation":
     id_mapping[1:] = b"1"
 
 
-class Handler(BaseHTTPRequestHandler):
+class Handler(StreamRequestHandler):
+    """Parses only what the client sends. Importing http.server at each restart would take most of the tests' time."""
+
+    def handle(self):
+        if not (request := self.rfile.readline()):
+            return
+        method, self.path, _ = request.decode().split()
+        self.headers = dict(line.decode().lower().split(":", 1) for line in iter(self.rfile.readline, b"\r\n"))
+        if method == "PUT":
+            self.do_PUT()
+        else:
+            self.do_GET()
+
     def do_GET(self):
         report("sometimes", "a key is present", self.path in data)
         report("sometimes", "there are many keys", len(data) > 100)
         self.respond(data.get(self.path, ""))
 
     def do_PUT(self):
-        data[self.path] = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        data[self.path] = self.rfile.read(int(self.headers["content-length"])).decode()
         report("always", "the value is not 7", bug != "assertion" or data[self.path] != "7")
         with open("next", "w") as file:
             json.dump(data, file)
@@ -48,12 +60,12 @@ class Handler(BaseHTTPRequestHandler):
         self.respond("")
 
     def respond(self, body):
-        self.send_response(200)
         self.end_headers()
         self.wfile.write(body.encode())
 
-    def log_message(self, *_):
-        pass
+    def end_headers(self):
+        self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
 
 
-HTTPServer(("0.0.0.0", 80), Handler).serve_forever()
+TCPServer.allow_reuse_address = True
+TCPServer(("0.0.0.0", 80), Handler).serve_forever()

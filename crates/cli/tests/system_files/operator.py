@@ -3,14 +3,19 @@
 The others refuse with status 200. An owner serves only while its agent keeps renewing its lease.
 """
 
-import http.server, json, os, sys, time, urllib.request
+# Importing http.server and urllib in each process would take most of the tests' time.
+import json, os, socket, socketserver, sys, time
 
 program, *arguments = sys.argv[1:]
 
 
 def post(node, path, body=None):
-    with urllib.request.urlopen(f"http://{node}/{path}", json.dumps(body).encode(), timeout=0.3) as response:
-        return json.load(response)
+    content = json.dumps(body)
+    with socket.create_connection((node, 80), timeout=0.3) as connection:
+        connection.sendall(f"POST /{path} HTTP/1.0\r\nContent-Length: {len(content)}\r\n\r\n{content}".encode())
+        if not (response := connection.makefile("rb").read()):
+            raise ConnectionError("no response")
+    return json.loads(response.partition(b"\r\n\r\n")[2])
 
 
 def serve(founder, *flags):
@@ -37,15 +42,19 @@ def serve(founder, *flags):
             return {"values": values}
         return {}
 
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
-            reply = json.dumps(respond(*(self.path + "/").split("/")[1:3], body)).encode()
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self):
+            if not (request := self.rfile.readline()):
+                return
+            _, path, _ = request.decode().split()
+            headers = dict(line.decode().lower().split(":", 1) for line in iter(self.rfile.readline, b"\r\n"))
+
+            body = json.loads(self.rfile.read(int(headers.get("content-length", 0))) or "null")
+            reply = json.dumps(respond(*(path + "/").split("/")[1:3], body)).encode()
             self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + reply)
 
-        do_GET = do_PUT = do_POST
-
-    http.server.ThreadingHTTPServer(("0.0.0.0", 80), Handler).serve_forever()
+    socketserver.TCPServer.allow_reuse_address = True
+    socketserver.ThreadingTCPServer(("0.0.0.0", 80), Handler).serve_forever()
 
 
 def agent():
