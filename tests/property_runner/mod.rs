@@ -85,6 +85,7 @@ impl fmt::Debug for Failure {
                 f.write_str(&FailureReport(run).to_text(TerminalStyle::PLAIN))?;
             }
             None if run.outcome.two_writers_s > 0.0 => writeln!(f, "case {number} has two leaders that serve writes")?,
+            None if run.outcome.is_conclusive() => writeln!(f, "case {number} passes every check, but not this test")?,
             None => writeln!(f, "case {number} is inconclusive: {}", run.outcome.inconclusive.join("; "))?,
         }
         write!(f, "replay: cargo run -- replay {recording}")

@@ -21,10 +21,16 @@ pub(super) fn with_scripted_probes(base: &Scenario, probes: &[ScriptedOp], cited
     // The warm-up, whose time is 0, is repeated anyway.
     with_earlier.retain(|probe| probe.at_us > 0 || is_cited(probe));
 
+    // A certificate cites the last read of a value, which is again a probe unless the value is overwritten first.
+    let put = Op::Put { key: probes[last].op.key(), value: Value::MAX };
+    let mut with_overwrite = with_earlier.clone();
+    with_overwrite.push(ScriptedOp { id: u32::MAX, op: put, fixed_expectation: false, ..probes[last] });
+
     vec![
         add_to_script(base, &only_cited, base.timing.attempt_timeout_ms),
         add_to_script(base, &with_earlier, base.timing.attempt_timeout_ms),
         add_to_script(base, &with_earlier, base.timing.operation_timeout_ms),
+        add_to_script(base, &with_overwrite, base.timing.operation_timeout_ms),
     ]
 }
 
