@@ -209,22 +209,21 @@ impl<'a> ShrinkSearch<'a> {
         true
     }
 
-    /// Returns each candidate's verdict and whether it reproduces the failure, even if the budget is exhausted. Use
-    /// sparingly.
-    pub(super) fn verdicts(&mut self, candidates: Vec<Scenario>) -> Vec<(String, bool)> {
-        let candidates: Vec<_> = candidates
-            .into_iter()
-            .map(|candidate| (0, cache_key(&candidate), candidate))
-            .map(|(a, k, c)| (a, c, k))
-            .collect();
-        let jobs = self.limits.jobs.max(1);
-        candidates.chunks(jobs).for_each(|batch| self.run(batch));
-        let verdict = |search: &mut Self, candidate: &Scenario, key: u64| {
-            search.charge(key);
-            let trial = &search.cache[&key].trial;
-            (trial.verdict.clone(), search.reproduces_failure(trial, candidate))
-        };
-        candidates.iter().map(|(_, candidate, key)| verdict(self, candidate, *key)).collect()
+    /// Runs `candidates` without accepting any, even if the budget is exhausted. Use sparingly.
+    pub(super) fn run_all(&mut self, candidates: Vec<Scenario>) -> Vec<&TrialResult> {
+        let mut batch = Vec::new();
+        for (index, candidate) in candidates.into_iter().enumerate() {
+            let key = cache_key(&candidate);
+            batch.push((index, candidate, key));
+        }
+
+        for chunk in batch.chunks(self.limits.jobs.max(1)) {
+            self.run(chunk);
+        }
+        for (_, _, key) in &batch {
+            self.charge(*key);
+        }
+        batch.iter().map(|(_, _, key)| &self.cache[key].trial).collect()
     }
 
     /// Returns `true` if a candidate reproduces the failure.

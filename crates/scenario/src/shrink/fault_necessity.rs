@@ -8,8 +8,9 @@ use schism_sim::fault::format;
 /// combined into one row to keep the table readable.
 const MAX_MESSAGE_FAULT_ROWS: usize = 24;
 
-/// Returns one row for each fault, each message fault, and the jitter.
-pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>) -> Vec<FaultNecessity> {
+/// Returns one row for each fault, each message fault, and the jitter. A fault is needed if `check` does not fail
+/// without it.
+pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>, check: &str) -> Vec<FaultNecessity> {
     let base = search.best().clone();
     let run = explicit_run(&base);
     let mut rows = Vec::new();
@@ -35,12 +36,14 @@ pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>) -> Vec<FaultNecessi
         let description = format!("jitter of up to {} ms on every message", base.messages.jitter_ms);
         rows.push((description, list_reductions::without_jitter(&base)));
     }
+
     let (descriptions, candidates): (Vec<String>, Vec<_>) = rows.into_iter().unzip();
-    let verdicts = search.verdicts(candidates);
-    let row = |(description, (verdict_without, fails)): (String, (String, bool))| FaultNecessity {
-        description,
-        verdict_without,
-        needed: !fails,
-    };
-    descriptions.into_iter().zip(verdicts).map(row).collect()
+    let trials = descriptions.into_iter().zip(search.run_all(candidates));
+    trials
+        .map(|(description, trial)| FaultNecessity {
+            description,
+            verdict_without: trial.verdict.clone(),
+            needed: trial.failure(check).is_none(),
+        })
+        .collect()
 }

@@ -204,7 +204,7 @@ pub fn recheck_minimized(
 
 fn build_result(mut search: ShrinkSearch<'_>, before: ScenarioSize, check: &str, finished: bool) -> ShrinkResult {
     let necessity =
-        if can_test_each_fault(&search) { fault_necessity::necessity_table(&mut search) } else { Vec::new() };
+        if can_test_each_fault(&search) { fault_necessity::necessity_table(&mut search, check) } else { Vec::new() };
     let scenario = search.best().clone();
     ShrinkResult {
         before,

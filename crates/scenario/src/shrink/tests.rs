@@ -457,3 +457,21 @@ fn time_reductions_truncate_remove_halve_and_round() {
     assert_eq!(times(&time_reductions::round_faults(&unaligned, 10))[..2], [(1010, Some(500)), (2000, Some(7))]);
     assert_eq!(scheduled_ms(&time_reductions::round_operations(&unaligned, 10))[0], 1010);
 }
+
+#[test]
+fn fault_that_only_hides_a_more_specific_failure_is_kept_but_not_called_needed() {
+    struct FailsTwiceWithoutFaults;
+
+    impl ShrinkOracle for FailsTwiceWithoutFaults {
+        fn run(&self, candidate: &Scenario) -> TrialResult {
+            let mut trial = FakeOracle(|_: &Scenario| true).run(candidate);
+            if explicit_run(candidate).schedule.is_empty() {
+                trial.failed.insert(0, FailedCheck::new("more specific", ""));
+            }
+            trial
+        }
+    }
+
+    let shrunk = shrink(&recorded(3), "broken", &FailsTwiceWithoutFaults, &LIMITS).unwrap();
+    assert!(matches!(shrunk.necessity[..], [FaultNecessity { needed: false, .. }]), "{:?}", shrunk.necessity);
+}
