@@ -4,6 +4,7 @@ use crate::clients::ClientLoadConfig;
 use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::Fault;
 use crate::history::Operation;
+use crate::scenario::size_limits::MAX_FAULTS;
 use crate::scenario::{MaterializedRun, Scenario, ScenarioError, materialize};
 use crate::sim::SimulationSpec;
 use crate::systems::{Deployment, SiteNodes};
@@ -88,6 +89,7 @@ fn plan_materialized(scenario: &Scenario, seed: u64, materialized: MaterializedR
         start_ms: timing.failover_ms.unwrap_or(0),
         until_ms: timing.duration_ms,
         max_failures: u64::MAX,
+        max_faults: MAX_FAULTS,
         may_affect_disks,
         ..PatternSchedule::default()
     };
@@ -108,6 +110,7 @@ fn plan_materialized(scenario: &Scenario, seed: u64, materialized: MaterializedR
         attempt_timeout_ms: timing.attempt_timeout_ms,
         // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
         max_failures: load.script.len() as u64 / 4,
+        max_faults: MAX_FAULTS,
         min_acks: scenario.is_sampled.then_some(load.script.len() as u64 / 8),
         may_affect_disks,
     });

@@ -4,13 +4,14 @@ use crate::fixtures;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
+use schism_core::fault::kinds::Pause;
 use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism_core::fault::pattern::FaultPattern;
-use schism_core::fault::schedule::FaultKind;
+use schism_core::fault::schedule::{Fault, FaultKind};
 use schism_core::report::json_lines::outcome_to_json_line;
 use schism_core::report::recording_file::{RecordedTrace, decode_trace, encode_trace};
 use schism_core::run::{RunError, RunOptions, RunOutcome, SimulatorKind, run};
-use schism_core::scenario::size_limits::MAX_MESSAGE_FAULTS;
+use schism_core::scenario::size_limits::{MAX_FAULTS, MAX_MESSAGE_FAULTS};
 use schism_core::scenario::{Nemesis, Scenario, load};
 use schism_core::trace::{HostId, MessageKind};
 use schism_kv::{DUAL_PRIMARY, RAFT};
@@ -111,4 +112,22 @@ fn recording_loads_even_if_the_run_had_more_message_faults_than_a_file_can_list(
     run.message_faults = vec![MessageFault { key, action: MessageFaultKind::Lose, us: 0 }; MAX_MESSAGE_FAULTS + 1];
 
     Scenario::parse("recording", &run.to_recording().to_toml()).unwrap();
+}
+
+#[test]
+fn patterns_add_no_more_faults_than_a_recording_can_list() {
+    let mut scenario = load("small-cluster").unwrap();
+    scenario.swarm = None;
+    let pause = |at_ms| Fault { at_ms, for_ms: Some(1), when: None, kind: Pause { target: "n3".into() }.into() };
+    scenario.faults = (1000..).map(pause).take(MAX_FAULTS - 1).collect();
+
+    // This pattern starts two faults at once.
+    let nemesis = scenario.nemesis.as_mut().unwrap();
+    nemesis.patterns = vec![FaultPattern::ReorderedMessages];
+    nemesis.faults = 0;
+    nemesis.failover_ms = 0;
+
+    let run = run(&scenario, RAFT, 0, &RunOptions::default()).unwrap();
+    Scenario::parse("recording", &run.to_recording().to_toml()).unwrap();
+    assert_eq!(run.plan.faults().len(), MAX_FAULTS);
 }

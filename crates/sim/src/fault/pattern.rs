@@ -126,6 +126,8 @@ pub struct PatternSchedule {
     /// The number of unacknowledged operations beyond which the patterns stop, so that the run stays conclusive even if
     /// the service recovers slowly.
     pub max_failures: u64,
+    /// The length of the run's schedule at which the patterns stop, so that a recording can list every fault.
+    pub max_faults: usize,
     /// If set, the patterns also stop in the second half of their time unless this many operations, and more than have
     /// failed, have been acknowledged. Clients that are blocked fail few operations.
     pub min_acks: Option<u64>,

@@ -44,7 +44,7 @@ pub(super) struct PatternContext {
 #[must_use = "the fault ends when the guard is dropped"]
 pub(super) struct FaultGuard<'a> {
     context: &'a PatternContext,
-    /// `None` if the kind of fault is excluded.
+    /// `None` if the fault was skipped.
     fault: Option<u32>,
     at_ms: u64,
 }
@@ -65,20 +65,23 @@ impl PatternContext {
         PatternContext { schedule, topology, sim_state, now_ms, transitions, activity, seen_triggers }
     }
 
-    /// Starts a fault before the next step. An excluded power loss becomes a crash, and other excluded faults are skipped.
+    /// Starts a fault before the next step. An excluded power loss becomes a crash, and other excluded faults are skipped,
+    /// as are those for which the schedule has no room.
     pub(super) fn inject(&self, kind: impl Into<FaultKind>) -> FaultGuard<'_> {
         let is_excluded = |kind: &FaultKind| self.schedule.excluded_kinds.iter().any(|name| name == kind.name());
         let (at_ms, mut kind) = (self.now_ms.get(), kind.into());
         if let (true, FaultKind::PowerLoss(loss)) = (is_excluded(&kind), &kind) {
             kind = Crash { target: loss.target.clone() }.into();
         }
-        let fault = (!is_excluded(&kind)).then(|| {
-            let fault = Fault { at_ms, for_ms: None, when: None, kind };
-            let fault = self.sim_state.with_active_faults(|active| active.register(fault));
-            fault.expect("a pattern's faults are valid in a cluster that is large enough for it")
-        });
-        fault.into_iter().for_each(|fault| self.push_transition(fault, TransitionKind::Start, at_ms));
-        FaultGuard { context: self, fault, at_ms }
+        if is_excluded(&kind) || self.is_schedule_full() {
+            return FaultGuard { context: self, fault: None, at_ms };
+        }
+
+        let fault = Fault { at_ms, for_ms: None, when: None, kind };
+        let index = self.sim_state.with_active_faults(|active| active.register(fault));
+        let index = index.expect("a pattern's faults are valid in a cluster that is large enough for it");
+        self.push_transition(index, TransitionKind::Start, at_ms);
+        FaultGuard { context: self, fault: Some(index), at_ms }
     }
 
     /// Returns the triggers that have occurred on nodes in this run, except `RequestArriving`.
@@ -119,13 +122,18 @@ impl PatternContext {
         self.activity().has_roles
     }
 
-    /// Returns whether the patterns have used up their time or their allowance of failed operations.
+    /// Returns whether the patterns have used up their time, the room in the schedule, or their allowance of failed
+    /// operations.
     pub(super) fn is_over(&self) -> bool {
         let (PatternSchedule { start_ms, until_ms, max_failures, min_acks, .. }, now_ms) =
             (&self.schedule, self.now_ms.get());
         let Activity { failures, acks, .. } = self.activity();
         let is_behind = now_ms > start_ms.midpoint(*until_ms) && min_acks.is_some_and(|min| acks < min.max(failures));
-        now_ms >= *until_ms || failures > *max_failures || is_behind
+        now_ms >= *until_ms || failures > *max_failures || is_behind || self.is_schedule_full()
+    }
+
+    fn is_schedule_full(&self) -> bool {
+        self.sim_state.with_active_faults(|active| active.schedule().faults.len()) >= self.schedule.max_faults
     }
 
     fn activity(&self) -> Activity {
