@@ -35,8 +35,12 @@ struct Configuration<'a> {
     members: HostSet,
 }
 
-/// Checks the membership changes in a sorted trace.
+/// Checks the membership changes in a sorted trace. Examines none if the nodes report no roles.
 pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationReport {
+    if !trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. })) {
+        return ReconfigurationReport { settled_changes: 0, violation: None };
+    }
+
     let configurations = list_configurations(trace);
     let leaders = tenures(trace);
     let mut settled_changes = 0;
@@ -221,6 +225,13 @@ mod tests {
         let step_down = (31, 1, role(Role::Follower));
         assert!(problem_after(&[removal, step_down]).unwrap().contains("no leader"));
         assert_eq!(problem_after(&[removal, step_down, (39, 2, role(Role::Leader))]), None);
+    }
+
+    #[test]
+    fn cluster_that_reports_no_roles_is_not_examined() {
+        let trace = crate::test_trace(3, vec![(0, 1, voters(0, &[1, 2, 3])), (10, 1, voters(1, &[1, 2]))]);
+        let report = check(&trace, &ReconfigurationParams { settle_ns: 10, healthy_until_ns: 100 });
+        assert_eq!(report, ReconfigurationReport { settled_changes: 0, violation: None });
     }
 
     #[test]

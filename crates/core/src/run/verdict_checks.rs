@@ -170,13 +170,14 @@ impl CheckInput<'_> {
         let is_majority_checked = majorities.is_ok() && requirement.is_ok();
         let (liveness, served_clients, recovered_ms) =
             self.check_liveness(requirement.unwrap_or(None), &loss, &mut violations);
+        let settled_changes = self.check_reconfiguration(&mut violations);
         if self.clients.invalid_response.is_some() {
             // Clients discard an invalid response, so the system would seem to have given none.
             violations.retain(|violation| violation.check.is_safety());
         }
         let evidence = RecoveryEvidence {
             served_clients,
-            settled_changes: self.check_reconfiguration(&mut violations),
+            settled_changes,
             majorities: majorities.unwrap_or(0),
             has_idle_period: catch_up.required
                 && check::follower_catch_up::first_idle_period(history, trace, &catch_up).is_some(),
