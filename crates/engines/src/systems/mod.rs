@@ -18,8 +18,6 @@ pub mod injected_bugs;
 mod node_states;
 pub mod primary_backup;
 pub mod quorum;
-#[cfg(all(test, feature = "engines"))]
-mod tests;
 
 #[cfg(feature = "raft-rs")]
 use engines::raft_rs::RaftRsCluster;

@@ -1,6 +1,7 @@
 //! A program prints the same on the real kernel and on the simulated one.
 
 use crate::simulation::{Executable, Run, python, stdout};
+use rayon::prelude::*;
 use serde_json::Value;
 use snapbox::{Data, IntoData, assert_data_eq};
 use std::collections::BTreeMap;
@@ -42,7 +43,7 @@ fn probes_differ_from_linux_only_as_documented() {
         let (linux, result) = (recorded.get(name).unwrap_or(&"not measured"), result.trim());
         (*linux != result).then(|| format!("| `{name}` | `{linux}` | `{result}` |\n"))
     };
-    let differences: Vec<String> = probes.iter().filter_map(difference).collect();
+    let differences: Vec<String> = probes.par_iter().with_max_len(1).filter_map(difference).collect();
     let path = root.join("../../docs/reference/linux-differences.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let (agreeing, total) = (probes.len() - differences.len(), probes.len());

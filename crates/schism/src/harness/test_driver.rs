@@ -66,18 +66,27 @@ impl TestDriver {
         shrink_budget_ms(0, false).map_err(TestFailure::Harness)?;
         let first_seed = seeds.iter().start;
         self.runner.measure().map_err(TestFailure::Harness)?;
-        let rule = self.tally_rule(self.check_determinism(first_seed)?, is_single_seed);
+        let first = self.check_determinism(first_seed)?;
+        let rule = self.tally_rule(&first, is_single_seed);
+
+        let runner = self.runner.clone();
         let capture = CaptureOptions { echo: is_single_seed, ..CaptureOptions::default() };
-        self.decide(self.run_seeds(seeds, jobs, rule, capture), seeds, jobs)
+        let run_seed = move |seed| {
+            // The first seed has already run, but has not printed its output.
+            if seed == first_seed && !capture.echo {
+                return Ok(first.clone());
+            }
+            runner.run(RunInput::Seed(seed), capture)
+        };
+        self.decide(self.run_seeds(seeds, jobs, rule, run_seed), seeds, jobs)
     }
 
     /// Returns the rule for the verdict. Limitations that are declared for the test take precedence over those of the
     /// system, which `first` has. A seed that the user has requested alone is judged alone, and no failure is excused.
-    fn tally_rule(&self, first: RunResult, is_single_seed: bool) -> TallyRule {
-        let RunResult { tolerate: of_system, known_failures, .. } = first;
+    fn tally_rule(&self, first: &RunResult, is_single_seed: bool) -> TallyRule {
         let scenario = &self.runner.scenario;
         let of_test = scenario.expect.get(&self.settings().qualified_name());
-        let mut tolerate = of_test.and_then(|expectation| expectation.tolerate.clone()).or(of_system);
+        let mut tolerate = of_test.and_then(|expectation| expectation.tolerate.clone()).or(first.tolerate.clone());
         if let Some(percent) = self.settings().inconclusive_percent {
             tolerate.get_or_insert_with(SweepTolerance::default).inconclusive_percent = percent;
         }
@@ -85,17 +94,22 @@ impl TestDriver {
             return TallyRule { tolerate, ..TallyRule::default() };
         }
         let profile = self.runner.adapted_scenario().profile().cloned();
+        let known_failures = first.known_failures.clone();
         TallyRule { is_generated: scenario.is_generated(), expects_violation: false, tolerate, known_failures, profile }
     }
 
     /// Runs the seeds until one fails.
-    fn run_seeds(&self, seeds: SeedRange, jobs: usize, rule: TallyRule, capture: CaptureOptions) -> SeedResults {
+    fn run_seeds(
+        &self,
+        seeds: SeedRange,
+        jobs: usize,
+        rule: TallyRule,
+        run_seed: impl Fn(u64) -> Result<RunResult, String> + Send + Sync + 'static,
+    ) -> SeedResults {
         let (mut tally, mut coverage) = (SeedTally::new(rule), CoverageSummary::default());
-        let runner = self.runner.clone();
         let mut problems = BTreeMap::new();
-        let job = move |seed| runner.run(RunInput::Seed(seed), capture);
         let measurements = tally.pending.clone();
-        sweep(seeds.iter().chain(measurements.clone()), jobs, job, &|| SweepControl::Continue, |seed, result| {
+        sweep(seeds.iter().chain(measurements.clone()), jobs, run_seed, &|| SweepControl::Continue, |seed, result| {
             let is_replacement = tally.pending.contains(&seed) && !measurements.contains(&seed);
             let requested = if is_replacement { seed.wrapping_sub(REPLACEMENT_OFFSET) } else { seed };
             let (report, result) = match result {

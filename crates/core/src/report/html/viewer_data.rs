@@ -47,7 +47,8 @@ pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>)
 /// # Panics
 /// Panics if compression fails, which cannot happen for an in-memory buffer.
 pub fn compress_to_base64(text: &str) -> String {
-    let mut compressed = ZlibEncoder::new(Vec::new(), Compression::best());
+    // The best compression takes six times as long, and saves about a tenth.
+    let mut compressed = ZlibEncoder::new(Vec::new(), Compression::new(3));
     let compressed =
         compressed.write_all(text.as_bytes()).and_then(|()| compressed.finish()).expect("writing to a Vec cannot fail");
     STANDARD.encode(compressed)

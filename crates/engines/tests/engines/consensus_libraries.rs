@@ -1,11 +1,11 @@
 //! End-to-end tests of the store on each consensus library.
 
-use crate::systems;
 use schism_core::check::CheckName;
 use schism_core::run::System;
 use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
 use schism_core::scenario::{CoveragePoint, Scenario, load};
 use schism_core::trace::{EventKind, HostId, MessageKind, Role};
+use schism_engines::systems;
 use schism_kv::RAFT;
 use std::collections::BTreeMap;
 

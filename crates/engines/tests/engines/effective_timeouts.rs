@@ -1,0 +1,74 @@
+//! Tests that the engines interpret the timeouts of a scenario alike.
+
+use schism_core::run::{CompletedRun, RunOptions, System, Verdict, run};
+use schism_core::scenario::{Scenario, load};
+use schism_core::trace::{EventKind, HostId, MessageKind, Role};
+use schism_engines::systems::{OMNIPAXOS, RAFT_RS};
+use schism_kv::RAFT;
+
+/// A cluster that is idle until its leader crashes at 4 s. A follower's timeout is 1800 to 2400 ms.
+const SCENARIO: &str = r#"
+    version = 1
+    name = "crash"
+    title = "The leader crashes"
+    sim = "fast"
+    sites = [{ name = "here", nodes = 3, clients = 2 }]
+    timing = { duration_ms = 9000, heartbeat_ms = 100, election_min_ms = 600, election_max_ms = 1200 }
+    workload = { operations = 40, start_ms = 4000, keys = 2 }
+    required_leader = "n1"
+    faults = [{ fault = "crash", target = "n1", at_ms = 4000, for_ms = 5000 }]
+"#;
+
+fn run_crash(system: System, seed: u64) -> CompletedRun {
+    let run = run(&Scenario::parse("crash", SCENARIO).unwrap(), system, seed, &RunOptions::default()).unwrap();
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{system}, seed {seed}: {:?}", run.outcome.inconclusive);
+    run
+}
+
+#[test]
+fn engines_detect_a_crashed_leader_after_the_same_time() {
+    let mean_ms = |system| {
+        let detection_ms = |seed| {
+            let events = run_crash(system, seed).trace.events;
+            let mut at_followers = events.iter().filter(|event| event.host != HostId(1));
+            let election = at_followers.find(|event| {
+                event.t_ns > 4_000_000_000
+                    && matches!(event.kind, EventKind::Role { role: Role::Candidate | Role::Leader, .. })
+            });
+            election.expect("a follower should start an election").t_ns / 1_000_000 - 4000
+        };
+        (0..8).map(detection_ms).sum::<u64>() / 8
+    };
+    let expected_ms = mean_ms(RAFT);
+    for system in [RAFT_RS, OMNIPAXOS] {
+        let actual_ms = mean_ms(system);
+        assert!(actual_ms.abs_diff(expected_ms) <= expected_ms / 8, "{system}: {actual_ms}, not {expected_ms}");
+    }
+}
+
+#[test]
+fn raft_engines_send_heartbeats_at_the_same_rate() {
+    for system in [RAFT, RAFT_RS] {
+        let events = run_crash(system, 0).trace.events;
+        let idle = events.iter().filter(|event| (1_000_000_000..4_000_000_000).contains(&event.t_ns));
+        let heartbeats = idle.filter(|event| match event.kind {
+            EventKind::Send { to: HostId(2), class, .. } => {
+                [MessageKind::Heartbeat, MessageKind::AppendEntries].contains(&class)
+            }
+            _ => false,
+        });
+        let count = heartbeats.count();
+        assert!((29..=31).contains(&count), "{system} sent {count} heartbeats in 3 s");
+    }
+}
+
+#[test]
+fn engines_replace_a_leader_that_reaches_only_one_follower() {
+    let mut scenario = load("partial-partition").unwrap().prefer_fast();
+    scenario.workload.operations = 200;
+    for system in [RAFT, RAFT_RS, OMNIPAXOS] {
+        let outcome = run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome;
+        assert_eq!(outcome.verdict, Verdict::Pass, "{system}: {:?} {:?}", outcome.violations, outcome.inconclusive);
+        assert!(outcome.outages[0].during_ms > 1200, "{system} should have had to fail over");
+    }
+}
