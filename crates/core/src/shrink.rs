@@ -6,7 +6,6 @@ use crate::history::Operation;
 use crate::kv::Op;
 use crate::run::{CompletedRun, RunError, RunOptions, System, Verdict, run};
 use crate::scenario::{Scenario, ScriptedOp};
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The simulated time that costs about as much as starting unmodified programs does, in milliseconds.
@@ -85,8 +84,7 @@ impl From<CompletedRun> for TrialResult {
 
 /// Returns scripted operations that repeat the probes of `run`.
 fn list_probes(run: &CompletedRun) -> Vec<ScriptedOp> {
-    let first_nodes: BTreeMap<_, _> =
-        run.attempts.iter().rev().map(|attempt| (attempt.operation, attempt.node)).collect();
+    let first_nodes = run.first_attempted_nodes();
     let to_scripted = |probe: &Operation| ScriptedOp {
         id: probe.id,
         client: probe.client,

@@ -56,15 +56,15 @@ function historyTable(run, certificate, onSelect) {
 }
 
 /** Returns a table of the steps that led to a violation. A click on a time moves the view there. */
-function stepsTable(run, { steps, omitted_faults }, view) {
+function stepsTable(run, { steps, omitted }, view) {
   const rows = steps.map(({ t_ns, actor, text, is_evidence }) => {
     const time = buildElement("button", { type: "button", class: "link", onclick: () => view.go(t_ns / 1e6) }, formatSeconds(t_ns / 1e6));
     const cells = [time, run.substituteNames(actor), run.substituteNames(text)].map((cell) => buildElement("td", {}, cell));
     return buildElement("tr", { class: is_evidence ? "evidence" : null }, cells);
   });
 
-  const omitted = omitted_faults ? `, after ${formatCount(omitted_faults, "earlier fault")}` : "";
-  return buildElement("table", { class: "steps" }, buildElement("caption", {}, `What led to it${omitted}`), buildElement("tbody", {}, rows));
+  const caption = omitted ? `What led to it, after ${omitted}` : "What led to it";
+  return buildElement("table", { class: "steps" }, buildElement("caption", {}, caption), buildElement("tbody", {}, rows));
 }
 
 /** Returns a table with the log of each node in a column. */

@@ -3,20 +3,19 @@
 use super::report_trait::TextBuilder;
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::explanation::{Explanation, Step};
-use schism_viewer::terminal_style::{Highlight, format_seconds, pluralize};
+use schism_viewer::terminal_style::{Highlight, format_seconds};
 use schism_viewer::text_table::{Column, format_rows};
 
 /// Appends the violation, its rule, the steps that led to it, and the logs.
 pub(super) fn write_explanation(explanation: &Explanation, text: &mut TextBuilder) {
-    let Explanation { violation, rule, steps, omitted_faults, logs } = explanation;
+    let Explanation { violation, rule, steps, omitted, logs } = explanation;
     text.certificate("  ", &format!("{}: {}", violation.check.name(), violation.certificate.explanation));
     text.prefixed_paragraph(None, "  rule: ", rule, 4);
 
     if !steps.is_empty() {
         text.line("");
-        if *omitted_faults > 0 {
-            let faults = pluralize(*omitted_faults as u64, "earlier fault");
-            text.line(format!("  after {faults}, which --log lists:"));
+        if let Some(omitted) = omitted {
+            text.list_item(None, format!("after {omitted}, which --log lists:"));
         }
         write_steps(steps, text);
     }

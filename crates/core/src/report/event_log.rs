@@ -111,13 +111,11 @@ fn add_attempts(run: &CompletedRun, log: &mut Vec<LogEntry>) {
         add(attempt.start_ns, format!("#{id} {request} -> {node}"));
         let Some(((reply, end_ns), text)) = attempt.reply.zip(attempt.describe_reply()) else { continue };
         let text = match (reply, errors.get(&(*client, end_ns))) {
-            // The history of another model holds placeholders instead of responses.
-            (ClientReply::Ok { .. }, _) if run.requests.contains_key(&id) => {
-                run.responses.get(&id).map_or("ok", String::as_str).to_owned()
-            }
-            (ClientReply::Ok { acknowledged_by, .. }, _) if acknowledged_by != node => {
-                format!("{text}, from {acknowledged_by}")
-            }
+            (ClientReply::Ok { acknowledged_by, .. }, _) => match run.describe_model_response(operation) {
+                Some(response) => response.to_owned(),
+                None if acknowledged_by != node => format!("{text}, from {acknowledged_by}"),
+                None => text,
+            },
             // The errors of the warm-up all have time 0, so they cannot be attributed to their attempts.
             (_, Some(error)) if !is_warm_up => format!("{text}: {error}"),
             _ => text,

@@ -13,8 +13,8 @@ use crate::host::program_output::ProgramOutput;
 use crate::scenario::size_limits::MAX_MESSAGE_FAULTS;
 use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario, ScriptedOp};
 use crate::sim::SimulatorKind;
-use crate::trace::Trace;
 use crate::trace::digest::Digest;
+use crate::trace::{HostId, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,11 +64,26 @@ impl CompletedRun {
         self.requests.get(&operation.id).cloned().unwrap_or_else(|| operation.op.to_string())
     }
 
+    /// Describes the response to an acknowledged `operation` of a model other than the key-value store, for which the
+    /// history holds only a placeholder. Returns `None` for a key-value store.
+    pub(crate) fn describe_model_response(&self, operation: &Operation) -> Option<&str> {
+        let response = self.responses.get(&operation.id).map_or("ok", String::as_str);
+        self.requests.contains_key(&operation.id).then_some(response)
+    }
+
+    /// Returns the node to which each operation was first sent, by operation ID.
+    pub(crate) fn first_attempted_nodes(&self) -> BTreeMap<u32, HostId> {
+        self.attempts.iter().rev().map(|attempt| (attempt.operation, attempt.node)).collect()
+    }
+
     /// Returns the script. For unmodified programs, each operation names the node that it first went to, which then
     /// does not change if the shrinker removes earlier ones.
     fn recorded_script(&self) -> Vec<ScriptedOp> {
-        let attempts = self.attempts.iter().rev().filter(|_| self.inputs.has_processes());
-        let first_nodes: BTreeMap<_, _> = attempts.map(|attempt| (attempt.operation, attempt.node)).collect();
+        if !self.inputs.has_processes() {
+            return self.plan.load.script.clone();
+        }
+
+        let first_nodes = self.first_attempted_nodes();
         let pin = |op: &ScriptedOp| ScriptedOp { node: first_nodes.get(&op.id).copied().or(op.node), ..*op };
         self.plan.load.script.iter().map(pin).collect()
     }

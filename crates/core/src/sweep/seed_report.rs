@@ -33,7 +33,7 @@ pub struct SeedReport {
     pub class: SeedClass,
     /// A summary of what is wrong. Empty for an expected result.
     pub reason: String,
-    /// The checks that failed, most severe first.
+    /// The checks that failed, most specific first.
     pub checks: Vec<String>,
     /// The [symptom](crate::check::Violation::symptom) of each violation.
     pub symptoms: BTreeSet<String>,

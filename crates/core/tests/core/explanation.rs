@@ -30,3 +30,14 @@ fn stale_read_is_explained_by_the_partition_the_election_and_the_logs() {
     assert!(rows.iter().any(|row| row[0].starts_with("log") && row[successor].starts_with("T2")), "{rows:#?}");
     assert!(rows.iter().all(|row| !row[1].starts_with("T2")), "{rows:#?}");
 }
+
+#[test]
+fn cited_operations_that_do_not_fit_are_counted() {
+    let mut run = fixtures::failing_run();
+    assert_eq!(Explanation::from_run(&run).unwrap().omitted, None);
+
+    run.outcome.violations[0].certificate.operations = run.history.operations[..11].iter().map(|op| op.id).collect();
+    let Explanation { steps, omitted, .. } = Explanation::from_run(&run).unwrap();
+    assert_eq!(steps.iter().filter(|step| step.is_evidence).count(), 8);
+    assert_eq!(omitted.unwrap(), "3 earlier cited operations");
+}

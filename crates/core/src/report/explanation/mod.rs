@@ -27,8 +27,8 @@ pub struct Explanation<'a> {
     pub rule: &'static str,
     /// The faults, elections and operations that matter most, in order of time.
     pub steps: Vec<Step>,
-    /// The number of earlier faults for which `steps` has no room.
-    pub omitted_faults: usize,
+    /// The faults and cited operations for which `steps` has no room, such as `3 earlier faults`.
+    pub omitted: Option<String>,
     /// The logs of the nodes concerned, just before the violation.
     pub logs: Option<LogTable>,
 }
@@ -38,14 +38,8 @@ impl<'a> Explanation<'a> {
     pub fn from_run(run: &'a CompletedRun) -> Option<Explanation<'a>> {
         let violation = run.outcome.violations.first()?;
         let context = ViolationContext::new(run, violation);
-        let (steps, omitted_faults) = steps::select(&context);
-        Some(Explanation {
-            violation,
-            rule: violation.check.rule(),
-            steps,
-            omitted_faults,
-            logs: LogTable::new(&context),
-        })
+        let (steps, omitted) = steps::select(&context);
+        Some(Explanation { violation, rule: violation.check.rule(), steps, omitted, logs: LogTable::new(&context) })
     }
 }
 

@@ -1,15 +1,16 @@
 //! Selects the few steps of a run that explain a violation.
 //!
-//! The evidence is always shown. The remaining lines are shared between several lists, such as the faults and the
+//! The evidence comes first. The remaining lines are shared between several lists, such as the faults and the
 //! elections, each of which contributes its latest steps. A minimized run usually fits completely.
 
 use super::ViolationContext;
 use crate::history::columnar::MAX_TIME_NS;
 use crate::history::{Operation, OperationStatus};
+use crate::kv::{Key, RequestId};
 use crate::run::fault_spans::fault_spans;
 use crate::trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};
-use schism_viewer::event_format::describe_event;
-use schism_viewer::terminal_style::format_seconds;
+use schism_viewer::event_format::describe_event_with;
+use schism_viewer::terminal_style::{format_seconds, pluralize};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -46,8 +47,8 @@ enum StepOrder {
     Operation(u64, u32),
 }
 
-/// Returns the steps in order of time, and the number of faults that they omit.
-pub(super) fn select(context: &ViolationContext) -> (Vec<Step>, usize) {
+/// Returns the steps in order of time, and a description of the faults and the evidence that they omit, if any.
+pub(super) fn select(context: &ViolationContext) -> (Vec<Step>, Option<String>) {
     let mut steps = context.evidence();
     let mut faults = context.faults();
     let mut elections = context.elections();
@@ -72,7 +73,19 @@ pub(super) fn select(context: &ViolationContext) -> (Vec<Step>, usize) {
     }
 
     steps.sort_by_key(|step| (step.t_ns, step.order));
-    (steps, faults.len())
+    let omitted_operations = context.cited.len().saturating_sub(MAX_CITED_OPERATIONS);
+    (steps, describe_omitted(faults.len(), omitted_operations))
+}
+
+fn describe_omitted(faults: usize, operations: usize) -> Option<String> {
+    let mut parts = Vec::new();
+    if faults > 0 {
+        parts.push(pluralize(faults as u64, "earlier fault"));
+    }
+    if operations > 0 {
+        parts.push(pluralize(operations as u64, "earlier cited operation"));
+    }
+    (!parts.is_empty()).then(|| parts.join(" and "))
 }
 
 fn move_latest(list: &mut Vec<Step>, selected: &mut Vec<Step>) {
@@ -255,33 +268,35 @@ impl ViolationContext<'_> {
 
     /// Describes `event`, with what the `earlier` events add to it.
     fn describe(&self, event: &Event, earlier: &[Event]) -> String {
-        let text = describe_event(&self.run.trace, event);
+        let trace = &self.run.trace;
+        let text = describe_event_with(trace, event, &|request_id, key| self.name_request(request_id, key));
+        let class_of = |message| find_sending(&trace.events, message).map_or("a message", |(_, class)| class.name());
+
+        // The IDs of messages are omitted, because no other step refers to them.
         match event.kind {
             EventKind::Role { role: Role::Leader, term, .. } => text + &describe_votes(earlier, event.host, term),
             EventKind::Vote { term, candidate, committed: true } => text + &describe_votes(earlier, candidate, term),
-            EventKind::Deliver { message, class, .. } => {
-                text.replace(&format!("{class} {message}"), class.name()) + &describe_sending(earlier, message)
+            EventKind::Deliver { message, class, from, .. } => {
+                format!("handles {class} from {}{}", trace.name(from), describe_sending(earlier, message))
             }
-            EventKind::Drop { message, .. } => text.replace(&format!(" {message}"), ""),
-            EventKind::Delay { message, .. } | EventKind::Duplicate { message, .. } => {
-                let class =
-                    find_sending(&self.run.trace.events, message).map_or("a message", |(_, class)| class.name());
-                text.replace(&message.to_string(), class)
+            EventKind::Drop { class, to, .. } => format!("loses {class} to {}", trace.name(to)),
+            EventKind::Delay { message, to, by_ns } => {
+                format!("delays {} to {} by {}", class_of(message), trace.name(to), format_seconds(by_ns))
             }
-            EventKind::LocalRead { request_id, key }
-            | EventKind::Acknowledge { request_id, key, .. }
-            | EventKind::Apply { request_id, key, .. } => {
-                let operation = self.operations.get(&request_id).map(|operation| self.name_operation(operation));
-                // Only the reads of the stale-read probe are missing from the history.
-                text.replace(&format!("{request_id} on {key}"), &operation.unwrap_or(format!("probe get {key}")))
-            }
-            EventKind::Append { command: Some(id), .. } | EventKind::ApplyEntry { command: Some(id), .. } => {
-                match self.operations.get(&id) {
-                    Some(operation) => text.replace(&id.to_string(), &self.name_operation(operation)),
-                    None => text,
-                }
+            EventKind::Duplicate { message, to, by_ns } => {
+                let delay = format_seconds(by_ns);
+                format!("duplicates {} to {}, the copy {delay} later", class_of(message), trace.name(to))
             }
             _ => text,
+        }
+    }
+
+    fn name_request(&self, request_id: RequestId, key: Option<Key>) -> String {
+        match (self.operations.get(&request_id), key) {
+            (Some(operation), _) => self.name_operation(operation),
+            // Only the reads of the stale-read probe are missing from the history.
+            (None, Some(key)) => format!("probe get {key}"),
+            (None, None) => request_id.to_string(),
         }
     }
 
@@ -307,11 +322,9 @@ impl ViolationContext<'_> {
         let node = operation.acknowledger().map(|by| by.node).or(last_attempt.map(|attempt| attempt.node));
 
         let result = match operation.status {
-            // The history of another model holds placeholders instead of responses.
-            OperationStatus::Ok { .. } if self.run.requests.contains_key(&operation.id) => {
-                self.run.responses.get(&operation.id).map_or("ok", String::as_str).to_owned()
+            OperationStatus::Ok { outcome, .. } => {
+                self.run.describe_model_response(operation).map_or_else(|| outcome.to_string(), str::to_owned)
             }
-            OperationStatus::Ok { outcome, .. } => outcome.to_string(),
             OperationStatus::Fail => "refused".to_owned(),
             OperationStatus::Info => return "outcome unknown".to_owned(),
         };
