@@ -3,7 +3,7 @@
 use super::engines::raft_rs::RaftRsCluster;
 use super::injected_bugs::Bug;
 use schism_core::run::System;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 const PORTED_BUGS: [Bug; 8] = [
     Bug::RaftAmnesia,
@@ -16,8 +16,13 @@ const PORTED_BUGS: [Bug; 8] = [
     Bug::ReadWithoutReadIndex,
 ];
 
-/// One system for each bug, such as `bug:raft-rs-amnesia`, sorted by name.
-pub(crate) static SYSTEMS: LazyLock<[System; PORTED_BUGS.len()]> = LazyLock::new(|| {
+/// Returns one system for each bug, such as `bug:raft-rs-amnesia`, sorted by name.
+pub(crate) fn systems() -> [System; PORTED_BUGS.len()] {
+    static SYSTEMS: OnceLock<[System; PORTED_BUGS.len()]> = OnceLock::new();
+    *SYSTEMS.get_or_init(build_systems)
+}
+
+fn build_systems() -> [System; PORTED_BUGS.len()] {
     let mut systems = PORTED_BUGS.map(|bug| {
         let name = format!("raft-rs-{}", bug.name().trim_start_matches("raft-"));
         super::system_with_bug(&name, bug.info().description, "raft", move |_, deployment| {
@@ -26,4 +31,4 @@ pub(crate) static SYSTEMS: LazyLock<[System; PORTED_BUGS.len()]> = LazyLock::new
     });
     systems.sort();
     systems
-});
+}

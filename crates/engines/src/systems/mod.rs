@@ -103,5 +103,5 @@ pub fn register_systems() {
     System::register([&schism_kv::SYSTEMS, DESIGNS, ENGINES].concat());
     System::register(injected_bugs::systems_with_bugs());
     #[cfg(feature = "raft-rs")]
-    System::register(injected_bug_ports::SYSTEMS.iter().copied());
+    System::register(injected_bug_ports::systems());
 }

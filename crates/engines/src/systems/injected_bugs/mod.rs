@@ -18,15 +18,18 @@ use schism_core::run::System;
 use schism_kv::RAFT;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
-/// The systems with an injected bug, by the name of the bug.
-static SYSTEMS: LazyLock<BTreeMap<&'static str, System>> =
-    LazyLock::new(|| Bug::ALL.iter().map(|bug| (bug.name(), bug.build_system())).collect());
+/// Returns the systems with an injected bug, by the name of the bug.
+fn systems_by_bug() -> &'static BTreeMap<&'static str, System> {
+    // A static `LazyLock` would refer to every system, so that the unit tests would compile them all again.
+    static SYSTEMS: OnceLock<BTreeMap<&str, System>> = OnceLock::new();
+    SYSTEMS.get_or_init(|| Bug::ALL.iter().map(|bug| (bug.name(), bug.build_system())).collect())
+}
 
 /// Returns every system with an injected bug, sorted by name.
 pub fn systems_with_bugs() -> impl Iterator<Item = System> {
-    SYSTEMS.values().copied()
+    systems_by_bug().values().copied()
 }
 
 /// The correct system into which a bug is injected.
@@ -245,7 +248,7 @@ impl Bug {
 
     /// Returns the system that has this bug.
     pub fn system(self) -> System {
-        SYSTEMS[self.name()]
+        systems_by_bug()[self.name()]
     }
 
     /// Creates the system that has this bug.
