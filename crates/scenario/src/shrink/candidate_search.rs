@@ -190,8 +190,10 @@ impl<'a> ShrinkSearch<'a> {
     /// Returns `true` if `candidate` is worth running.
     fn is_eligible(&self, candidate: &Scenario) -> bool {
         // Even a correct cluster may never serve if a node fails while it is founded, which would be another failure.
-        let disturbs_start_up = self.check == CheckName::Liveness.name()
-            && count_start_up_faults(candidate) > count_start_up_faults(&self.best);
+        let requires_service =
+            [CheckName::Liveness, CheckName::ConnectedMajority].map(CheckName::name).contains(&self.check);
+        let disturbs_start_up =
+            requires_service && count_start_up_faults(candidate) > count_start_up_faults(&self.best);
 
         !disturbs_start_up && *candidate != self.best && candidate.validate().is_ok()
     }

@@ -130,23 +130,25 @@ fn most_specific_check_stays_the_most_specific() {
 }
 
 #[test]
-fn fault_of_a_liveness_failure_is_not_moved_into_the_start_up() {
-    /// An oracle for which any fault prevents the recovery.
-    struct LivenessOracle;
+fn fault_that_prevents_service_is_not_moved_into_the_start_up() {
+    /// An oracle for which any fault fails the named check.
+    struct FailsWithAnyFault(&'static str);
 
-    impl ShrinkOracle for LivenessOracle {
+    impl ShrinkOracle for FailsWithAnyFault {
         fn run(&self, candidate: &Scenario) -> TrialResult {
             let mut trial =
                 FakeOracle(|scenario: &Scenario| !explicit_run(scenario).schedule.is_empty()).run(candidate);
             for failed in &mut trial.failed {
-                failed.check = "liveness".into();
+                failed.check = self.0.into();
             }
             trial
         }
     }
 
-    let shrunk = shrink(&recorded(3), "liveness", &LivenessOracle, &LIMITS).unwrap().scenario;
-    assert!(explicit_run(&shrunk).schedule[0].at_ms >= shrunk.timing.election_min_ms);
+    for check in ["liveness", "connected_majority"] {
+        let shrunk = shrink(&recorded(3), check, &FailsWithAnyFault(check), &LIMITS).unwrap().scenario;
+        assert!(explicit_run(&shrunk).schedule[0].at_ms >= shrunk.timing.election_min_ms, "{check}");
+    }
 }
 
 #[test]
