@@ -111,22 +111,28 @@ fn unnecessary_faults_are_removed_when_budget_runs_out() {
     assert!(shrunk.necessity.iter().all(|row| row.needed), "{:?}", shrunk.necessity);
 }
 
+/// An oracle for which `broken` always fails, but comes first only while there is a fault.
+struct TwoChecksOracle;
+
+impl ShrinkOracle for TwoChecksOracle {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
+        let mut trial = FakeOracle(|_: &Scenario| true).run(candidate);
+        if explicit_run(candidate).schedule.is_empty() {
+            trial.failed.insert(0, FailedCheck::new("other", ""));
+        }
+        trial
+    }
+}
+
 #[test]
 fn most_specific_check_stays_the_most_specific() {
-    /// An oracle for which `broken` always fails, but comes first only while there is a fault.
-    struct TwoChecksOracle;
-
-    impl ShrinkOracle for TwoChecksOracle {
-        fn run(&self, candidate: &Scenario) -> TrialResult {
-            let mut trial = FakeOracle(|_: &Scenario| true).run(candidate);
-            if explicit_run(candidate).schedule.is_empty() {
-                trial.failed.insert(0, FailedCheck::new("other", ""));
-            }
-            trial
-        }
-    }
-
     assert_eq!(shrink(&recorded(3), "broken", &TwoChecksOracle, &LIMITS).unwrap().after.faults, 1);
+}
+
+#[test]
+fn fault_that_only_hides_a_more_specific_failure_is_kept_but_not_called_needed() {
+    let shrunk = shrink(&recorded(3), "broken", &TwoChecksOracle, &LIMITS).unwrap();
+    assert!(matches!(shrunk.necessity[..], [FaultNecessity { needed: false, .. }]), "{:?}", shrunk.necessity);
 }
 
 #[test]
@@ -458,22 +464,4 @@ fn time_reductions_truncate_remove_halve_and_round() {
     assert_eq!(time_reductions::halve_fault(&unaligned, 1, false), None, "half the duration is less than one tick");
     assert_eq!(times(&time_reductions::round_faults(&unaligned, 10))[..2], [(1010, Some(500)), (2000, Some(7))]);
     assert_eq!(scheduled_ms(&time_reductions::round_operations(&unaligned, 10))[0], 1010);
-}
-
-#[test]
-fn fault_that_only_hides_a_more_specific_failure_is_kept_but_not_called_needed() {
-    struct FailsTwiceWithoutFaults;
-
-    impl ShrinkOracle for FailsTwiceWithoutFaults {
-        fn run(&self, candidate: &Scenario) -> TrialResult {
-            let mut trial = FakeOracle(|_: &Scenario| true).run(candidate);
-            if explicit_run(candidate).schedule.is_empty() {
-                trial.failed.insert(0, FailedCheck::new("more specific", ""));
-            }
-            trial
-        }
-    }
-
-    let shrunk = shrink(&recorded(3), "broken", &FailsTwiceWithoutFaults, &LIMITS).unwrap();
-    assert!(matches!(shrunk.necessity[..], [FaultNecessity { needed: false, .. }]), "{:?}", shrunk.necessity);
 }
