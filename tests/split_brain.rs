@@ -29,7 +29,7 @@ use proptest::sample::select;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{RngSeed, TestRunner};
 use schism_core::check::CheckName;
-use schism_core::fault::kinds::{Clock, Messages};
+use schism_core::fault::kinds::{Clock, FaultKindId, Messages};
 use schism_core::fault::pattern::FaultPattern;
 use schism_core::fault::schedule::MessageChaos;
 use schism_core::run::{CompletedRun, System};
@@ -194,20 +194,22 @@ impl Case {
 
 impl FaultMix {
     fn configure(self, nemesis: &mut Nemesis) {
+        use FaultKindId::{Crash, DiskErrors, FullDisk, Isolate, LeadershipTransfer, Membership, PowerLoss, SlowDisk};
+
         let kinds = match self {
             FaultMix::General => return,
             FaultMix::Membership => {
                 nemesis.faults += 12;
-                ["membership", "leadership_transfer", "membership", "isolate", "membership", "crash"]
+                [Membership, LeadershipTransfer, Membership, Isolate, Membership, Crash]
             }
             FaultMix::Disks => {
                 nemesis.faults += 4;
                 nemesis.torn_percent = 50;
-                ["disk_errors", "full_disk", "power_loss", "slow_disk", "power_loss", "crash"]
+                [DiskErrors, FullDisk, PowerLoss, SlowDisk, PowerLoss, Crash]
             }
         };
         // Each seed enables a random part of this list, so a kind that is listed twice is rarely left out.
-        nemesis.kinds = kinds.repeat(2).into_iter().map(String::from).collect();
+        nemesis.kinds = kinds.repeat(2);
     }
 }
 

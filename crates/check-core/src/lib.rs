@@ -19,10 +19,12 @@ pub mod raft;
 pub mod replica_convergence;
 mod rules;
 pub mod split_brain;
+mod verdict;
 
 pub use linearizability::SearchBudget;
 pub use linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
 pub use rules::sort_most_specific_first;
+pub use verdict::Verdict;
 
 use schism_trace::{Event, EventId, EventKind, HostId, MessageId, Trace};
 use serde::{Deserialize, Serialize};
@@ -200,6 +202,12 @@ impl CheckName {
     /// Returns the name used in files and JSON.
     pub fn name(self) -> &'static str {
         self.into()
+    }
+
+    /// Returns the names of `checks`, separated by commas.
+    pub fn join(checks: &[CheckName]) -> String {
+        let names: Vec<&str> = checks.iter().map(|check| check.name()).collect();
+        names.join(", ")
     }
 
     /// Returns `true` if this is a safety check, meaning that no later event can undo a violation.

@@ -8,7 +8,8 @@ use schism_core::report::atomic_file::add_path_to_error;
 use schism_core::report::json_lines;
 use schism_core::report::recording_file;
 use schism_core::run::System;
-use schism_core::run::{CompletedRun, RunOptions, RunOutcome, determinism_check, run};
+use schism_core::run::{CompletedRun, RunOptions, RunOutcome, run};
+use schism_core::runner::determinism;
 use schism_core::scenario::Scenario;
 use schism_core::trace::Trace;
 use schism_core::trace::digest::Digest;
@@ -114,7 +115,7 @@ impl DeterminismCheck<'_> {
     pub(crate) fn check(&self, first: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
         let rerun = |seed| run(self.scenario, self.system, seed, self.options);
         let mut same_process = true;
-        for (condition, run) in determinism_check::repeat_in_process(self.seed, rerun)? {
+        for (condition, run) in determinism::repeat_in_process(self.seed, rerun)? {
             same_process &= report_repetition(first, condition, run.outcome.digest, &run.trace, terminal);
         }
         let (digest, trace) = self.run_in_fresh_process(&[], None)?;

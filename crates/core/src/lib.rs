@@ -2,14 +2,23 @@
 //!
 //! A system implements [`systems::Cluster`]. This crate contains none: the Raft store and dual-primary are in `schism-kv`.
 //! To test a service, use the `schism` crate, which adds a smaller interface and `#[schism::test]`.
+//!
+//! The modules follow the stages of a run: [`scenario`], [`plan`], `execute`, [`verdict`] with [`metrics`], and
+//! [`report`]. [`run`] composes them. [`compare`], [`sweep`] and [`runner`] work with several runs.
 
 pub mod clients;
+pub mod compare;
+mod execute;
+pub mod metrics;
+pub mod plan;
 pub mod report;
 pub mod run;
+pub mod runner;
 pub mod scenario;
 pub mod shrink;
 pub mod sweep;
 pub mod systems;
+pub mod verdict;
 
 #[doc(no_inline)]
 pub use schism_check_core::{self as check, history};

@@ -7,9 +7,9 @@ use crate::cluster::node_program::{NodeProgram, NodeProtocol, NodeService};
 use crate::workloads::{self, WorkloadChecker};
 use schism::host::lock;
 use schism::run::System;
-use schism::run::system_registry::{self, SystemDescriptor, SystemInstance};
 use schism::scenario::Scenario;
 use schism::systems::Deployment;
+use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use schism_viewer::split_command;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -107,10 +107,10 @@ fn intern(program: NodeProgram) -> System {
     let system = System::new(Box::leak(Box::new(SystemDescriptor {
         name: &program.name,
         title: "Nodes that exchange JSON lines",
-        kind: system_registry::SystemKind::Program,
+        kind: SystemKind::Program,
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
-        program: Some(system_registry::ExternalProgram {
+        program: Some(ExternalProgram {
             inputs: source_files(&program.argv),
             check_starts: Box::leak(Box::new(check_startup)),
             expectations: BTreeMap::new(),

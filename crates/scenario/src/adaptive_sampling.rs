@@ -9,7 +9,7 @@ use super::seed_configuration::{AS_WRITTEN_INTERVAL, SeedConfiguration, Setting}
 use super::swarm_testing::sample_shape;
 use super::{ClientBehaviour, Scenario, SwarmConfig, SystemProfile};
 use schism_sim::fault::kinds::{
-    Clock, CorruptFile, Crash, FaultKind, Isolate, Latency, Membership, Pause, SlowDisk, Wipe,
+    Clock, CorruptFile, Crash, FaultKind, FaultKindId, Isolate, Latency, Membership, Pause, SlowDisk, Wipe,
 };
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::nemesis_ranges::NemesisRanges;
@@ -86,10 +86,10 @@ pub(super) fn timed_fault(at_ms: u64, for_ms: u64, kind: impl Into<FaultKind>) -
 }
 
 /// Returns the fault of one of [`SystemProfile::outage_kinds`]. `from_clients` applies to an isolation.
-pub(super) fn outage(kind: &str, target: Target, from_clients: bool) -> FaultKind {
+pub(super) fn outage(kind: FaultKindId, target: Target, from_clients: bool) -> FaultKind {
     match kind {
-        "isolate" => Isolate { target, from_clients }.into(),
-        "pause" => Pause { target }.into(),
+        FaultKindId::Isolate => Isolate { target, from_clients }.into(),
+        FaultKindId::Pause => Pause { target }.into(),
         _ => Crash { target }.into(),
     }
 }
@@ -214,23 +214,26 @@ impl AdaptiveSampler<'_> {
     fn sample_faults(&mut self) {
         let (topology, duration_ms) = (self.scenario.topology(), self.scenario.timing.duration_ms - self.outage_end_ms);
         let base = self.scenario.nemesis.take().unwrap_or_default();
-        let is_useful = |kind: &&str| match *kind {
+        let is_useful = |kind: &FaultKindId| match *kind {
             // The configuration sets the clocks. More faults would add up to more than the system assumes.
-            "clock" => false,
-            "slow_disk" | "disk_errors" | "full_disk" => self.profile.syncs,
-            "membership" => self.profile.records_log,
+            FaultKindId::Clock => false,
+            FaultKindId::SlowDisk | FaultKindId::DiskErrors | FaultKindId::FullDisk => self.profile.syncs,
+            FaultKindId::Membership => self.profile.records_log,
             // Only a system's own command shows that it supports this, and a pattern runs that.
-            "leadership_transfer" => false,
+            FaultKindId::LeadershipTransfer => false,
             _ => true,
         };
         let mut kinds = Nemesis::possible_kinds(&topology);
         kinds.retain(is_useful);
         // Most bugs involve a restart or the loss of a leader.
         kinds.extend(
-            ["crash", "power_loss", "isolate"].into_iter().filter(|kind| kinds.contains(kind)).collect::<Vec<_>>(),
+            [FaultKindId::Crash, FaultKindId::PowerLoss, FaultKindId::Isolate]
+                .into_iter()
+                .filter(|kind| kinds.contains(kind))
+                .collect::<Vec<_>>(),
         );
         let all_kinds = Nemesis {
-            kinds: kinds.into_iter().map(str::to_owned).collect(),
+            kinds,
             start_ms: self.outage_end_ms + base.start_ms.min(duration_ms / 8),
             until_ms: self.scenario.timing.duration_ms - self.failover_ms / 4,
             faults: 1,
@@ -302,8 +305,9 @@ impl AdaptiveSampler<'_> {
     /// Sometimes replaces a node in a way that the system declares: by removing and adding it, or by erasing its disk.
     fn sample_replacement(&mut self, until_ms: u64) {
         let (mut nodes, profile, failover_ms) = (self.node_targets(), self.profile, self.failover_ms);
-        let changes_members = profile.commands.iter().any(|name| name == ADD_MEMBER) && profile.tolerates("membership");
-        let loses_disk = profile.assumptions.tolerates_disk_loss && profile.tolerates("wipe");
+        let changes_members =
+            profile.commands.iter().any(|name| name == ADD_MEMBER) && profile.tolerates(FaultKindId::Membership);
+        let loses_disk = profile.assumptions.tolerates_disk_loss && profile.tolerates(FaultKindId::Wipe);
         if nodes.len() < 3 || !changes_members && !loses_disk || self.sampler.one_in(3) {
             return;
         }
@@ -360,7 +364,7 @@ impl AdaptiveSampler<'_> {
         }
         let (nodes, max_ms) = (self.node_targets(), self.scenario.timing.heartbeat_ms.div_ceil(4));
         self.scenario.messages.jitter_ms += max_ms / 8;
-        for (index, a) in nodes.iter().enumerate().filter(|_| self.profile.tolerates("latency")) {
+        for (index, a) in nodes.iter().enumerate().filter(|_| self.profile.tolerates(FaultKindId::Latency)) {
             for b in &nodes[index + 1..] {
                 let extra_ms = self.sampler.uniform_between(max_ms.div_ceil(2), max_ms);
                 if self.sampler.one_in(2) {
@@ -374,9 +378,9 @@ impl AdaptiveSampler<'_> {
     fn add_declared_patterns(&mut self, patterns: &mut Vec<FaultPattern>) {
         let (profile, count) = (self.profile, patterns.len());
         let has_commands = profile.commands.iter().any(|name| name != ADD_MEMBER && name != REMOVE_MEMBER)
-            && (profile.tolerates("command") || profile.tolerates("leadership_transfer"));
-        let has_processes =
-            profile.has_named_processes && (profile.tolerates("crash_process") || profile.tolerates("pause_process"));
+            && (profile.tolerates(FaultKindId::Command) || profile.tolerates(FaultKindId::LeadershipTransfer));
+        let has_processes = profile.has_named_processes
+            && (profile.tolerates(FaultKindId::CrashProcess) || profile.tolerates(FaultKindId::PauseProcess));
         for (applies, pattern) in
             [(has_commands, FaultPattern::FaultDuringCommand), (has_processes, FaultPattern::ProcessOutage)]
         {
@@ -441,7 +445,7 @@ mod tests {
             assert!(samples[1].faults[0].for_ms > Some(samples[1].majority_limit_ms(None)));
             assert!(clusters().any(|sample| sample.timing.attempt_timeout_ms > failover_ms));
             assert!(clusters().any(|sample| sample.workload.clients.cold_keys > 0));
-            let kinds: BTreeSet<&String> =
+            let kinds: BTreeSet<&FaultKindId> =
                 samples.iter().flat_map(|sample| &sample.nemesis.as_ref().unwrap().kinds).collect();
             assert_eq!(kinds.len(), 17, "{kinds:?}");
         }
@@ -456,12 +460,12 @@ mod tests {
             let samples = Vec::from_iter((0..40).map(|seed| service.sample_for_seed(seed)));
             (0..).zip(&samples).for_each(|(seed, sample)| sample.to_explicit("raft", seed).validate().unwrap());
             let has_fault =
-                |name| samples.iter().flat_map(|sample| &sample.faults).any(|fault| fault.kind.name() == name);
+                |name| samples.iter().flat_map(|sample| &sample.faults).any(|fault| fault.kind.id() == name);
             let has_pattern = |pattern| {
                 samples.iter().flat_map(|sample| &sample.nemesis).any(|nemesis| nemesis.patterns.contains(&pattern))
             };
             let [command, outage] = [FaultPattern::FaultDuringCommand, FaultPattern::ProcessOutage].map(has_pattern);
-            [has_fault("membership"), has_fault("wipe"), command, outage]
+            [has_fault(FaultKindId::Membership), has_fault(FaultKindId::Wipe), command, outage]
         };
         let with_command = |name: &str| SystemProfile { commands: vec![name.to_owned()], ..SystemProfile::default() };
         let assumptions = FaultAssumptions { tolerates_disk_loss: true, ..FaultAssumptions::default() };
@@ -476,7 +480,7 @@ mod tests {
 
     #[test]
     fn samples_respect_the_assumptions() {
-        let excluded_faults = vec!["power_loss".to_owned(), "slow_disk".to_owned()];
+        let excluded_faults = vec![FaultKindId::PowerLoss, FaultKindId::SlowDisk];
         let assumptions = FaultAssumptions {
             nodes: vec![5],
             excluded_faults,
@@ -489,9 +493,9 @@ mod tests {
             assert_eq!((sample.topology().node_count, &nemesis.excluded_kinds), (5, &assumptions.excluded_faults));
             let is_excessive = |clock: &Clock| clock.drift_ppm.abs() > 70 || clock.offset_ms != 0;
             assert!(!faults.iter().any(|fault| matches!(&fault.kind, FaultKind::Clock(clock) if is_excessive(clock))));
-            assert!(
-                faults.iter().all(|fault| !["power_loss", "slow_disk", "corrupt_file"].contains(&fault.kind.name()))
-            );
+            assert!(faults.iter().all(|fault| {
+                ![FaultKindId::PowerLoss, FaultKindId::SlowDisk, FaultKindId::CorruptFile].contains(&fault.kind.id())
+            }));
         }
     }
 }

@@ -15,6 +15,7 @@ mod compact_row_format;
 mod coverage_points;
 mod display_names;
 mod enumerated_scenario;
+mod fault_assumptions;
 mod materialize;
 mod measurement_runs;
 pub mod name_suggestions;
@@ -33,6 +34,7 @@ mod validation;
 
 pub use coverage_points::CoveragePoint;
 pub use display_names::DisplayNames;
+pub use fault_assumptions::FaultAssumptions;
 pub use materialize::{MaterializedRun, materialize};
 pub use measurement_runs::MeasurementRun;
 pub use nemesis_overrides::override_nemesis;
@@ -40,12 +42,12 @@ pub use parse::ScenarioError;
 pub use parse::{TomlDocument, normalize_line_endings};
 pub use schism_sim::fault::enumeration::ScheduleBound;
 pub use schism_sim::fault::nemesis::Nemesis;
-pub use schism_trace::FaultAssumptions;
 pub use seed_configuration::{Setting, SettingCoverage};
 pub use swarm_testing::SwarmConfig;
 pub use system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 pub use system_profile::SystemProfile;
 
+use schism_check_core::{CheckName, Verdict};
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
 use schism_sim::fault::topology::{SiteSpec, Topology};
@@ -483,11 +485,11 @@ pub struct ExplicitRun {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RecordedVerdict {
-    /// `pass`, `violation` or `inconclusive`.
-    pub verdict: String,
-    /// Names of the checks that failed.
+    /// The verdict.
+    pub verdict: Verdict,
+    /// The checks that failed.
     #[serde(default)]
-    pub checks: Vec<String>,
+    pub checks: Vec<CheckName>,
     /// The time at which the run ended because it had failed, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_early_ms: Option<u64>,
@@ -498,7 +500,7 @@ pub struct RecordedVerdict {
 impl RecordedVerdict {
     /// Returns `true` if the recorded run had a violation.
     pub fn is_violation(&self) -> bool {
-        self.verdict == "violation"
+        self.verdict == Verdict::Violation
     }
 }
 

@@ -1,6 +1,7 @@
 //! Generation of the fault schedule and client script before a run starts.
 
 use super::{ExplicitRun, MeasurementRun, RecordedVerdict, Scenario, ScriptedOp, adaptive_sampling, client_script};
+use schism_check_core::Verdict;
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::schedule::FaultSchedule;
 use schism_trace::digest;
@@ -86,7 +87,7 @@ impl Scenario {
     #[must_use]
     pub fn with_run(self, system: &str, seed: u64, run: MaterializedRun) -> Scenario {
         let verdict = RecordedVerdict {
-            verdict: "inconclusive".into(),
+            verdict: Verdict::Inconclusive,
             checks: Vec::new(),
             ended_early_ms: None,
             digest: digest::compute(""),

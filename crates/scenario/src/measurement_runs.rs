@@ -5,7 +5,7 @@
 
 use super::adaptive_sampling::{MIN_TIMEOUT_LATENCIES, outage, timed_fault};
 use super::{ClientBehaviour, Scenario, SiteConfig, SystemProfile};
-use schism_sim::fault::kinds::Crash;
+use schism_sim::fault::kinds::{Crash, FaultKindId};
 use schism_sim::fault::sampler::FaultParameterSampler;
 
 /// The seed of [`MeasurementRun::Latency`]. No sweep or replacement gets this far from 0.
@@ -98,7 +98,7 @@ impl MeasurementRun {
             let kind = outage(profile.outage_kinds()[0], FaultParameterSampler::leader_target(), false);
             scenario.faults.push(timed_fault(calm_ms, isolation_ms, kind));
         }
-        for node in (1..=nodes).filter(|_| has_faults && profile.tolerates("crash")) {
+        for node in (1..=nodes).filter(|_| has_faults && profile.tolerates(FaultKindId::Crash)) {
             let crash = Crash { target: format!("n{node}").as_str().into() };
             scenario.faults.push(timed_fault(calm_ms + isolation_ms, RESTART_MS, crash));
         }

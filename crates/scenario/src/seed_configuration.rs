@@ -6,6 +6,7 @@
 
 use super::{MeasurementRun, SystemProfile};
 use rand::seq::{IndexedRandom, SliceRandom};
+use schism_sim::fault::kinds::FaultKindId;
 use schism_trace::rng::{self, RngStream};
 use std::collections::BTreeSet;
 
@@ -89,9 +90,10 @@ impl SystemProfile {
             vec![EvenLatency, UnevenLatency],
             vec![HotKeys, ColdKeys],
         ];
-        let has_skew = self.tolerates("clock") && self.assumptions.max_drift_ppm + self.assumptions.max_offset_ms > 0;
+        let has_skew =
+            self.tolerates(FaultKindId::Clock) && self.assumptions.max_drift_ppm + self.assumptions.max_offset_ms > 0;
         dimensions.extend(has_skew.then(|| vec![EqualClocks, SkewedClocks, JumpingClocks]));
-        dimensions.extend((self.syncs && self.tolerates("slow_disk")).then(|| vec![FastDisks, SlowDisks]));
+        dimensions.extend((self.syncs && self.tolerates(FaultKindId::SlowDisk)).then(|| vec![FastDisks, SlowDisks]));
         dimensions
     }
 
@@ -231,7 +233,7 @@ impl SettingCoverage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_trace::FaultAssumptions;
+    use crate::FaultAssumptions;
 
     #[test]
     fn measurement_is_not_taken_for_a_seed_with_a_long_outage() {

@@ -10,10 +10,11 @@
 
 use super::{Scenario, SiteConfig, SystemProfile};
 use schism_sim::fault::definition::NemesisPolicy;
+use schism_sim::fault::kinds::FaultKindId;
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::nemesis_ranges::NemesisRanges;
 use schism_sim::fault::sampler::FaultParameterSampler;
-use schism_sim::fault::schedule::{FaultKind, MessageChaos};
+use schism_sim::fault::schedule::MessageChaos;
 use serde::{Deserialize, Serialize};
 
 /// The ranges from which each seed samples its scenario. Ranges are `[min, max]`, inclusive.
@@ -107,11 +108,7 @@ impl SwarmConfig {
         sampler.shuffle(&mut kinds);
         let mut enabled = kinds.len().min(sampler.uniform_between(1, kinds.len().max(1) as u64) as usize);
         // Some services have no disk or membership changes, so enable at least one kind that affects every service.
-        let is_universal = |kind: &&str| {
-            FaultKind::DESCRIPTORS
-                .iter()
-                .any(|known| known.name == *kind && known.nemesis_policy == NemesisPolicy::ByDefault)
-        };
+        let is_universal = |kind: &FaultKindId| kind.descriptor().nemesis_policy == NemesisPolicy::ByDefault;
         if !kinds[..enabled].iter().any(is_universal)
             && let Some(index) = kinds.iter().position(is_universal)
         {
@@ -161,7 +158,7 @@ impl SwarmConfig {
             faults: sampler.uniform_between(min, u64::from(nemesis.faults)) as u32,
             min_ms,
             max_ms,
-            kinds: kinds.into_iter().map(str::to_owned).collect(),
+            kinds,
             ranges,
             triggered_percent: if sampler.one_in(2) { self.triggered_percent } else { 0 },
             ..nemesis.clone()
@@ -283,9 +280,16 @@ mod tests {
             assert!(!faults.is_empty() && faults.iter().all(|fault| fault.for_ms.is_some()));
             validate_schedule(&faults, &sampled.topology(), sampled.timing.duration_ms).unwrap();
             let kinds = sampled.nemesis.as_ref().unwrap().kinds.iter();
-            let optional_kinds = ["slow_disk", "disk_errors", "full_disk", "power_loss", "clock", "membership"];
+            let optional_kinds = [
+                FaultKindId::SlowDisk,
+                FaultKindId::DiskErrors,
+                FaultKindId::FullDisk,
+                FaultKindId::PowerLoss,
+                FaultKindId::Clock,
+                FaultKindId::Membership,
+            ];
             assert!(
-                kinds.clone().any(|kind| !optional_kinds.contains(&&**kind)),
+                kinds.clone().any(|kind| !optional_kinds.contains(kind)),
                 "none of {kinds:?} affects every service"
             );
         }

@@ -1,7 +1,8 @@
 //! What has been measured of a system.
 
+use crate::FaultAssumptions;
 use schism_check_core::CheckName;
-use schism_trace::FaultAssumptions;
+use schism_sim::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -49,12 +50,15 @@ impl SystemProfile {
     }
 
     /// Returns the kinds of fault that take one node out of the cluster and that the system tolerates, best first.
-    pub(super) fn outage_kinds(&self) -> Vec<&'static str> {
-        ["isolate", "pause", "crash"].into_iter().filter(|kind| self.tolerates(kind)).collect()
+    pub(super) fn outage_kinds(&self) -> Vec<FaultKindId> {
+        [FaultKindId::Isolate, FaultKindId::Pause, FaultKindId::Crash]
+            .into_iter()
+            .filter(|kind| self.tolerates(*kind))
+            .collect()
     }
 
-    pub(super) fn tolerates(&self, kind: &str) -> bool {
-        !self.assumptions.excluded_faults.iter().any(|excluded| excluded == kind)
+    pub(super) fn tolerates(&self, kind: FaultKindId) -> bool {
+        !self.assumptions.excluded_faults.contains(&kind)
     }
 
     /// Returns the promised property that only a long outage of a node exercises, if there is one.

@@ -4,7 +4,7 @@ use super::name_suggestions::allowed_names_help;
 use super::system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 use super::{ExplicitRun, Scenario, ScriptedOp, SiteConfig, SwarmConfig, SystemExpectation, size_limits};
 use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::schedule::{Fault, FaultKind};
+use schism_sim::fault::schedule::Fault;
 use schism_sim::fault::schedule_validation::{
     ScheduleError, validate_message_chaos, validate_schedule as validate_faults,
 };
@@ -468,15 +468,12 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             return invalid(field_path(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
         }
     }
-    if let Some(kind) = nemesis.excluded_kinds.iter().find(|kind| !FaultKind::NAMES.contains(&kind.as_str())) {
-        let help = allowed_names_help(kind, FaultKind::NAMES.to_vec());
-        return invalid(field_path("excluded_kinds"), format!("unknown fault `{kind}`"), help);
-    }
     let possible = Nemesis::possible_kinds(topology);
     for (index, kind) in nemesis.kinds.iter().enumerate() {
-        if !possible.contains(&kind.as_str()) {
+        if !possible.contains(kind) {
             let problem = format!("cannot generate fault `{kind}` for this topology");
-            return invalid(path!["nemesis", "kinds", index], problem, allowed_names_help(kind, possible));
+            let help = allowed_names_help(kind.name(), possible.iter().map(|kind| kind.name()).collect());
+            return invalid(path!["nemesis", "kinds", index], problem, help);
         }
     }
     if topology.node_count == 1 && nemesis.faults > 0 {
@@ -548,14 +545,7 @@ fn validate_explicit(explicit: &ExplicitRun, scenario: &Scenario, topology: &Top
     for (index, fault) in explicit.message_faults.iter().flatten().enumerate() {
         validate_at_most(path!["explicit", "message_faults", index], "delay in microseconds", fault.us, DAY_MS * 1000)?;
     }
-    validate_script(&explicit.script, scenario, "explicit")?;
-    let verdicts = ["pass", "violation", "inconclusive"];
-    let verdict = explicit.verdict.verdict.as_str();
-    if !verdicts.contains(&verdict) {
-        let help = allowed_names_help(verdict, verdicts.to_vec());
-        return invalid(path!["explicit", "verdict", "verdict"], format!("unknown verdict `{verdict}`"), help);
-    }
-    Ok(())
+    validate_script(&explicit.script, scenario, "explicit")
 }
 
 /// Validates `workload.script` and `workload.clients`.

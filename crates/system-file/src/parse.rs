@@ -5,7 +5,6 @@ use crate::http_spec::{BodyCondition, HttpSpec, RequestParts, RequestTemplate, w
 use crate::operator::peer_parameters;
 use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, DataModel, SystemSpec};
 use schism::check::CheckName;
-use schism::fault::kinds::FaultKind;
 use schism::harness::{ClusterLayout, InitialLeader, ListDefinition, NodeSelection, PlaceholderDefinitions, Program};
 use schism::kv::{Key, Op};
 use schism::scenario::name_suggestions::allowed_names_help;
@@ -356,13 +355,9 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     fn validate_assumptions(&self, table: &Value<'_>) -> Checked {
-        let FaultAssumptions { nodes, excluded_faults, .. } = self.document.deserialize(table)?;
+        let FaultAssumptions { nodes, .. } = self.document.deserialize(table)?;
         if nodes.is_empty() || nodes.iter().any(|size| !(1..=15).contains(size)) {
             return self.error_at(table, "nodes", "`nodes` is out of range", "list sizes from 1 to 15, such as [3, 5]");
-        }
-        if let Some(kind) = excluded_faults.iter().find(|kind| !FaultKind::NAMES.contains(&kind.as_str())) {
-            let help = allowed_names_help(kind, FaultKind::NAMES.to_vec());
-            return self.error_at(table, "excluded_faults", format!("unknown fault `{kind}`"), &help);
         }
         self.check_range(table, "max_drift_ppm", 0, 900_000)?;
         self.check_range(table, "max_offset_ms", 0, MAX_DURATION_MS)

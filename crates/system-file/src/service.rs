@@ -13,7 +13,6 @@ use schism::harness::{
 };
 use schism::host::Host;
 use schism::kv::{Op, RequestId, Response};
-use schism::run::system_registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use schism::run::{RunTarget, System, SystemError};
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::{Scenario, is_system_file};
@@ -21,6 +20,7 @@ use schism::systems::{
     Deployment, FaultAssumptions, KnownFailure, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties,
 };
 use schism_core::host::operator_commands::ADD_MEMBER;
+use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use std::cell::OnceCell;
 use std::path::Path;
 use std::rc::Rc;

@@ -9,7 +9,6 @@ mod attempt_id;
 pub mod digest;
 mod event;
 mod event_labels;
-mod fault_assumptions;
 mod host_set;
 pub mod kv;
 pub mod postcard_encoding;
@@ -20,7 +19,6 @@ pub use event::{
     DropReason, Event, EventId, EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role, StorageItem,
 };
 pub use event_labels::EventLabels;
-pub use fault_assumptions::FaultAssumptions;
 pub use host_set::HostSet;
 
 use serde::{Deserialize, Serialize};

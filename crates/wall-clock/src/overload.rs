@@ -5,8 +5,8 @@
 
 use super::scheduling_delay::SchedulingDelay;
 use schism::check::{CheckName, Violation, format_seconds};
-use schism::run::compare::unmet_expectations;
 use schism::run::{CompletedRun, InconclusiveReason, UnmetRequirement};
+use schism_core::compare::unmet_expectations;
 use std::ops::Range;
 
 /// The machine was overloaded in a period if the scheduling delay was at least this percentage of it.

@@ -13,7 +13,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use qrcode::QrCode;
 use qrcode::render::svg;
-use schism::run::compare::compare_runs;
+use schism_core::compare::compare_runs;
 use schism_core::report::html::render_html_report;
 use schism_viewer::command_name;
 use schism_viewer::html_page::escape_html;

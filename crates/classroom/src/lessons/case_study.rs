@@ -15,9 +15,9 @@ use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
 use super::variant_comparison::run_variant;
 use schism::rng;
 use schism::run::RunError;
-use schism::run::request_spans::RequestTimeline;
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::trace::digest::Digest;
+use schism_core::metrics::request_spans::RequestTimeline;
 use serde::Deserialize;
 use std::sync::Arc;
 

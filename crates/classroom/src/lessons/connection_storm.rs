@@ -22,7 +22,7 @@ use crate::tcp::events::DropCounters;
 use crate::tcp::{RTO, State, TcpError, TcpHandle, TcpSettings, TcpStream};
 use schism::host::Host;
 use schism::run::RunError;
-use schism::run::request_spans::SpanKind;
+use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -15,7 +15,7 @@ use super::request_tracing;
 use super::simulation_helpers::{poisson_arrivals, sleep_until, workload_rng};
 use schism::host::Host;
 use schism::run::RunError;
-use schism::run::request_spans::SpanKind;
+use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
 

@@ -22,7 +22,7 @@ use super::simulation_helpers::{count_in, host_id, secs_to_ns, sleep_until};
 use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::run::RunError;
-use schism::run::request_spans::SpanKind;
+use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::collections::BTreeMap;

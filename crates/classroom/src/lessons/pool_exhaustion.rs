@@ -18,7 +18,7 @@ use deadpool::Runtime;
 use deadpool::managed::{self, Metrics, Object, Pool, RecycleError, RecycleResult};
 use schism::host::Host;
 use schism::run::RunError;
-use schism::run::request_spans::SpanKind;
+use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::rc::Rc;

@@ -8,12 +8,12 @@ use super::simulation_helpers::{secs_to_ns, timed_fault};
 use schism::fault::kinds::Partition;
 use schism::history::{Operation, OperationStatus};
 use schism::run::System;
-use schism::run::operation_spans;
-use schism::run::request_spans::RequestTimeline;
 use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome, run};
 use schism::scenario::{Scenario, ScriptedOp, SiteConfig, find_built_in};
 use schism::trace::{EventKind, HostId};
 use schism_core::fault::schedule::{Fault, Target};
+use schism_core::metrics::operation_spans;
+use schism_core::metrics::request_spans::RequestTimeline;
 use std::collections::BTreeSet;
 
 /// Returns the built-in scenario with the given name.

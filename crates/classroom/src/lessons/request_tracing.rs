@@ -8,8 +8,8 @@
 //! lesson adds spans for its own queues and processing.
 
 use schism::host::Host;
-use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism::trace::HostId;
+use schism_core::metrics::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_core::network::link_model::ConnectionId;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

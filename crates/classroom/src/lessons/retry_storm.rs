@@ -21,7 +21,7 @@ use hyper::StatusCode;
 use schism::host::Host;
 use schism::rng;
 use schism::run::RunError;
-use schism::run::request_spans::SpanKind;
+use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::pin::Pin;
 use std::rc::Rc;

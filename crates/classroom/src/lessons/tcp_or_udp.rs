@@ -17,8 +17,8 @@ use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStre
 use rand::RngExt;
 use schism::host::Host;
 use schism::run::RunError;
-use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_core::fault::schedule::Fault;
+use schism_core::metrics::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
 

@@ -28,7 +28,7 @@ use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::rng;
 use schism::run::RunError;
-use schism::run::request_spans::SpanKind;
+use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
 use std::sync::Arc;

@@ -84,7 +84,7 @@ impl ScenarioColumn {
         }
         if let Some(kind) = &self.only {
             let nemesis = scenario.nemesis.as_mut().ok_or(TableSpecError::NoNemesis(name))?;
-            nemesis.kinds = vec![kind.clone()];
+            nemesis.kinds = vec![*kind];
             scenario.messages = Default::default();
             scenario.coverage.clear();
             scenario.name = format!("{}-{}", scenario.name, kind.replace('_', "-"));

@@ -5,7 +5,6 @@
 
 use super::test_dir::{CommandOutput, TestDir};
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
-use schism::run::request_spans::{RequestTimeline, SpanKind};
 use schism_classroom::lessons::LessonVariant;
 use schism_classroom::lessons::choice_simulation::simulate_choice;
 use schism_classroom::lessons::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson};
@@ -14,6 +13,7 @@ use schism_classroom::lessons::predictions::{CheckedClaim, DecidingClaim, check_
 use schism_classroom::lessons::question::{AnswerChoice, Question, find_choice_letter};
 use schism_classroom::lessons::{self, LessonFile, VariantComparison, VariantRun, builtin_lessons, find_lesson};
 use schism_classroom::report::evidence_chart::EvidenceChart;
+use schism_core::metrics::request_spans::{RequestTimeline, SpanKind};
 use std::ffi::OsStr;
 use std::process::Command;
 

@@ -1,6 +1,7 @@
 //! The reports of a replay, which compare a recording with a new run.
 
 use super::report_trait::{Report, TextBuilder};
+use schism_core::check::CheckName;
 use schism_core::run::{OtherSchedules, RunOutcome, Verdict};
 use schism_core::scenario::{ExplicitRun, RecordedVerdict};
 use schism_viewer::terminal_style::{Highlight, pluralize};
@@ -38,7 +39,7 @@ impl ReplayStatus {
             _ if recorded.digest == replayed.digest => ReplayStatus::Identical,
             Verdict::Violation if is_reproduced => ReplayStatus::Diverged,
             Verdict::Violation => ReplayStatus::DifferentViolation,
-            verdict if recorded.verdict == verdict.name() => ReplayStatus::Diverged,
+            verdict if recorded.verdict == verdict => ReplayStatus::Diverged,
             Verdict::Pass => ReplayStatus::Passes,
             Verdict::Inconclusive => ReplayStatus::Inconclusive,
         }
@@ -47,7 +48,7 @@ impl ReplayStatus {
 
 /// Returns the names of a recording's failed checks or, if there are none, its verdict.
 pub(crate) fn summarize_verdict(recorded: &RecordedVerdict) -> String {
-    if recorded.checks.is_empty() { recorded.verdict.clone() } else { recorded.checks.join(", ") }
+    if recorded.checks.is_empty() { recorded.verdict.name().to_owned() } else { CheckName::join(&recorded.checks) }
 }
 
 /// The result for one file in a batch of replays.

@@ -119,7 +119,7 @@ impl Report for SweepSummary {
         metric("commands", format_list("(successes) ", tested));
         let untested = untested.iter().map(|(name, _)| escape_control_chars(name).into_owned());
         metric("not tested", format_list("(commands that never succeeded) ", untested));
-        let pairs = Vec::from_iter(self.fault_pairs_not_covered.iter().map(|pair| pair.join(" + ")));
+        let pairs = Vec::from_iter(self.fault_pairs_not_covered.iter().map(|[a, b]| format!("{a} + {b}")));
         metric("fault pairs", describe_uncovered(&pairs));
         metric("settings", describe_uncovered(&self.settings_not_covered));
         if self.resumed > 0 {

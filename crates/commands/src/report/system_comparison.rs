@@ -4,9 +4,9 @@ use super::comparison_rows::{MIN_DURATION_S, describe_two_writers, render_table}
 use super::report_trait::{Report, TextBuilder, simulator_suffix, split_certificate};
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;
+use schism_core::compare::resolved_role_targets;
 use schism_core::fault::schedule::Fault;
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
-use schism_core::run::compare::resolved_role_targets;
 use schism_core::run::{CompletedRun, OperationDifference, RunOutcome, SystemComparison};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_text};
 use serde::{Serialize, Serializer};
@@ -159,7 +159,7 @@ fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::test_fixtures::{self, SPLIT_BRAIN};
-    use schism_core::run::compare::{compare, compare_runs};
+    use schism_core::compare::{compare, compare_runs};
     use schism_core::run::{RunOptions, System};
     use schism_core::scenario::Scenario;
     use schism_engines::systems::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};

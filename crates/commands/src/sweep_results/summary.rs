@@ -2,6 +2,7 @@
 
 use super::log::{AbortReason, AbortedSeed, LogHeader};
 use schism_core::check::CheckName;
+use schism_core::fault::kinds::FaultKindId;
 use schism_core::run::{RunCounters, RunOutcome, SimulatorKind, Verdict};
 use schism_core::scenario::{CoveragePoint, ScheduleBound};
 use schism_core::shrink::FailedCheck;
@@ -85,7 +86,7 @@ pub(crate) struct SweepSummary {
     pub commands: BTreeMap<String, u64>,
     /// Pairs of fault kinds that both occurred in the sweep, but never in the same run. The sweep cannot have found a
     /// bug that requires both kinds.
-    pub fault_pairs_not_covered: Vec<[String; 2]>,
+    pub fault_pairs_not_covered: Vec<[FaultKindId; 2]>,
     /// The settings of an adaptive scenario, and the pairs of them, that no seed had.
     pub settings_not_covered: Vec<String>,
     /// The number of leader changes.
@@ -117,7 +118,7 @@ pub(crate) struct SweepSummary {
     resumed_ns: u128,
     /// The distinct sets of fault kinds that occurred in one seed.
     #[serde(skip)]
-    fault_kind_sets: BTreeSet<BTreeSet<String>>,
+    fault_kind_sets: BTreeSet<BTreeSet<FaultKindId>>,
 }
 
 /// The seeds that have one symptom.
@@ -256,11 +257,11 @@ impl SweepSummary {
 }
 
 /// Returns the pairs of fault kinds that never occur in the same set.
-fn uncovered_pairs(sets: &BTreeSet<BTreeSet<String>>) -> Vec<[String; 2]> {
-    let kinds: BTreeSet<&String> = sets.iter().flatten().collect();
-    let pairs = kinds.iter().flat_map(|a| kinds.range::<&String, _>(a..).skip(1).map(move |b| (*a, *b)));
+fn uncovered_pairs(sets: &BTreeSet<BTreeSet<FaultKindId>>) -> Vec<[FaultKindId; 2]> {
+    let kinds: BTreeSet<&FaultKindId> = sets.iter().flatten().collect();
+    let pairs = kinds.iter().flat_map(|a| kinds.range::<&FaultKindId, _>(a..).skip(1).map(move |b| (*a, *b)));
     let uncovered = pairs.filter(|(a, b)| !sets.iter().any(|set| set.contains(*a) && set.contains(*b)));
-    uncovered.map(|(a, b)| [a.clone(), b.clone()]).collect()
+    uncovered.map(|(a, b)| [*a, *b]).collect()
 }
 
 #[cfg(test)]
@@ -313,9 +314,16 @@ mod tests {
 
     #[test]
     fn summary_lists_uncovered_fault_pairs() {
-        let set = |kinds: &[&str]| kinds.iter().map(|kind| (*kind).to_owned()).collect::<BTreeSet<String>>();
-        let sets = BTreeSet::from([set(&["crash", "pause"]), set(&["clock", "crash"]), set(&[])]);
-        assert_eq!(uncovered_pairs(&sets), [["clock".to_owned(), "pause".to_owned()]]);
-        assert!(uncovered_pairs(&BTreeSet::from([set(&["clock", "crash", "pause"])])).is_empty());
+        let set = |kinds: &[FaultKindId]| kinds.iter().copied().collect::<BTreeSet<FaultKindId>>();
+        let sets = BTreeSet::from([
+            set(&[FaultKindId::Crash, FaultKindId::Pause]),
+            set(&[FaultKindId::Clock, FaultKindId::Crash]),
+            set(&[]),
+        ]);
+        assert_eq!(uncovered_pairs(&sets), [[FaultKindId::Clock, FaultKindId::Pause]]);
+        assert!(
+            uncovered_pairs(&BTreeSet::from([set(&[FaultKindId::Clock, FaultKindId::Crash, FaultKindId::Pause])]))
+                .is_empty()
+        );
     }
 }

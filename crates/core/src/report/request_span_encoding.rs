@@ -1,7 +1,7 @@
 //! A compact encoding of request spans for the HTML viewer, in microseconds. Spans are contiguous, so only their
 //! durations are stored.
 
-use crate::run::request_spans::{RequestTimeline, SpanKind};
+use crate::metrics::request_spans::{RequestTimeline, SpanKind};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -53,7 +53,7 @@ fn row_header(request: &RequestTimeline) -> [i64; 3] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::request_spans::RequestSpan;
+    use crate::metrics::request_spans::RequestSpan;
 
     #[test]
     fn rounded_spans_add_up_to_the_rounded_latency() {

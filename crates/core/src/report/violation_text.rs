@@ -1,7 +1,7 @@
 //! Descriptions of violations and differences between systems, shared by the text and HTML reports.
 
+use crate::compare::{CompletionStatus, ObservedResult};
 use crate::kv;
-use crate::run::compare::{CompletionStatus, ObservedResult};
 use crate::run::{OperationDifference, PropertyStatus, PropertyTable, RunOutcome};
 use schism_viewer::terminal_style::{format_seconds, pluralize};
 

@@ -1,13 +1,16 @@
 //! The interface of a system under test, [`Cluster`], and the parts that systems share. A system is written as a real
 //! application would be, using only the [`Host`] API.
 //!
+//! * [`registry`]: finds systems by name.
 //! * [`client_protocol`]: the protocol between clients and nodes.
 //! * [`wire_codec`]: the wire format of messages.
 //! * [`row_database`], [`typed_rows`]: a journaled row store on a node's disk.
 
 pub mod client_protocol;
 mod properties;
+pub mod registry;
 pub mod row_database;
+pub(crate) mod target_and_checker;
 pub mod typed_rows;
 pub mod wire_codec;
 
@@ -30,8 +33,7 @@ use client_protocol::{ClientReply, ClientRequest};
 pub use properties::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
-pub use schism_scenario::{BootstrapPolicy, KnownFailure};
-pub use schism_trace::FaultAssumptions;
+pub use schism_scenario::{BootstrapPolicy, FaultAssumptions, KnownFailure};
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
 ///

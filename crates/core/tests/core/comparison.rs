@@ -3,8 +3,8 @@
 use crate::fixtures::{SPLIT_BRAIN, passing_run, scenario};
 use schism_core::check::CheckName;
 use schism_core::check::{Certificate, Violation};
+use schism_core::compare::{CompletionStatus, compare_runs, unmet_expectations};
 use schism_core::history::OperationStatus;
-use schism_core::run::compare::{CompletionStatus, compare_runs, unmet_expectations};
 use schism_core::run::{CompletedRun, LivenessResult, RunOutcome, System, SystemComparison, Verdict};
 use schism_core::run::{OperationCounts, SiteAvailability};
 use schism_core::scenario::{ExpectedSafety, Scenario, SweepTolerance, SystemExpectation};

@@ -176,7 +176,7 @@ fn link_faults_can_connect_the_leader_and_a_follower() {
         let run_scenario = |scenario: &Scenario| run(scenario, RAFT, 1, &RunOptions::default()).unwrap();
         let run = run_scenario(&Scenario::parse("roles", &text).unwrap());
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{faults}: {:?}", run.outcome.inconclusive);
-        let targets = schism_core::run::compare::resolved_role_targets(&run);
+        let targets = schism_core::compare::resolved_role_targets(&run);
         let leader = &targets[0].host;
         assert_ne!(leader, "n1");
         assert!(targets.chunks(2).all(|pair| pair[0].host == *leader && pair[1].host == "n1"), "{targets:?}");

@@ -1,8 +1,8 @@
 //! Tests of the HTML report and its summary.
 
 use crate::fixtures::{self, SPLIT_BRAIN};
+use schism_core::compare::compare_runs;
 use schism_core::report::html::render_html_report;
-use schism_core::run::compare::compare_runs;
 use schism_core::run::{CompletedRun, RunOutcome};
 use schism_core::scenario::{ExpectedSafety, Scenario};
 use schism_viewer::html_page::csp_hash_source;

@@ -4,10 +4,10 @@ use crate::fixtures;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
-use schism_core::fault::kinds::Pause;
+use schism_core::fault::kinds::{FaultKindId, Pause};
 use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism_core::fault::pattern::FaultPattern;
-use schism_core::fault::schedule::{Fault, FaultKind};
+use schism_core::fault::schedule::Fault;
 use schism_core::report::json_lines::outcome_to_json_line;
 use schism_core::report::recording_file::{RecordedTrace, decode_trace, encode_trace};
 use schism_core::run::{RunError, RunOptions, RunOutcome, SimulatorKind, run};
@@ -45,7 +45,7 @@ prop_compose! {
         operations in select(&[0, 1, 1, 2, 2, 20, 20][..]),
         duration_ms in select(&[1, 2, 7, 400, 1203][..]),
         faults in select(&[0, 1, 6][..]),
-        kinds in subsequence(FaultKind::NAMES, 0..3),
+        kinds in subsequence(FaultKindId::ALL, 0..3),
         patterns in subsequence(FaultPattern::VARIANTS, 0..2),
         has_failover: bool,
         is_swarm: bool,
@@ -69,7 +69,7 @@ prop_compose! {
         let possible_kinds = Nemesis::possible_kinds(&scenario.topology());
         let nemesis = scenario.nemesis.as_mut().unwrap();
         nemesis.faults = faults;
-        nemesis.kinds = kinds.into_iter().filter(|kind| possible_kinds.contains(kind)).map(String::from).collect();
+        nemesis.kinds = kinds.into_iter().filter(|kind| possible_kinds.contains(kind)).collect();
         nemesis.patterns = patterns;
         nemesis.triggered_percent = 50;
         nemesis.failover_ms = if has_failover { duration_ms / 2 } else { 0 };

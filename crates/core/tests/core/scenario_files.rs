@@ -1,9 +1,10 @@
 //! Tests that the built-in scenarios are valid and that every scenario round-trips through TOML.
 
 use proptest::prelude::*;
+use schism_core::check::{CheckName, Verdict};
 use schism_core::fault::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
 use schism_core::fault::field_validation::TargetValidator;
-use schism_core::fault::kinds::{Messages, OneWay, Partition};
+use schism_core::fault::kinds::{FaultKindId, Messages, OneWay, Partition};
 use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism_core::fault::nemesis_ranges::NemesisRanges;
 use schism_core::fault::sampler::FaultParameterSampler;
@@ -201,10 +202,10 @@ fn test_topology() -> Topology {
 /// Generates a fault of any kind as the nemesis does, but with numeric fields of any valid magnitude.
 fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
     let numbers = prop::collection::vec((any::<i64>(), 0..64u32), 8);
-    (prop::sample::select(FaultKind::NAMES), any::<u64>(), numbers).prop_map(|(name, seed, numbers)| {
+    (prop::sample::select(FaultKindId::ALL), any::<u64>(), numbers).prop_map(|(kind, seed, numbers)| {
         let sites = test_topology();
         let mut kind =
-            FaultKind::sample(name, &mut FaultParameterSampler::new(&sites, &NemesisRanges::default(), seed));
+            FaultKind::sample(kind, &mut FaultParameterSampler::new(&sites, &NemesisRanges::default(), seed));
         for (field, (number, shift)) in kind.descriptor().fields.iter().zip(numbers) {
             let mut object = serde_json::to_value(&kind).unwrap();
             object[field.name] = (number >> shift).into();
@@ -278,9 +279,9 @@ prop_compose! {
         script in any_script(),
         message_faults in prop::option::of(prop::collection::vec(any_message_fault(), 0..20)),
         digest in any::<u128>(),
-        checks in prop::collection::vec("[a-z_]{1,12}", 0..3),
+        checks in prop::sample::subsequence(vec![CheckName::LostWrite, CheckName::Liveness], 0..3),
     ) -> ExplicitRun {
-        let verdict = RecordedVerdict { verdict: "violation".into(), checks, ended_early_ms: None, digest: Digest(digest) };
+        let verdict = RecordedVerdict { verdict: Verdict::Violation, checks, ended_early_ms: None, digest: Digest(digest) };
         let programs = (0..seed % 3).map(|index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest))).collect();
         let test_executable = (seed % 2 == 0).then_some(Digest(digest));
         let inputs = RecordedInputs { test_executable, programs, ..RecordedInputs::default() };
@@ -299,7 +300,7 @@ prop_compose! {
 }
 
 fn any_nemesis() -> impl Strategy<Value = Nemesis> {
-    (1u32..20, prop::sample::subsequence(FaultKind::NAMES[..13].to_vec(), 0..5)).prop_map(|(faults, kinds)| Nemesis {
+    (1u32..20, prop::sample::subsequence(FaultKindId::ALL[..13].to_vec(), 0..5)).prop_map(|(faults, kinds)| Nemesis {
         excluded_kinds: Vec::new(),
         faults,
         start_ms: 999,
@@ -313,7 +314,7 @@ fn any_nemesis() -> impl Strategy<Value = Nemesis> {
         torn_percent: u64::from(faults % 5),
         failover_ms: u64::from(faults % 2),
         patterns: Vec::new(),
-        kinds: kinds.into_iter().map(str::to_string).collect(),
+        kinds,
     })
 }
 

@@ -6,8 +6,8 @@
 
 use rayon::prelude::*;
 use schism_core::check::leader_tenures::tenures;
+use schism_core::compare::unmet_expectations;
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::compare::unmet_expectations;
 use schism_core::run::{CompletedRun, OperationCounts, RunOptions, RunOutcome, SimulatorKind, System, run};
 use schism_core::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
 use schism_core::trace::{DropReason, EventKind, HostId};

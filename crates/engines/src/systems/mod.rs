@@ -22,10 +22,10 @@ pub mod quorum;
 #[cfg(feature = "raft-rs")]
 use engines::raft_rs::RaftRsCluster;
 use primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
-use schism_core::run::system_registry::SystemInstance;
 use schism_core::run::{System, SystemDescriptor, SystemKind};
 use schism_core::scenario::{BUG_PREFIX, Scenario};
 use schism_core::systems::Deployment;
+use schism_core::systems::registry::SystemInstance;
 
 /// Defines a list of systems of one kind. Each entry gives the constant, the required feature, the name, the title, the
 /// cluster constructor, and the system whose expectations apply.

@@ -36,7 +36,7 @@ fn has_event(run: &CompletedRun, predicate: fn(&EventKind) -> bool) -> bool {
 
 #[track_caller]
 fn assert_raft_checks_apply(run: &CompletedRun) {
-    assert_eq!(run.outcome.failed_checks(), Vec::<String>::new());
+    assert_eq!(run.outcome.failed_checks(), []);
     assert_eq!(run.outcome.properties.has_held(CheckName::LogMatching), Some(true));
     assert!(has_event(run, |kind| matches!(kind, EventKind::Vote { committed: true, .. })));
     assert!(has_event(run, |kind| matches!(kind, EventKind::Role { role: Role::Leader, .. })));
@@ -82,7 +82,7 @@ fn reads_without_read_index_are_detected() {
     let buggy = "bug:raft-rs-read-without-read-index".parse().unwrap();
     let seed = (0..20).find(|seed| !checks(buggy, *seed).is_empty());
     let seed = seed.expect("a leader with a slow clock should serve a stale read within twenty seeds");
-    assert_eq!(checks(systems::RAFT_RS, seed), Vec::<String>::new());
+    assert_eq!(checks(systems::RAFT_RS, seed), []);
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn election_faults_start_an_election_or_are_reported_as_ineffective() {
 #[test]
 fn joining_raft_rs_node_receives_snapshot_that_includes_it() {
     let run = run_scenario("every-fault", systems::RAFT_RS, 111);
-    assert_eq!(run.outcome.failed_checks(), Vec::<String>::new());
+    assert_eq!(run.outcome.failed_checks(), []);
     assert!(run.outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", run.outcome.coverage);
 }
 
@@ -216,6 +216,6 @@ for_ms = 1500
 fn removed_node_does_not_redirect_to_removed_leader() {
     let scenario = Scenario::parse("removed.toml", REMOVED_MEMBERS_SCENARIO).unwrap();
     let outcome = run(&scenario, systems::RAFT_RS, 6, &RunOptions::default()).unwrap().outcome;
-    assert_eq!(outcome.failed_checks(), Vec::<String>::new());
+    assert_eq!(outcome.failed_checks(), []);
     assert!(outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", outcome.coverage);
 }

@@ -79,9 +79,9 @@ fn durability_bugs_are_detected_without_faults() {
         let system = bug.map_or(RAFT, |bug| bug.system());
         run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome.failed_checks()
     };
-    assert_eq!(checks(None), [""; 0]);
-    assert_eq!(checks(Some(Bug::VoteRewrittenInPlace)), ["monotonic"]);
-    assert_eq!(checks(Some(Bug::AcknowledgedBeforeSync)), ["log_durability"]);
+    assert_eq!(checks(None), []);
+    assert_eq!(checks(Some(Bug::VoteRewrittenInPlace)), [CheckName::Monotonic]);
+    assert_eq!(checks(Some(Bug::AcknowledgedBeforeSync)), [CheckName::LogDurability]);
 }
 
 /// Asserts that `bug` violates linearizability or liveness in this run, and that the base system passes.
@@ -91,9 +91,12 @@ fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
     let buggy = outcome(bug.system());
     assert_eq!(buggy.verdict, Verdict::Violation, "{bug} under {}", scenario.name);
     let failed = buggy.failed_checks();
-    assert!(["linearizability", "liveness"].iter().any(|check| failed.iter().any(|name| name == check)), "{failed:?}");
+    assert!(
+        [CheckName::Linearizability, CheckName::Liveness].iter().any(|check| failed.iter().any(|name| name == check)),
+        "{failed:?}"
+    );
     let correct = outcome(bug.info().base.system());
-    assert_eq!(correct.failed_checks(), [""; 0], "{} without {bug}", scenario.name);
+    assert_eq!(correct.failed_checks(), [], "{} without {bug}", scenario.name);
 }
 
 /// Uses hand-written fault schedules to check that some bugs affect clients. Random seeds initially failed to expose
@@ -137,7 +140,7 @@ fn power_loss_scenario_detects_storage_bugs() {
     ] {
         let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
         assert!(outcome(bug.system()).violates(check), "{bug}");
-        assert_eq!(outcome(RAFT).failed_checks(), [""; 0], "{bug}");
+        assert_eq!(outcome(RAFT).failed_checks(), [], "{bug}");
         assert!(PAGE.contains(&format!("sweep power-loss --system bug:{bug}")), "{bug}");
     }
 }
@@ -147,12 +150,12 @@ fn power_loss_scenario_detects_storage_bugs() {
 fn lease_and_state_checks_detect_bugs_invisible_to_clients() {
     let scenario = load("every-fault").unwrap().prefer_fast();
     for (bug, seed, check) in [
-        (Bug::GrantForgotten, 1, "lease_exclusivity"),
-        (Bug::RenewedFromAnswer, 0, "lease_exclusivity"),
-        (Bug::OwnGrantGivenAway, 9, "lease_exclusivity"),
-        (Bug::ReleasedByAnyone, 3, "lease_exclusivity"),
-        (Bug::LateDuplicateApplied, 0, "snapshot_agreement"),
-        (Bug::SnapshotBehindItsLabel, 3, "snapshot_agreement"),
+        (Bug::GrantForgotten, 1, CheckName::LeaseExclusivity),
+        (Bug::RenewedFromAnswer, 0, CheckName::LeaseExclusivity),
+        (Bug::OwnGrantGivenAway, 9, CheckName::LeaseExclusivity),
+        (Bug::ReleasedByAnyone, 3, CheckName::LeaseExclusivity),
+        (Bug::LateDuplicateApplied, 0, CheckName::SnapshotAgreement),
+        (Bug::SnapshotBehindItsLabel, 3, CheckName::SnapshotAgreement),
     ] {
         let outcome = run(&scenario, bug.system(), seed, &RunOptions::default()).unwrap().outcome;
         assert_eq!(outcome.failed_checks(), [check], "{bug}");

@@ -1,7 +1,7 @@
 //! Tests of the guarantees of each replication policy.
 
 use schism_core::check::CheckName;
-use schism_core::fault::kinds::{DiskErrors, Isolate, PowerLoss};
+use schism_core::fault::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
 use schism_core::fault::nemesis::Nemesis;
 use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism_core::rng::seed_range::SeedRange;
@@ -26,14 +26,14 @@ fn fault_free_scenario() -> Scenario {
 }
 
 /// Returns a twenty-second version of the named scenario whose nemesis omits the fault kinds in `without`.
-fn nemesis_scenario(name: &str, without: &[&str]) -> Scenario {
+fn nemesis_scenario(name: &str, without: &[FaultKindId]) -> Scenario {
     let mut scenario = load(name).unwrap();
     scenario.expect.clear();
     scenario.timing.duration_ms = 20_000;
     scenario.workload.operations = 1600;
     scenario.faults.retain(|fault| fault.end_ms().is_some_and(|end| end <= 20_000));
     let kinds = scenario.nemesis.take().unwrap().kinds;
-    let kinds = kinds.into_iter().filter(|kind| !without.contains(&kind.as_str())).collect();
+    let kinds = kinds.into_iter().filter(|kind| !without.contains(kind)).collect();
     let (start_ms, until_ms, min_ms, max_ms) = (3000, 17_000, 500, 4000);
     scenario.nemesis = Some(Nemesis { start_ms, until_ms, min_ms, max_ms, kinds, ..Nemesis::default() });
     scenario
@@ -104,7 +104,10 @@ fn lease_and_sync_are_safe_under_message_link_and_process_faults() {
 
 #[test]
 fn lease_and_sync_are_safe_under_power_loss_and_disk_faults() {
-    let chaos = nemesis_scenario("power-loss", &["clock", "isolate", "one_way", "pause"]);
+    let chaos = nemesis_scenario(
+        "power-loss",
+        &[FaultKindId::Clock, FaultKindId::Isolate, FaultKindId::OneWay, FaultKindId::Pause],
+    );
     let mut power_losses = 0;
     for seed in 0..20 {
         let lease = run(&chaos, ReplicationPolicy::Lease, seed);

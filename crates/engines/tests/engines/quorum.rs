@@ -1,7 +1,7 @@
 //! Tests of the guarantees and limits of overlapping quorums.
 
 use schism_core::check::CheckName;
-use schism_core::fault::kinds::Isolate;
+use schism_core::fault::kinds::{FaultKindId, Isolate};
 use schism_core::fault::nemesis::Nemesis;
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::fault::topology::TargetRole;
@@ -28,12 +28,12 @@ fn without_cas(name: &str) -> Scenario {
 }
 
 /// Returns a 20-second version of the scenario whose nemesis injects the given fault kinds.
-fn with_nemesis(name: &str, kinds: &[&str]) -> Scenario {
+fn with_nemesis(name: &str, kinds: &[FaultKindId]) -> Scenario {
     let mut scenario = without_cas(name);
     scenario.timing.duration_ms = 20_000;
     scenario.workload.operations = 1600;
     scenario.faults.clear();
-    let kinds = kinds.iter().map(|kind| (*kind).to_owned()).collect();
+    let kinds = kinds.to_vec();
     let (start_ms, until_ms, min_ms, max_ms) = (3000, 17_000, 500, 4000);
     scenario.nemesis = Some(Nemesis { start_ms, until_ms, min_ms, max_ms, kinds, ..Nemesis::default() });
     scenario
@@ -58,8 +58,25 @@ fn reads_and_writes_are_linearizable_without_faults() {
 
 #[test]
 fn reads_and_writes_are_linearizable_under_network_process_and_clock_faults() {
-    let links = ["partition", "one_way", "majorities_ring", "bridge", "flapping", "hold", "crash", "pause"];
-    let power = ["partition", "crash", "slow_disk", "disk_errors", "full_disk", "power_loss", "clock"];
+    let links = [
+        FaultKindId::Partition,
+        FaultKindId::OneWay,
+        FaultKindId::MajoritiesRing,
+        FaultKindId::Bridge,
+        FaultKindId::Flapping,
+        FaultKindId::Hold,
+        FaultKindId::Crash,
+        FaultKindId::Pause,
+    ];
+    let power = [
+        FaultKindId::Partition,
+        FaultKindId::Crash,
+        FaultKindId::SlowDisk,
+        FaultKindId::DiskErrors,
+        FaultKindId::FullDisk,
+        FaultKindId::PowerLoss,
+        FaultKindId::Clock,
+    ];
     for seed in SeedRange::from_env(5).unwrap().iter() {
         assert_no_violation(&with_nemesis("chaos", &links), seed);
         assert_no_violation(&with_nemesis("power-loss", &power), seed);
@@ -77,7 +94,7 @@ fn conflicting_cas_operations_can_both_succeed() {
 
 #[test]
 fn runs_are_deterministic() {
-    let scenario = with_nemesis("chaos", &["partition", "crash"]);
+    let scenario = with_nemesis("chaos", &[FaultKindId::Partition, FaultKindId::Crash]);
     let digest = || run(&scenario, QUORUM, 3, &RunOptions::default()).unwrap().outcome.digest;
     assert_eq!(digest(), digest());
 }
@@ -88,7 +105,7 @@ fn runs_are_deterministic() {
 fn run_is_conclusive_if_some_generated_faults_take_effect() {
     let run_scenario = |scenario: &Scenario| run(scenario, QUORUM, 3, &RunOptions::default()).unwrap();
     let mut scenario = load("registers").unwrap();
-    scenario.nemesis.as_mut().unwrap().kinds.push("membership".to_owned());
+    scenario.nemesis.as_mut().unwrap().kinds.push(FaultKindId::Membership);
     let run = run_scenario(&scenario);
     assert!(
         run.plan.faults().iter().any(|fault| fault.kind.targets_role(TargetRole::Leader)),
@@ -116,7 +133,7 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
         "an explicitly scheduled fault had no effect"
     );
 
-    scenario.nemesis.as_mut().unwrap().kinds = vec!["membership".to_owned()];
+    scenario.nemesis.as_mut().unwrap().kinds = vec![FaultKindId::Membership];
     assert_eq!(run_scenario(&scenario).outcome.verdict, Verdict::Inconclusive, "no fault could take effect");
 }
 
@@ -133,7 +150,7 @@ fn non_blocking_read_repair_is_detected_before_a_stale_read() {
         run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome.failed_checks()
     };
     let seed = (0..10)
-        .find(|seed| failed(false, *seed) == ["version_quorum"])
+        .find(|seed| failed(false, *seed) == [CheckName::VersionQuorum])
         .expect("one of ten seeds should expose the bug");
     assert!(failed(true, seed).is_empty());
 }

@@ -12,8 +12,8 @@ fn recordings_replay_with_recorded_verdict() {
         let explicit = scenario.explicit.as_ref().unwrap();
         let system = explicit.system.parse().unwrap();
         let outcome = run(&scenario, system, explicit.seed, &RunOptions::default()).unwrap().outcome;
-        let recorded = (explicit.verdict.verdict.as_str(), explicit.verdict.checks.clone());
-        assert_eq!((outcome.verdict.name(), outcome.failed_checks()), recorded, "{name}");
+        let recorded = (explicit.verdict.verdict, explicit.verdict.checks.clone());
+        assert_eq!((outcome.verdict, outcome.failed_checks()), recorded, "{name}");
     }
 }
 

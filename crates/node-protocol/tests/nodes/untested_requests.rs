@@ -2,8 +2,8 @@
 
 use super::{BROADCAST, GOSSIP, ONE_NODE, THREE_NODES, failed_checks, run_program, write_python_program};
 use schism::check::CheckName;
-use schism::run::compare::compare_runs;
 use schism::run::{CompletedRun, Verdict};
+use schism_core::compare::compare_runs;
 use schism_core::report::violation_text::describe_system_difference;
 use schism_node_protocol::NodeService;
 

@@ -3,6 +3,7 @@
 use super::candidate_search::with_explicit;
 use super::*;
 use crate::{ExplicitRun, RecordedVerdict, ScriptedOp, SiteConfig, SitePairLatency, materialize};
+use schism_check_core::{CheckName, Verdict};
 use schism_sim::fault::kinds::{Crash, MajoritiesRing, Messages, OneWay, Partition};
 use schism_sim::fault::message_chaos::{MessageChaos, MessageFault, MessageFaultKind, MessageKey};
 use schism_sim::fault::schedule::{Fault, FaultKind, Target};
@@ -51,8 +52,8 @@ fn recorded(seed: u64) -> Scenario {
         script: materialized.script,
         message_faults: Some((0..30).map(message_fault).collect()),
         verdict: RecordedVerdict {
-            verdict: "violation".into(),
-            checks: vec!["broken".into()],
+            verdict: Verdict::Violation,
+            checks: vec![CheckName::Service],
             ended_early_ms: None,
             digest: Digest(0),
         },

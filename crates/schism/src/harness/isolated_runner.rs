@@ -15,7 +15,6 @@ use super::{node_logs, repro_command};
 use crate::check::{CheckName, SearchBudget};
 use crate::host::lock;
 use crate::rng::seed_range::SEED_ENV_VAR;
-use crate::run::measurement::{self, Measurement};
 use crate::run::{
     CompletedRun, InconclusiveReason, PropertyTable, RunError, RunOptions, RunTarget, Verdict, run_target,
 };
@@ -27,6 +26,7 @@ use schism_core::disk::data_dir;
 use schism_core::disk::linux_namespaces::{NEEDS_PROCESS_ISOLATION, check_can_mount, mount_namespace_command};
 use schism_core::executor::{output_attribution, panic_capture};
 use schism_core::host::program_inputs::ProgramInputs;
+use schism_core::plan::measurement::{self, Measurement};
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::html::render_html_report;
 use schism_core::report::recording_file;

@@ -4,6 +4,7 @@
 //! `#[schism::test(...)]` instead.
 
 pub use crate::check::linearizability::sequential_model::{Model, OperationTimes};
+pub use crate::fault::kinds::FaultKindId;
 #[cfg(feature = "process")]
 pub use crate::harness::Program;
 pub use crate::harness::models::{

@@ -9,7 +9,6 @@ use crate::check::linearizability::sequential_model::Model;
 use crate::host::{Host, lock};
 use crate::kv::{self, Key};
 use crate::rng;
-use crate::run::compare::find_tolerance;
 use crate::run::{CompletedRun, ModelChecker, RunError, RunOptions, RunTarget, System, create_target};
 use crate::scenario::{Scenario, SweepTolerance};
 use crate::systems::client_protocol::ClientReply;
@@ -18,6 +17,7 @@ use crate::systems::{
     ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties,
 };
 use crate::trace::HostId;
+use schism_core::compare::find_tolerance;
 use schism_core::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
 use schism_core::executor::process_table::NodePanic;
 use std::any::Any;

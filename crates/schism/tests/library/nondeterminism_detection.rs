@@ -4,7 +4,7 @@
 use crate::harness::DropRecorder;
 use schism::host::Host;
 use schism::kv::{Command, Key, Value};
-use schism::run::{build_plan, determinism_check};
+use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
 use schism::systems::{
@@ -15,6 +15,7 @@ use schism::trace::digest::{Digest, DigestHasher};
 use schism::trace::{EventKind, HostId, MessageKind, Trace};
 use schism_core::clients::ClusterSimulation;
 use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::runner::determinism;
 use schism_core::sim::simulate;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use std::collections::{BTreeMap, HashSet};
@@ -182,8 +183,7 @@ fn is_detected(leak: NondeterminismSource) -> bool {
     let first = run(7).unwrap();
     // Process-wide state may return to the same value by chance, so allow several rounds.
     let rounds = if leak == NondeterminismSource::None { 1 } else { 10 };
-    (0..rounds)
-        .any(|_| determinism_check::repeat_in_process(7, run).unwrap().iter().any(|(_, replayed)| *replayed != first))
+    (0..rounds).any(|_| determinism::repeat_in_process(7, run).unwrap().iter().any(|(_, replayed)| *replayed != first))
 }
 
 #[test]

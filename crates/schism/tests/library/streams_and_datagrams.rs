@@ -235,7 +235,7 @@ fn duplication_on_streams_is_reported_as_ineffective() {
     let ineffective = |messages: &str| {
         let spec = build_plan(&scenario(messages), 3).spec;
         let (output, ()) = simulate(&spec, &Rc::new(two_nodes([listener, counter], &Log::default()))).unwrap();
-        let reasons = schism::run::inconclusive::inapplicable_faults::check(&spec, &output.trace, false);
+        let reasons = schism_core::verdict::inconclusive::inapplicable_faults::check(&spec, &output.trace, false);
         reasons.into_iter().map(|reason| reason.message).collect::<Vec<String>>()
     };
     let alone = ineffective("messages = { duplicate_ppm = 500000, reorder_ms = 5 }");

@@ -15,6 +15,10 @@ pub trait FaultDefinition: Sized + fmt::Display + 'static {
     /// The static metadata of the kind.
     const DESCRIPTOR: FaultDescriptor;
 
+    /// The way in which the effect depends on the duration. By default, only the faults of links need a timeout.
+    const TIMING: FaultTiming =
+        if Self::DESCRIPTOR.family.affects_links() { FaultTiming::AfterTimeout } else { FaultTiming::Immediate };
+
     /// The faults that the playground offers in the context menu of a link or node.
     const MENU_ACTIONS: &'static [MenuAction<Self>] = &[];
 
@@ -145,9 +149,20 @@ pub enum FaultFamily {
 
 impl FaultFamily {
     /// Returns whether faults of this family affect links rather than nodes.
-    pub fn affects_links(self) -> bool {
+    pub const fn affects_links(self) -> bool {
         matches!(self, FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages)
     }
+}
+
+/// The way in which the effect of a fault depends on its duration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultTiming {
+    /// The fault acts when it starts, and changes no lasting state.
+    Once,
+    /// The fault lasts, but has an effect however short it is.
+    Immediate,
+    /// Nodes detect the fault only by a timeout, so it tests nothing unless it outlasts one.
+    AfterTimeout,
 }
 
 /// The conditions under which the nemesis may choose a kind of fault.

@@ -8,13 +8,14 @@
 //! other fault is active, so leadership changes at least once.
 
 use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, NemesisPolicy, NodeImpact};
-use super::kinds::{Crash, Isolate, Latency, OneWay, Partition, PowerLoss};
+use super::kinds::{Crash, Isolate, Latency, PowerLoss};
 use super::nemesis_ranges::NemesisRanges;
 use super::pattern::FaultPattern;
 use super::sampler::FaultParameterSampler;
 use super::schedule::{Fault, FaultKind};
 use super::topology::Topology;
 use super::trigger::{Trigger, TriggerEvent, is_zero};
+use crate::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 
 /// A generator of fault schedules.
@@ -31,17 +32,16 @@ pub struct Nemesis {
     pub min_ms: u64,
     /// The maximum duration of a fault, in milliseconds.
     pub max_ms: u64,
-    /// The fault kinds to choose from, by their names in scenario files. A kind that is listed twice is chosen twice as
-    /// often.
+    /// The fault kinds to choose from. A kind that is listed twice is chosen twice as often.
     ///
     /// An empty list enables all link and process faults. Disk, power, clock and membership faults must be listed
     /// explicitly, because not every system supports them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub kinds: Vec<String>,
+    pub kinds: Vec<FaultKindId>,
     /// The fault kinds that neither the nemesis nor its patterns may inject. Patterns crash a node instead of taking its
     /// power if `power_loss` is listed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub excluded_kinds: Vec<String>,
+    pub excluded_kinds: Vec<FaultKindId>,
     /// The ranges of the fault parameters.
     #[serde(skip_serializing_if = "NemesisRanges::is_default")]
     pub ranges: NemesisRanges,
@@ -92,9 +92,8 @@ const MIN_FAULTS_FOR_REQUIRED_KINDS: usize = 8;
 
 /// The fault kinds that a sufficiently long schedule always contains, provided that they are enabled. The schedule
 /// starts with one of the first two kinds.
-const REQUIRED_KINDS: [&str; 4] = [ISOLATE, CRASH, OneWay::DESCRIPTOR.name, Partition::DESCRIPTOR.name];
-const ISOLATE: &str = Isolate::DESCRIPTOR.name;
-const CRASH: &str = Crash::DESCRIPTOR.name;
+const REQUIRED_KINDS: [FaultKindId; 4] =
+    [FaultKindId::Isolate, FaultKindId::Crash, FaultKindId::OneWay, FaultKindId::Partition];
 
 /// How much earlier than its partner a correlated fault may start, in milliseconds.
 const MAX_LEAD_MS: u64 = 500;
@@ -108,37 +107,38 @@ const MAX_PLACEMENT_ATTEMPTS: usize = 64;
 
 impl Nemesis {
     /// Returns the fault kinds that can be generated in `topology`, in declaration order.
-    pub fn possible_kinds(topology: &Topology) -> Vec<&'static str> {
-        Nemesis::possible_descriptors(topology).map(|descriptor| descriptor.name).collect()
-    }
-
-    fn possible_descriptors(topology: &Topology) -> impl Iterator<Item = &'static FaultDescriptor> + use<> {
+    pub fn possible_kinds(topology: &Topology) -> Vec<FaultKindId> {
         let nodes = topology.node_count;
-        let descriptors = FaultKind::DESCRIPTORS
-            .iter()
-            .filter(|descriptor| !matches!(descriptor.nemesis_policy, NemesisPolicy::Never(_)));
-        // Only patterns run on a single node, and they need not keep a majority up.
-        let is_local = |family: FaultFamily| !family.affects_links() && family != FaultFamily::Members;
-        descriptors.filter(move |descriptor| nodes >= descriptor.min_nodes || nodes == 1 && is_local(descriptor.family))
+        let is_possible = |kind: &FaultKindId| {
+            let FaultDescriptor { family, nemesis_policy, min_nodes, .. } = *kind.descriptor();
+
+            // Only patterns run on a single node, and they need not keep a majority up.
+            let is_local = !family.affects_links() && family != FaultFamily::Members;
+            let has_enough_nodes = nodes >= min_nodes || nodes == 1 && is_local;
+
+            has_enough_nodes && !matches!(nemesis_policy, NemesisPolicy::Never(_))
+        };
+        FaultKindId::ALL.iter().copied().filter(is_possible).collect()
     }
 
     /// Returns the fault kinds that this nemesis chooses from in `topology`, in declaration order.
-    pub fn enabled_kinds(&self, topology: &Topology) -> Vec<&'static str> {
-        let weight = |descriptor: &FaultDescriptor| match self.kinds.is_empty() {
-            true => usize::from(descriptor.nemesis_policy == NemesisPolicy::ByDefault),
-            false => self.kinds.iter().filter(|name| *name == descriptor.name).count(),
+    pub fn enabled_kinds(&self, topology: &Topology) -> Vec<FaultKindId> {
+        let weight = |kind: FaultKindId| match self.kinds.is_empty() {
+            true => usize::from(kind.descriptor().nemesis_policy == NemesisPolicy::ByDefault),
+            false => self.kinds.iter().filter(|listed| **listed == kind).count(),
         };
-        Nemesis::possible_descriptors(topology)
-            .filter(|descriptor| !self.excluded_kinds.iter().any(|name| name == descriptor.name))
-            .flat_map(|descriptor| std::iter::repeat_n(descriptor.name, weight(descriptor)))
+        Nemesis::possible_kinds(topology)
+            .into_iter()
+            .filter(|kind| !self.excluded_kinds.contains(kind))
+            .flat_map(|kind| std::iter::repeat_n(kind, weight(kind)))
             .collect()
     }
 
     /// Returns `true` if it depends on the course of a run whether a disk fault starts.
     pub fn may_react_with_disk_faults(&self, topology: &Topology) -> bool {
-        let enabled = self.enabled_kinds(topology);
-        let is_disk_fault = |kind: &FaultDescriptor| kind.family == FaultFamily::Disk && enabled.contains(&kind.name);
-        !self.patterns.is_empty() || self.triggered_percent > 0 && FaultKind::DESCRIPTORS.iter().any(is_disk_fault)
+        let kinds = self.enabled_kinds(topology);
+        let has_disk_faults = kinds.iter().any(|kind| kind.descriptor().family == FaultFamily::Disk);
+        !self.patterns.is_empty() || self.triggered_percent > 0 && has_disk_faults
     }
 
     /// Makes some power losses tear the write at the next seek, using a separate random stream.
@@ -270,17 +270,17 @@ impl Nemesis {
         let required = required.into_iter().map(|kind| (kind, true));
         for (kind, guaranteed) in required.chain(others.into_iter().map(|kind| (kind, false))) {
             let targets_leader = match kind {
-                ISOLATE => guaranteed,
+                FaultKindId::Isolate => guaranteed,
                 // A crash targets the leader only if it is the first fault. Later, there may be no leader to crash.
-                CRASH => guaranteed && faults.is_empty(),
+                FaultKindId::Crash => guaranteed && faults.is_empty(),
                 _ => false,
             };
             // The guaranteed faults last long enough to depose a leader.
             let shortest = if guaranteed { self.min_ms.midpoint(self.max_ms) } else { self.min_ms };
             let kind = match kind {
-                ISOLATE if targets_leader => Isolate::sample_for_leader(&mut sampler).into(),
-                CRASH if targets_leader => Crash { target: FaultParameterSampler::leader_target() }.into(),
-                CRASH if guaranteed => Crash { target: sampler.random_node() }.into(),
+                FaultKindId::Isolate if targets_leader => Isolate::sample_for_leader(&mut sampler).into(),
+                FaultKindId::Crash if targets_leader => Crash { target: FaultParameterSampler::leader_target() }.into(),
+                FaultKindId::Crash if guaranteed => Crash { target: sampler.random_node() }.into(),
                 kind => FaultKind::sample(kind, &mut sampler),
             };
             let mut fault = Fault { at_ms: 0, for_ms: None, kind, when: None };
@@ -335,18 +335,18 @@ impl Nemesis {
     /// list is built from repeated shuffles of `kinds`, so that all kinds occur about equally often.
     fn choose_kinds(
         &self,
-        kinds: &[&'static str],
+        kinds: &[FaultKindId],
         sampler: &mut FaultParameterSampler,
-    ) -> (Vec<&'static str>, Vec<&'static str>) {
+    ) -> (Vec<FaultKindId>, Vec<FaultKindId>) {
         let count = self.faults as usize;
-        let mut required: Vec<&'static str> = Vec::new();
+        let mut required: Vec<FaultKindId> = Vec::new();
         if count >= MIN_FAULTS_FOR_REQUIRED_KINDS {
             required.extend(REQUIRED_KINDS.into_iter().filter(|kind| kinds.contains(kind)));
             if required.starts_with(&REQUIRED_KINDS[..2]) && sampler.one_in(2) {
                 required.swap(0, 1);
             }
         }
-        let mut others: Vec<&'static str> = Vec::new();
+        let mut others: Vec<FaultKindId> = Vec::new();
         while others.len() + required.len() < count {
             let mut round = kinds.to_vec();
             sampler.shuffle(&mut round);
@@ -406,7 +406,7 @@ mod tests {
 
     #[test]
     fn majority_is_never_down() {
-        let kinds = vec!["crash".into(), "pause".into()];
+        let kinds = vec![FaultKindId::Crash, FaultKindId::Pause];
         let dense = Nemesis { faults: 30, kinds, ..chaos() };
         let mut max = 0;
         for seed in 0..100 {
@@ -424,11 +424,11 @@ mod tests {
 
     #[test]
     fn power_losses_wait_for_a_seek_if_a_majority_stays_up() {
-        let kinds = ["crash", "power_loss", "power_loss"].map(String::from).to_vec();
+        let kinds = [FaultKindId::Crash, FaultKindId::PowerLoss, FaultKindId::PowerLoss].to_vec();
         let nemesis = Nemesis { kinds, ..chaos() };
         assert_eq!(
             nemesis.enabled_kinds(&two_sites()),
-            ["crash", "power_loss", "power_loss"],
+            [FaultKindId::Crash, FaultKindId::PowerLoss, FaultKindId::PowerLoss],
             "a kind that is listed twice is chosen twice"
         );
         let (mut waiting, mut longer) = (0, 0);
@@ -450,7 +450,7 @@ mod tests {
 
     #[test]
     fn eight_faults_include_required_kinds_for_every_seed() {
-        let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut seen: BTreeMap<FaultKindId, usize> = BTreeMap::new();
         for seed in 0..1000 {
             let faults = Nemesis { faults: 8, ..chaos() }.generate(&two_sites(), seed);
             let count = |wanted: &dyn Fn(&FaultKind) -> bool| faults.iter().filter(|fault| wanted(&fault.kind)).count();
@@ -462,7 +462,7 @@ mod tests {
             // The first fault targets the leader and overlaps no other fault.
             assert!(faults[0].kind.role_targets().contains(&&leader) && faults[0].for_ms >= Some(3500));
             assert!(faults[0].at_ms <= 5000 && faults[1].at_ms >= faults[0].end_ms().unwrap());
-            faults.iter().for_each(|fault| *seen.entry(fault.kind.name()).or_default() += 1);
+            faults.iter().for_each(|fault| *seen.entry(fault.kind.id()).or_default() += 1);
         }
         assert_eq!(seen.len(), 11, "every kind occurs: {seen:?}");
         assert!(seen.values().all(|count| *count >= 300), "no kind is rare: {seen:?}");
@@ -470,8 +470,8 @@ mod tests {
 
     #[test]
     fn first_fault_is_crash_or_isolation_equally_often() {
-        let first_kind = |seed| chaos().generate(&two_sites(), seed)[0].kind.name();
-        let crashes = (0..1000).filter(|seed| first_kind(*seed) == "crash").count();
+        let first_kind = |seed| chaos().generate(&two_sites(), seed)[0].kind.id();
+        let crashes = (0..1000).filter(|seed| first_kind(*seed) == FaultKindId::Crash).count();
         assert!((400..600).contains(&crashes), "{crashes} of 1000");
     }
 
@@ -489,14 +489,22 @@ mod tests {
     fn schedule_depends_only_on_seed_and_respects_kinds() {
         assert_eq!(chaos().generate(&two_sites(), 5), chaos().generate(&two_sites(), 5));
         assert_ne!(chaos().generate(&two_sites(), 5), chaos().generate(&two_sites(), 6));
-        let only = Nemesis { kinds: vec!["hold".into(), "flapping".into()], ..chaos() };
+        let only = Nemesis { kinds: vec![FaultKindId::Hold, FaultKindId::Flapping], ..chaos() };
         let faults = only.generate(&two_sites(), 1);
-        assert!(faults.iter().all(|fault| ["hold", "flapping"].contains(&fault.kind.name())));
+        assert!(faults.iter().all(|fault| [FaultKindId::Hold, FaultKindId::Flapping].contains(&fault.kind.id())));
     }
 
     #[test]
     fn parameters_stay_within_ranges() {
-        let kinds = ["messages", "clock", "pause", "latency", "flapping", "slow_disk"].map(String::from).to_vec();
+        let kinds = [
+            FaultKindId::Messages,
+            FaultKindId::Clock,
+            FaultKindId::Pause,
+            FaultKindId::Latency,
+            FaultKindId::Flapping,
+            FaultKindId::SlowDisk,
+        ]
+        .to_vec();
         let ranges = NemesisRanges {
             drift_ppm: 100,
             offset_ms: 0,
@@ -533,7 +541,7 @@ mod tests {
 
     #[test]
     fn restart_range_shortens_half_of_crashes_and_nothing_else() {
-        let original = Nemesis { kinds: vec![CRASH.to_owned(), PowerLoss::DESCRIPTOR.name.to_owned()], ..chaos() };
+        let original = Nemesis { kinds: vec![FaultKindId::Crash, FaultKindId::PowerLoss], ..chaos() };
         let ranges = NemesisRanges { restart_ms: Some([20, 600]), ..NemesisRanges::default() };
         let nemesis = Nemesis { ranges, ..original.clone() };
         let (mut short, mut long) = (0, 0);

@@ -7,6 +7,7 @@
 
 use super::enumeration::Phase;
 use super::nemesis_ranges::NemesisRanges;
+use crate::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 
 /// A fault pattern.
@@ -104,11 +105,11 @@ pub struct PatternSchedule {
     /// The phases of an enumerated schedule, which run once, in place of patterns. They divide the time equally.
     pub phases: Vec<Phase>,
     /// The kinds of fault from which a random sequence chooses.
-    pub kinds: Vec<&'static str>,
+    pub kinds: Vec<FaultKindId>,
     /// The ranges of their parameters.
     pub ranges: NemesisRanges,
     /// The kinds of fault that no pattern may inject.
-    pub excluded_kinds: Vec<String>,
+    pub excluded_kinds: Vec<FaultKindId>,
     /// The time that the cluster takes to replace its leader or to restart, in milliseconds.
     pub failover_ms: u64,
     /// The factor by which a pattern lengthens the steps that wait for requests, because the system responds slowly.

@@ -68,7 +68,7 @@ impl PatternContext {
     /// Starts a fault before the next step. An excluded power loss becomes a crash, and other excluded faults are skipped,
     /// as are those for which the schedule has no room.
     pub(super) fn inject(&self, kind: impl Into<FaultKind>) -> FaultGuard<'_> {
-        let is_excluded = |kind: &FaultKind| self.schedule.excluded_kinds.iter().any(|name| name == kind.name());
+        let is_excluded = |kind: &FaultKind| self.schedule.excluded_kinds.contains(&kind.id());
         let (at_ms, mut kind) = (self.now_ms.get(), kind.into());
         if let (true, FaultKind::PowerLoss(loss)) = (is_excluded(&kind), &kind) {
             kind = Crash { target: loss.target.clone() }.into();

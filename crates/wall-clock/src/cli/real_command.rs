@@ -3,7 +3,6 @@
 use super::{resolve_system, run_with_progress};
 use crate::{DeliveryLag, RealRun};
 use clap::{Args, Subcommand};
-use schism::run;
 use schism_commands::help::example;
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
@@ -13,6 +12,7 @@ use schism_commands::report::text_timeline;
 use schism_commands::{
     CliError, CommandStatus, ParameterArgs, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files,
 };
+use schism_core::compare::compare_runs;
 use schism_core::report::html::render_html_report;
 use schism_viewer::command_name;
 use std::path::PathBuf;
@@ -129,7 +129,7 @@ impl RealCompareArgs {
             print_skipped_faults(&real, terminal);
             runs.push(real.run);
         }
-        let comparison = run::compare::compare_runs(&scenario, runs);
+        let comparison = compare_runs(&scenario, runs);
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose });
         if let Some(path) = &self.html {

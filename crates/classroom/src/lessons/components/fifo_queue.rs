@@ -3,7 +3,7 @@
 use super::super::request_tracing;
 use super::super::simulation_helpers::sleep_until;
 use schism::host::Host;
-use schism::run::request_spans::SpanKind;
+use schism_core::metrics::request_spans::SpanKind;
 use std::cell::Cell;
 
 /// A FIFO queue, represented by the time at which its last job completes.

@@ -7,7 +7,7 @@ use super::ViolationContext;
 use crate::history::columnar::MAX_TIME_NS;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{Key, RequestId};
-use crate::run::fault_spans::fault_spans;
+use crate::metrics::fault_spans::fault_spans;
 use crate::trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};
 use schism_viewer::event_format::describe_event_with;
 use schism_viewer::terminal_style::{format_seconds, pluralize};

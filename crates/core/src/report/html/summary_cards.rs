@@ -1,9 +1,10 @@
 //! The summary at the top of an HTML report: the scenario, the result for each system, and the command to reproduce it.
 //! It is static HTML, so it is readable without JavaScript.
 
+use crate::check::CheckName;
+use crate::compare::unmet_expectations;
 use crate::report::availability::{self, describe_period, describe_site, format_served, main_period};
 use crate::report::violation_text::{format_certificates, format_properties};
-use crate::run::compare::unmet_expectations;
 use crate::run::{CompletedRun, RunOutcome, SystemComparison, Verdict};
 use schism_viewer::html_page::escape_html;
 use schism_viewer::terminal_style::pluralize;
@@ -120,7 +121,9 @@ fn summarize(outcome: &RunOutcome) -> String {
             let problems: Vec<String> = conflicting.into_iter().chain(lost).collect();
             problems.join(" ")
         }
-        Verdict::Violation => format!("Violated checks: {}.", outcome.failed_checks().join(", ").replace('_', " ")),
+        Verdict::Violation => {
+            format!("Violated checks: {}.", CheckName::join(&outcome.failed_checks()).replace('_', " "))
+        }
     }
 }
 

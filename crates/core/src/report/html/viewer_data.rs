@@ -5,6 +5,7 @@
 
 use crate::check::CheckName;
 use crate::check::leader_tenures::{LeaderOverlap, concurrent_writers_ns, overlaps};
+use crate::compare::unmet_expectations;
 use crate::fault::active_faults::affected_links;
 use crate::fault::schedule::{Fault, FaultKind};
 use crate::fault::timeline::TransitionKind;
@@ -12,12 +13,11 @@ use crate::fault::topology::{RoleHolders, Topology};
 use crate::history::columnar::MAX_TIME_NS;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{Op, Response};
+use crate::metrics::fault_spans::fault_spans;
+use crate::metrics::operation_spans::operation_timelines;
 use crate::report::explanation::Explanation;
 use crate::report::request_span_encoding::RequestSpanTable;
 use crate::report::violation_text;
-use crate::run::compare::unmet_expectations;
-use crate::run::fault_spans::fault_spans;
-use crate::run::operation_spans::operation_timelines;
 use crate::run::{CompletedRun, OperationDifference, RunPlan, SystemComparison};
 use crate::scenario::Scenario;
 use crate::trace::{Event, EventKind, HostId, MessageId};

@@ -3,6 +3,7 @@
 use super::{env_assignment, failure_output, run, run_service};
 use schism::prelude::*;
 use schism::run::{RunOutcome, Verdict};
+use schism_core::check::CheckName;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -131,7 +132,7 @@ fn failed_invariant_and_final_state_are_violations() {
         (Bug::KeepsToken, "2.000 s: `check_final_state` panicked at crates/schism/tests", "the token is still held"),
     ] {
         let outcome = outcome(Instrumented { bug, ..Default::default() }, 0);
-        assert_eq!(outcome.failed_checks(), ["assertion"]);
+        assert_eq!(outcome.failed_checks(), [CheckName::Assertion]);
         let explanation = &outcome.violations[0].certificate.explanation;
         assert!(explanation.starts_with(start) && explanation.ends_with(end), "{explanation}");
     }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::fault::kinds::tests::{both_directions, partitioned_links, target, targets};
-use crate::fault::kinds::{Crash, Flapping, Hold, Latency, Partition, Pause, PowerLoss, Wipe};
+use crate::fault::kinds::{Crash, FaultKindId, Flapping, Hold, Latency, Partition, Pause, PowerLoss, Wipe};
 use crate::fault::nemesis_ranges::NemesisRanges;
 use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::schedule::Fault;
@@ -116,9 +116,9 @@ fn flapping_does_not_affect_overlapping_partition() {
 
 /// Generates a fault as the nemesis would in [`two_sites`]. Most are link faults, crashes and pauses, so that they overlap.
 fn any_kind() -> impl Strategy<Value = FaultKind> {
-    let link_kinds = FaultKind::DESCRIPTORS.iter().filter(|kind| kind.family.affects_links());
-    let common = Vec::from_iter(link_kinds.map(|kind| kind.name).chain(["crash", "pause"]));
-    let name = prop_oneof![10 => prop::sample::select(common), 1 => prop::sample::select(FaultKind::NAMES)];
+    let link_kinds = FaultKindId::ALL.iter().copied().filter(|kind| kind.descriptor().family.affects_links());
+    let common = Vec::from_iter(link_kinds.chain([FaultKindId::Crash, FaultKindId::Pause]));
+    let name = prop_oneof![10 => prop::sample::select(common), 1 => prop::sample::select(FaultKindId::ALL)];
     (name, any::<u64>()).prop_map(|(name, seed)| {
         FaultKind::sample(name, &mut FaultParameterSampler::new(&two_sites(), &NemesisRanges::default(), seed))
     })

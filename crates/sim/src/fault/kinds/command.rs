@@ -38,6 +38,8 @@ impl FaultDefinition for Command {
         impact: NodeImpact::Available,
     };
 
+    const TIMING: FaultTiming = FaultTiming::Once;
+
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.validate_node_or_role(&self.target)?;
         let validate_peer =

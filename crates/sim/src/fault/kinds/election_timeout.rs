@@ -29,6 +29,8 @@ impl FaultDefinition for ElectionTimeout {
         impact: NodeImpact::Available,
     };
 
+    const TIMING: FaultTiming = FaultTiming::Once;
+
     const MENU_ACTIONS: &'static [MenuAction<Self>] =
         &[MenuAction::Node("expire election timer", |target| ElectionTimeout { target })];
 

@@ -29,6 +29,8 @@ impl FaultDefinition for LeadershipTransfer {
         impact: NodeImpact::Available,
     };
 
+    const TIMING: FaultTiming = FaultTiming::Once;
+
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         FaultEffect::Request(resolver.resolve(&self.target))
     }

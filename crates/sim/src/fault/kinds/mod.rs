@@ -33,7 +33,7 @@ mod slow_disk;
 mod stop;
 mod wipe;
 
-use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, FlapIntervals, MenuAction};
+use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, FaultTiming, FlapIntervals, MenuAction};
 use super::effect::{FaultEffect, TargetResolver};
 use super::field_validation::{FieldValidationError, TargetValidator};
 use super::nemesis_ranges::NemesisRanges;
@@ -41,6 +41,7 @@ use super::sampler::FaultParameterSampler;
 use super::target_remapping::RemainingHosts;
 use super::topology::Target;
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::fmt;
 
 /// An entry in the playground's context menu and the fault that it creates.
@@ -98,6 +99,28 @@ macro_rules! kinds {
             $(#[doc = concat!("See [`struct@", stringify!($Kind), "`].")] $Kind($Kind),)*
         }
 
+        /// A kind of fault, without its parameters. Kinds are ordered by name.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub enum FaultKindId {
+            $(#[doc = concat!("See [`struct@", stringify!($Kind), "`].")] $Kind,)*
+        }
+
+        impl FaultKindId {
+            /// All kinds, in declaration order.
+            pub const ALL: &'static [FaultKindId] = &[$(FaultKindId::$Kind),*];
+
+            /// Returns the static metadata of the kind.
+            pub fn descriptor(self) -> &'static FaultDescriptor {
+                match self { $(FaultKindId::$Kind => &$Kind::DESCRIPTOR,)* }
+            }
+
+            /// Returns the way in which the effect of such a fault depends on its duration.
+            pub fn timing(self) -> FaultTiming {
+                match self { $(FaultKindId::$Kind => $Kind::TIMING,)* }
+            }
+        }
+
         $(impl From<$Kind> for FaultKind {
             fn from(definition: $Kind) -> FaultKind {
                 FaultKind::$Kind(definition)
@@ -117,9 +140,9 @@ macro_rules! kinds {
            /// The names of all kinds in scenario files, in declaration order.
            pub const NAMES: &'static [&'static str] = &[$($Kind::DESCRIPTOR.name),*];
 
-           /// Returns the descriptor of this fault's kind.
-           pub fn descriptor(&self) -> &'static FaultDescriptor {
-               match self { $(FaultKind::$Kind(_) => &$Kind::DESCRIPTOR,)* }
+           /// Returns the kind without its parameters.
+           pub fn id(&self) -> FaultKindId {
+               match self { $(FaultKind::$Kind(_) => FaultKindId::$Kind,)* }
            }
 
            /// Validates the fields against the topology.
@@ -135,15 +158,9 @@ macro_rules! kinds {
                match self { $(FaultKind::$Kind(definition) => definition.effect(resolver),)* }
            }
 
-           /// Samples a fault of the kind called `name`.
-           ///
-           /// # Panics
-           /// Panics if there is no such kind.
-           pub fn sample(name: &str, sampler: &mut FaultParameterSampler) -> FaultKind {
-               $(if name == $Kind::DESCRIPTOR.name {
-                   return $Kind::sample(sampler).into();
-               })*
-               unreachable!("unknown fault kind: {name}")
+           /// Samples the parameters of a fault of `kind`.
+           pub fn sample(kind: FaultKindId, sampler: &mut FaultParameterSampler) -> FaultKind {
+               match kind { $(FaultKindId::$Kind => $Kind::sample(sampler).into(),)* }
            }
 
            /// Returns the range of durations for sampled faults, in milliseconds, if this kind overrides the default.
@@ -191,7 +208,37 @@ macro_rules! kinds {
     };
 }
 
+impl FaultKindId {
+    /// Returns the name used in scenario files.
+    pub fn name(self) -> &'static str {
+        self.descriptor().name
+    }
+}
+
+impl fmt::Display for FaultKindId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl Ord for FaultKindId {
+    fn cmp(&self, other: &FaultKindId) -> Ordering {
+        self.name().cmp(other.name())
+    }
+}
+
+impl PartialOrd for FaultKindId {
+    fn partial_cmp(&self, other: &FaultKindId) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
 impl FaultKind {
+    /// Returns the descriptor of this fault's kind.
+    pub fn descriptor(&self) -> &'static FaultDescriptor {
+        self.id().descriptor()
+    }
+
     /// Returns the name used in scenario files.
     pub fn name(&self) -> &'static str {
         self.descriptor().name
@@ -210,8 +257,7 @@ impl FaultKind {
     /// Returns the duration in milliseconds of a fault that has no `for_ms`, or `None` if it then lasts until the end
     /// of the run. A fault that acts only when it starts has the shortest possible duration.
     pub fn default_duration_ms(&self) -> Option<u64> {
-        use FaultKind::{Command, ElectionTimeout, LeadershipTransfer, Reset};
-        matches!(self, ElectionTimeout(_) | LeadershipTransfer(_) | Reset(_) | Command(_)).then_some(1)
+        (self.id().timing() == FaultTiming::Once).then_some(1)
     }
 
     /// Returns whether the fault affects disks.

@@ -30,6 +30,8 @@ impl FaultDefinition for Pause {
         impact: NodeImpact::Stopped,
     };
 
+    const TIMING: FaultTiming = FaultTiming::AfterTimeout;
+
     const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Node("pause node", |target| Pause { target })];
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {

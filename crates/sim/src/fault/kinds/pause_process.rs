@@ -32,6 +32,8 @@ impl FaultDefinition for PauseProcess {
         impact: NodeImpact::Unavailable,
     };
 
+    const TIMING: FaultTiming = FaultTiming::AfterTimeout;
+
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         FaultEffect::NamedProcess(resolver.resolve(&self.target), self.process.clone(), ProcessState::Paused)
     }

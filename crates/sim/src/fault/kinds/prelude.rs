@@ -1,7 +1,7 @@
 //! Common imports for fault kinds, and shared methods for kinds with a single target.
 
 pub(super) use crate::fault::definition::{
-    FaultDefinition, FaultDescriptor, FaultFamily, FieldDescriptor, MenuAction, NemesisPolicy, NodeImpact,
+    FaultDefinition, FaultDescriptor, FaultFamily, FaultTiming, FieldDescriptor, MenuAction, NemesisPolicy, NodeImpact,
 };
 pub(super) use crate::fault::effect::{FaultEffect, TargetResolver};
 pub(super) use crate::fault::field_validation::{FieldValidationError, TargetValidator, field_error};

@@ -29,6 +29,8 @@ impl FaultDefinition for Reset {
         impact: NodeImpact::Available,
     };
 
+    const TIMING: FaultTiming = FaultTiming::Once;
+
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         FaultEffect::Reset(resolver.resolve(&self.target))
     }

@@ -35,6 +35,8 @@ impl FaultDefinition for SlowDisk {
         impact: NodeImpact::Available,
     };
 
+    const TIMING: FaultTiming = FaultTiming::AfterTimeout;
+
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validate_positive("extra_ms", self.extra_ms)?;
         validator.validate_node_or_role(&self.target)

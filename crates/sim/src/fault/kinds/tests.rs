@@ -63,12 +63,10 @@ fn validate_kind(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
 
 /// Returns sampled faults of the given kind.
 fn examples(descriptor: &FaultDescriptor, topology: &Topology) -> Vec<FaultKind> {
+    let kind = FaultKindId::ALL.iter().find(|kind| kind.descriptor() == descriptor).unwrap();
     (0..100)
         .map(|seed| {
-            FaultKind::sample(
-                descriptor.name,
-                &mut FaultParameterSampler::new(topology, &NemesisRanges::default(), seed),
-            )
+            FaultKind::sample(*kind, &mut FaultParameterSampler::new(topology, &NemesisRanges::default(), seed))
         })
         .collect()
 }
@@ -231,10 +229,11 @@ fn every_kind_has_a_distinct_description() {
 
 #[test]
 fn every_kind_follows_its_nemesis_policy() {
-    for descriptor in FaultKind::DESCRIPTORS {
-        let nemesis = Nemesis { kinds: vec![descriptor.name.into()], ..Nemesis::default() };
+    for kind in FaultKindId::ALL {
+        let descriptor = kind.descriptor();
+        let nemesis = Nemesis { kinds: vec![*kind], ..Nemesis::default() };
         if let NemesisPolicy::Never(reason) = descriptor.nemesis_policy {
-            assert!(!reason.is_empty() && !Nemesis::possible_kinds(&two_sites()).contains(&descriptor.name));
+            assert!(!reason.is_empty() && !Nemesis::possible_kinds(&two_sites()).contains(kind));
             continue;
         }
         let sampled: Vec<Fault> = (0..20).flat_map(|seed| nemesis.generate(&two_sites(), seed)).collect();
@@ -252,7 +251,7 @@ fn every_kind_follows_its_nemesis_policy() {
             SiteSpec { name: "a".into(), nodes: descriptor.min_nodes as u16 - 1, has_clients: true, is_witness: false };
         // Patterns may inject a fault into a single node, although no majority then remains.
         let is_local = too_few.nodes == 1 && !descriptor.family.affects_links();
-        let is_possible = Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(&descriptor.name);
+        let is_possible = Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(kind);
         assert_eq!(is_possible, is_local, "{}", descriptor.name);
     }
 }

@@ -1,7 +1,7 @@
 //! The patterns for what only some systems declare: an operator's commands, and processes that have names.
 
 use super::Steps;
-use crate::fault::kinds::{Command, CrashProcess, LeadershipTransfer, PauseProcess};
+use crate::fault::kinds::{Command, CrashProcess, FaultKindId, LeadershipTransfer, PauseProcess};
 use crate::fault::schedule::IneffectiveFault;
 use crate::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER, TRANSFER_LEADERSHIP};
 use schism_trace::{EventKind, HostId};
@@ -14,12 +14,12 @@ impl Steps<'_, '_> {
     pub(super) async fn fault_during_command(&mut self) -> Option<()> {
         let (context, failover_ms) = (self.context, self.context.schedule.failover_ms);
         let mut names = Vec::from_iter(context.sim_state.command_successes().into_keys());
-        let is_excluded = |kind: &str| context.schedule.excluded_kinds.iter().any(|excluded| excluded == kind);
+        let is_excluded = |kind| context.schedule.excluded_kinds.contains(&kind);
         names.retain(|name| match name.as_str() {
             // A `membership` fault runs these, because the checks must know the members.
             ADD_MEMBER | REMOVE_MEMBER => false,
-            TRANSFER_LEADERSHIP => !is_excluded("leadership_transfer") && context.topology.node_count > 1,
-            _ => !is_excluded("command"),
+            TRANSFER_LEADERSHIP => !is_excluded(FaultKindId::LeadershipTransfer) && context.topology.node_count > 1,
+            _ => !is_excluded(FaultKindId::Command),
         });
         if context.sim_state.command_successes().is_empty() {
             let reason = "fault_during_command has no effect: the system declares no commands";
@@ -40,7 +40,11 @@ impl Steps<'_, '_> {
                     let (node, kind) =
                         (self.sampler.choose(&[nodes[0], nodes[0], nodes[1], any_node]), self.any_kind()?);
                     // A crash also ends the command, if that runs on the same node.
-                    let kind = if is_excluded("crash") || self.sampler.one_in(2) { kind } else { "crash" };
+                    let kind = if is_excluded(FaultKindId::Crash) || self.sampler.one_in(2) {
+                        kind
+                    } else {
+                        FaultKindId::Crash
+                    };
                     let _fault = self.start(kind, node);
                     let is_brief = self.sampler.one_in(3);
                     self.sleep(if is_brief { [1, failover_ms / 2 + 1] } else { [failover_ms, 2 * failover_ms] }).await;

@@ -5,7 +5,7 @@
 //! sequence, each step therefore follows a reaction to the previous one, and favours the nodes that are involved in it.
 
 use super::{FaultGuard, Steps};
-use crate::fault::kinds::{FaultKind, Hold, Latency, OneWay, Partition};
+use crate::fault::kinds::{FaultKind, FaultKindId, Hold, Latency, OneWay, Partition};
 use crate::fault::schedule::Target;
 use schism_trace::HostId;
 
@@ -53,16 +53,16 @@ impl<'a> Steps<'a, '_> {
         Some(())
     }
 
-    /// Samples the name of a kind of fault. Flapping and membership changes must be known before a run starts.
-    pub(super) fn any_kind(&mut self) -> Option<&'static str> {
+    /// Samples a kind of fault. Flapping and membership changes must be known before a run starts.
+    pub(super) fn any_kind(&mut self) -> Option<FaultKindId> {
         let mut kinds = self.context.schedule.kinds.clone();
-        kinds.retain(|kind| !["flapping", "membership"].contains(kind));
+        kinds.retain(|kind| ![FaultKindId::Flapping, FaultKindId::Membership].contains(kind));
         (!kinds.is_empty()).then(|| self.sampler.choose(&kinds))
     }
 
-    /// Starts a fault of the kind called `name` that involves `node`.
-    pub(super) fn start(&mut self, name: &str, node: HostId) -> FaultGuard<'a> {
-        let mut kind = FaultKind::sample(name, self.sampler).with_target(&self.target(node));
+    /// Starts a fault of `kind` that involves `node`.
+    pub(super) fn start(&mut self, kind: FaultKindId, node: HostId) -> FaultGuard<'a> {
+        let mut kind = FaultKind::sample(kind, self.sampler).with_target(&self.target(node));
         let (own, others) = (vec![self.target(node)], self.any_hosts_except(node));
         let max_delay_ms = MAX_WAIT_FAILOVERS * self.context.schedule.failover_ms;
         let operation = self.sampler.log_uniform_in([1, MAX_DISK_OPERATION]);
@@ -119,6 +119,6 @@ impl<'a> Steps<'a, '_> {
     }
 }
 
-fn kind_has_one_node(name: &str) -> bool {
-    FaultKind::DESCRIPTORS.iter().any(|descriptor| descriptor.name == name && !descriptor.family.affects_links())
+fn kind_has_one_node(kind: FaultKindId) -> bool {
+    !kind.descriptor().family.affects_links()
 }

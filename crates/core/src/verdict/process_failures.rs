@@ -1,12 +1,12 @@
 //! Checks of processes that ended without a fault crashing them: panics, exits, and nodes that cannot start.
 
-use super::fault_spans::fault_spans;
 use crate::check::{Certificate, CheckName, Violation, format_seconds};
 use crate::executor::process_table::{NodeExit, NodePanic, RefusedCall};
 use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::fault::kinds::FaultKind;
 use crate::history::History;
 use crate::host::program_output::wording;
+use crate::metrics::fault_spans::fault_spans;
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ fn follows_disk_error(output: &SimOutput, node: HostId, from_ns: u64, end_ns: u6
 
 /// Converts the first of the nodes' `panics` into a violation that also lists the locations of the others. Panics that
 /// stop a process on an injected disk error are not violations.
-pub(super) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<Violation> {
+pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<Violation> {
     let is_fail_stop = |panic: &NodePanic| {
         follows_disk_error(output, panic.host, panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS), panic.t_ns)
     };
@@ -104,7 +104,7 @@ pub(super) fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn
 }
 
 /// Returns a violation for the first exit that nothing explains.
-pub(super) fn check_exits(output: &SimOutput, spec: &SimulationSpec) -> Option<Violation> {
+pub(crate) fn check_exits(output: &SimOutput, spec: &SimulationSpec) -> Option<Violation> {
     let exits: Vec<&NodeExit> = output.exits.iter().filter(|exit| !is_explained(output, spec, exit)).collect();
     let NodeExit { host, t_ns, reason, .. } = *exits.first()?;
     let more = if exits.len() > 1 { format!("{} such exits in total; ", exits.len()) } else { String::new() };
@@ -129,7 +129,7 @@ pub(super) fn count_own_stops(output: &SimOutput, tick_ns: u64) -> u64 {
 
 /// Returns the refused system calls that a node may depend on: no process acknowledged a request after it had made
 /// such a call.
-pub(super) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<RefusedCall> {
+pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<RefusedCall> {
     let is_tolerated = |call: &&RefusedCall| {
         let mut crashes =
             output.trace.events.iter().filter(|event| event.host == call.host && event.kind == EventKind::Crash);
@@ -150,7 +150,7 @@ pub(super) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<Refuse
 }
 
 /// Returns an error if `suspect_calls` may have caused all `violations`. They cannot excuse a wrong response.
-pub(super) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall]) -> Result<(), String> {
+pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall]) -> Result<(), String> {
     let may_be_caused = |Violation { check, certificate }: &Violation| {
         let is_concerned = |call: &RefusedCall| certificate.nodes.is_empty() || certificate.nodes.contains(&call.host);
         (*check == CheckName::Panic || !check.is_safety()) && suspect_calls.iter().any(is_concerned)

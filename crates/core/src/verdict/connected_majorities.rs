@@ -7,7 +7,6 @@
 //! timeout, such as slight latency or realistic clock drift, are ignored.
 
 use super::data_loss::loss_times;
-use super::fault_spans::fault_spans;
 use crate::check::leader_tenures::tenures;
 use crate::check::majority_availability::ConnectedMajority;
 use crate::fault::active_faults::{ActiveFaults, ClockSkew, DiskState, LinkState, LinkStatus, ProcessState};
@@ -15,6 +14,7 @@ use crate::fault::effect::TargetResolver;
 use crate::fault::message_chaos::MessageChaos;
 use crate::fault::schedule::Fault;
 use crate::fault::topology::TargetRole;
+use crate::metrics::fault_spans::fault_spans;
 use crate::sim::SimulationSpec;
 use crate::trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Tests whether a recorded failure that no longer occurs has been fixed, or is only missed by this schedule.
 
-use super::Verdict;
+use crate::run::Verdict;
 use crate::scenario::Scenario;
 use serde::Serialize;
 use std::fmt;

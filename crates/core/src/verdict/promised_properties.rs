@@ -2,11 +2,11 @@
 //!
 //! The evidence is counted independently of the checks. A promised property without any is not checked.
 
-use super::fault_spans::fault_spans;
 use super::inconclusive::{CheckInput, InconclusiveReason, UnmetRequirement};
 use super::property_table::{PropertyStatus, PropertyTable};
 use crate::check::CheckName::{self, *};
 use crate::history::Operation;
+use crate::metrics::fault_spans::fault_spans;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency};
 use crate::trace::{EventKind, HostSet, Role};
 

@@ -5,7 +5,7 @@ use super::{CheckInput, InconclusiveReason, UnmetRequirement};
 use crate::check::{format_seconds, leader_tenures};
 use crate::fault::effect::TargetResolver;
 use crate::fault::schedule::Fault;
-use crate::run::fault_spans::fault_spans;
+use crate::metrics::fault_spans::fault_spans;
 use crate::trace::{HostSet, Trace};
 
 /// Returns a reason if the scenario requires a leader and the run had another one, or none.

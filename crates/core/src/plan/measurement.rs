@@ -1,13 +1,13 @@
 //! Measures a system in a few short [runs](MeasurementRun), so that an adaptive scenario can scale its faults and timeouts
 //! to it. The runs have fixed seeds, so all seeds of a scenario share one profile.
 
-use super::outcome::CompletedRun;
 use crate::check::leader_tenures;
 use crate::fault::kinds::FaultKind;
 use crate::history::Operation;
 use crate::scenario::{MeasurementRun, Scenario, SwarmConfig, SystemProfile};
 use crate::systems::{Cluster, FaultAssumptions, PromisedAvailability};
 use crate::trace::{Event, EventKind, KeyScope, Role};
+use crate::verdict::outcome::CompletedRun;
 use serde::{Deserialize, Serialize};
 
 /// What one run has shown.

@@ -1,5 +1,6 @@
 //! What a system declares about the faults that it tolerates.
 
+use schism_sim::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 
 /// The conditions under which a system keeps its promises. An adaptive scenario generates no others.
@@ -9,7 +10,7 @@ pub struct FaultAssumptions {
     /// The permitted numbers of nodes, such as `[3, 5]`. The default permits 1 to 15.
     pub nodes: Vec<u16>,
     /// The kinds of fault that the system does not tolerate, such as `power_loss`.
-    pub excluded_faults: Vec<String>,
+    pub excluded_faults: Vec<FaultKindId>,
     /// Whether the cluster survives damage to a file on one node. Most systems assume that synced data stays intact.
     pub tolerates_corruption: bool,
     /// Whether the cluster survives the replacement of one node's disk with an empty one. Raft and Paxos alone do not.

@@ -7,12 +7,12 @@
 //! * *safety*: the results differ **and** the operation is evidence in a safety violation. A different result alone is
 //!   not an error, because concurrent writes may be ordered either way and the systems have different latencies.
 
-use super::fault_spans::fault_spans;
-use super::{CompletedRun, LivenessResult, RunError, RunHooks, RunOptions, RunOutcome, Verdict, run_with_hooks};
 use crate::check::CheckName;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{self, Op};
+use crate::metrics::fault_spans::fault_spans;
 use crate::run::System;
+use crate::run::{CompletedRun, LivenessResult, RunError, RunHooks, RunOptions, RunOutcome, Verdict, run_with_hooks};
 use crate::scenario::{AvailabilityBound, ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, materialize};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,7 +93,7 @@ pub struct ResolvedRoleTarget {
 /// Runs every system with the same schedule and script, and compares the histories.
 ///
 /// # Errors
-/// Returns the error of the first system that cannot be run. See [`run`](super::run()).
+/// Returns the error of the first system that cannot be run. See [`run`](crate::run::run()).
 ///
 /// # Panics
 /// Panics if a system under test panics.

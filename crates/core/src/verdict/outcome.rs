@@ -2,14 +2,15 @@
 
 use super::inconclusive::required_leader::reported_leaders;
 use super::inconclusive::{InconclusiveReason, UnmetRequirement};
-use super::plan::RunPlan;
-use super::property_table::{PropertyTable, Verdict};
-use crate::check::{CheckName, Violation};
+use super::property_table::PropertyTable;
+use crate::check::{CheckName, Verdict, Violation};
 use crate::clients::attempt_log::AttemptRecord;
+use crate::fault::kinds::FaultKindId;
 use crate::fault::message_chaos::MessageFault;
 use crate::history::{History, Operation};
 use crate::host::program_inputs::ProgramInputs;
 use crate::host::program_output::ProgramOutput;
+use crate::plan::RunPlan;
 use crate::scenario::size_limits::MAX_MESSAGE_FAULTS;
 use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario, ScriptedOp};
 use crate::sim::SimulatorKind;
@@ -164,7 +165,7 @@ pub struct SiteAvailability {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteOutage {
     /// The kind of fault.
-    pub fault: String,
+    pub fault: FaultKindId,
     /// The start time of the fault, in simulated milliseconds.
     pub from_ms: u64,
     /// The longest time without an acknowledged write during the fault, in milliseconds.
@@ -311,7 +312,7 @@ pub struct RunOutcome {
     pub counters: RunCounters,
     /// The kinds of fault in the schedule.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub fault_kinds: BTreeSet<String>,
+    pub fault_kinds: BTreeSet<FaultKindId>,
     /// The hit count of each coverage point that can be observed for the system.
     pub coverage: BTreeMap<CoveragePoint, u64>,
     /// The number of processes that met each Antithesis assertion that should be met, by message.
@@ -383,17 +384,16 @@ impl RunOutcome {
         }
     }
 
-    /// Returns the names of the failed checks, sorted and without duplicates.
-    pub fn failed_checks(&self) -> Vec<String> {
-        let names: std::collections::BTreeSet<_> = self.violations.iter().map(|violation| violation.check).collect();
-        names.into_iter().map(|name| name.name().to_owned()).collect()
+    /// Returns the failed checks, sorted and without duplicates.
+    pub fn failed_checks(&self) -> Vec<CheckName> {
+        let checks: BTreeSet<CheckName> = self.violations.iter().map(|violation| violation.check).collect();
+        checks.into_iter().collect()
     }
 
     /// Returns the result as a recording stores it.
     pub fn to_recorded_verdict(&self) -> RecordedVerdict {
-        let (verdict, checks) = (self.verdict.name().to_owned(), self.failed_checks());
         let ended_early_ms = self.ended_early.then(|| (self.simulated_s * 1000.0).round() as u64);
-        RecordedVerdict { verdict, checks, ended_early_ms, digest: self.digest }
+        RecordedVerdict { verdict: self.verdict, checks: self.failed_checks(), ended_early_ms, digest: self.digest }
     }
 
     /// Returns `true` if `check` failed.

@@ -17,7 +17,7 @@ use crate::fault::schedule::Fault;
 use crate::fault::trigger::TriggerEvent;
 use crate::history::{History, Operation};
 use crate::kv::{Key, Op};
-use crate::run::plan::RunPlan;
+use crate::plan::RunPlan;
 use crate::scenario::{Scenario, TimingConfig};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,72 +1,28 @@
 //! Runs a scenario on a system with a given seed, and compares systems under the same schedule. A run is a pure
 //! function of its inputs.
 
-// * `plan`: the faults and operations generated for a seed.
-// * `measurement`: measures a system for an adaptive scenario.
-// * `verdict_checks`: runs all checks and determines the verdict.
-// * `warm_up_trial`: finds violations that point to a wrong description of the system.
-// * `failure_detection`: ends a run that has failed.
-// * `process_failures`: checks of panics and of nodes that cannot start.
-// * `data_loss`: the nodes whose disks were damaged or wiped, and whether a quorum remains.
-// * `promised_properties`, `property_table`: the evidence for each property, and the verdict that follows.
-// * `inconclusive`: determines whether a run is inconclusive.
-// * `fault_spans`: the interval during which each fault was active.
-// * `connected_majorities`: the majorities that stayed connected despite faults.
-// * `metrics`: counters and availability.
-// * `write_outages`: write outages, by fault.
-// * `coverage_counts`, `history_coverage_points`: hit counts of coverage points.
-// * `compare`: runs several systems with the same schedule and script.
-// * `system_registry`: the registry of systems.
-// * `request_spans`, `operation_spans`: the phases of each request.
-// * `other_schedules`: runs the faults of a recording under other seeds.
-// * `determinism_check`: repeats a run under different conditions.
-
-pub mod compare;
-mod connected_majorities;
-mod coverage_counts;
-mod data_loss;
-pub mod determinism_check;
-mod failure_detection;
-pub(crate) mod fault_spans;
-mod history_coverage_points;
-pub mod inconclusive;
-pub mod measurement;
-mod metrics;
-pub mod operation_spans;
-mod other_schedules;
-mod outcome;
-mod plan;
-mod process_failures;
-mod promised_properties;
-mod property_table;
-pub mod request_spans;
-pub mod system_registry;
-mod target_and_checker;
-pub mod verdict_checks;
-mod warm_up_trial;
-mod write_outages;
-
-pub use compare::{OperationDifference, SystemComparison, compare, compare_while};
-pub use inconclusive::{InconclusiveReason, UnmetRequirement};
-pub use other_schedules::OtherSchedules;
-pub use outcome::{
+pub use crate::check::Verdict;
+pub use crate::compare::{OperationDifference, SystemComparison, compare, compare_while};
+pub use crate::plan::{RunPlan, build_deployment, build_plan};
+pub use crate::runner::other_schedules::OtherSchedules;
+pub use crate::sim::SimulatorKind;
+pub use crate::systems::registry::{System, SystemDescriptor, SystemError, SystemKind};
+pub use crate::systems::target_and_checker::{ModelCheckResult, ModelChecker, RunOptions, RunTarget};
+pub use crate::verdict::inconclusive::{InconclusiveReason, UnmetRequirement};
+pub use crate::verdict::outcome::{
     CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, WriteOutage,
 };
-pub use plan::{RunPlan, build_deployment, build_plan};
-pub use property_table::{PropertyStatus, PropertyTable, Verdict};
-pub use system_registry::{System, SystemDescriptor, SystemError, SystemKind};
-pub use target_and_checker::RunOptions;
-pub use target_and_checker::{ModelCheckResult, ModelChecker, RunTarget};
-
-pub use crate::sim::SimulatorKind;
+pub use crate::verdict::property_table::{PropertyStatus, PropertyTable};
 
 use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCustomers};
+use crate::execute::failure_detection;
 use crate::host::lock;
+use crate::plan::build_valid_plan;
+use crate::plan::measurement::{self, Measurement};
 use crate::scenario::{Scenario, ScenarioError};
 use crate::sim::{SimulationError, simulate_while};
 use crate::systems::ExecutorRequirement;
-use measurement::Measurement;
-use plan::build_valid_plan;
+use crate::verdict::{checks, process_failures};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Mutex;
@@ -241,7 +197,7 @@ fn run_plan(
     let (mut output, history) = simulated?;
     plan.spec.schedule = std::mem::take(&mut output.schedule);
     let refused_calls = process_failures::suspect_calls(&output, &history);
-    let run = verdict_checks::check_run(scenario, target, plan, (output, history, report), options)?;
+    let run = checks::check_run(scenario, target, plan, (output, history, report), options)?;
     check_external_failure()?;
     process_failures::check_blame(&run.outcome.violations, &refused_calls).map_err(RunError::ExternalFailure)?;
     Ok(CompletedRun { attempts, ..run })

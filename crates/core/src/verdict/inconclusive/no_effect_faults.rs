@@ -7,7 +7,7 @@ use crate::fault::active_faults::ActiveFaults;
 use crate::fault::combined_effects::{ClockSkew, DiskState};
 use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::fault::topology::RoleHolders;
-use crate::run::fault_spans::{FaultSpan, fault_spans};
+use crate::metrics::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{SimOutput, SimulationSpec, SimulatorKind};
 use crate::trace::{Event, EventKind, HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,29 +1,9 @@
 //! The table of properties from which the verdict of a run, and every report of it, is derived.
 
 use super::inconclusive::InconclusiveReason;
-use crate::check::{Certificate, CheckName, Violation};
+use crate::check::{Certificate, CheckName, Verdict, Violation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// The overall result of checking a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
-#[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
-pub enum Verdict {
-    /// Every promised property that applies and can be observed has held.
-    Pass,
-    /// A property was violated.
-    Violation,
-    /// No property was violated, but one was not checked.
-    Inconclusive,
-}
-
-impl Verdict {
-    /// Returns the name used in files and JSON.
-    pub fn name(self) -> &'static str {
-        self.into()
-    }
-}
 
 /// What a run shows about one property.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, strum::IntoStaticStr)]

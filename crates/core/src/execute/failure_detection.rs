@@ -1,13 +1,13 @@
 //! Decides whether a run has failed before it is over. Restarting a broken system, and waiting for it to recover, would
 //! otherwise take most of the time of a search.
 
-use super::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
-use super::process_failures;
-use super::target_and_checker::RunTarget;
 use crate::check::{SearchBudget, linearizability, lost_write};
 use crate::clients::EndCondition;
 use crate::history::History;
+use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
 use crate::sim::{SimOutput, SimProgress, SimulationSpec};
+use crate::systems::target_and_checker::RunTarget;
+use crate::verdict::process_failures;
 
 /// The search steps of one evaluation. The final check decides a history that needs more.
 const MAX_STEPS: u64 = 10_000;
@@ -16,7 +16,7 @@ const RECOVERY_DIVISOR: u64 = 4;
 
 /// Returns the condition that a process, an assertion or a response has failed, or that the history of a key-value store
 /// is not linearizable. The checks of the trace and of other models run only at the end.
-pub(super) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
+pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
     let (spec, cluster, is_key_value) = (plan.spec.clone(), target.cluster.clone(), target.checker.is_none());
     let quiet_from_ns = spec.quiet_period_start_ns();
     Box::new(move |progress, history, recovery_ns| {

@@ -8,10 +8,10 @@
 //! outage.
 
 use super::fault_spans::{FaultSpan, fault_spans};
-use super::outcome::WriteOutage;
 use crate::fault::schedule::FaultSchedule;
 use crate::history::History;
 use crate::trace::Trace;
+use crate::verdict::outcome::WriteOutage;
 
 /// Returns the outage for each fault that started, in schedule order.
 pub(crate) fn measure_outages(schedule: &FaultSchedule, trace: &Trace, history: &History) -> Vec<WriteOutage> {
@@ -20,7 +20,7 @@ pub(crate) fn measure_outages(schedule: &FaultSchedule, trace: &Trace, history: 
     let outage = |(fault, span): (&usize, &FaultSpan)| {
         let next_ns = spans.values().map(|next| next.from_ns).filter(|next_ns| *next_ns >= span.until_ns).min();
         WriteOutage {
-            fault: schedule.faults[*fault].kind.name().to_owned(),
+            fault: schedule.faults[*fault].kind.id(),
             from_ms: span.from_ns / 1_000_000,
             during_ms: writes.longest_outage_ns(span.from_ns, span.until_ns) / 1_000_000,
             after_ms: writes.longest_outage_ns(span.until_ns, next_ns.unwrap_or(u64::MAX)) / 1_000_000,

@@ -1,5 +1,7 @@
 //! The full input of a run: the simulation configuration and the client workload.
 
+pub mod measurement;
+
 use crate::clients::ClientLoadConfig;
 use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::Fault;
@@ -52,7 +54,7 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
 }
 
 /// Like [`build_plan`], but returns the error that loading a recording of the run would return.
-pub(super) fn build_valid_plan(scenario: &Scenario, seed: u64) -> Result<RunPlan, Box<ScenarioError>> {
+pub(crate) fn build_valid_plan(scenario: &Scenario, seed: u64) -> Result<RunPlan, Box<ScenarioError>> {
     scenario.validate()?;
 
     // The generated faults and operations have limits of their own.

@@ -17,13 +17,13 @@ mod unexercised_faults;
 
 pub use reason::{InconclusiveReason, UnmetRequirement};
 
-use super::plan::RunPlan;
-use super::target_and_checker::RunTarget;
 use crate::check::CheckName;
 use crate::clients::ClientReport;
 use crate::history::{History, Operation};
+use crate::plan::RunPlan;
 use crate::scenario::{CoveragePoint, Scenario, ScriptedOp};
 use crate::sim::SimOutput;
+use crate::systems::target_and_checker::RunTarget;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency, SystemProperties};
 use crate::trace::EventKind;
 use std::collections::BTreeMap;

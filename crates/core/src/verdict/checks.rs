@@ -4,22 +4,25 @@ use super::connected_majorities::SearchLimitReached;
 use super::data_loss::DataLoss;
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, LivenessResult, RunOutcome};
-use super::plan::RunPlan;
 use super::promised_properties::{self, RecoveryEvidence};
-use super::property_table::{PropertyTable, Verdict};
-use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use super::{RunError, connected_majorities, coverage_counts, metrics, process_failures, warm_up_trial, write_outages};
+use super::property_table::PropertyTable;
+use super::{connected_majorities, process_failures, warm_up_trial};
 use crate::check::linearizability::WitnessReason;
 use crate::check::raft::reconfiguration::{self, ReconfigurationParams};
-use crate::check::{self, Certificate, CheckName, Violation, linearizability};
+use crate::check::{self, Certificate, CheckName, Verdict, Violation, linearizability};
 use crate::clients::ClientReport;
 use crate::executor::process_table::NodePanic;
 use crate::fault::kinds::FaultKind;
 use crate::history::{History, OperationStatus};
 use crate::host::program_output::wording;
+use crate::metrics;
+use crate::metrics::{coverage_counts, write_outages};
+use crate::plan::RunPlan;
+use crate::run::RunError;
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
 use crate::systems::PromisedAvailability;
+use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
 use crate::trace::{EventKind, HostId, Trace, digest};
 use std::collections::BTreeMap;
 
@@ -467,7 +470,7 @@ impl CheckInput<'_> {
             nodes: spec.topology.node_count,
             hosts: spec.topology.host_count() - 1,
             counters,
-            fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.name().to_owned()).collect(),
+            fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.id()).collect(),
             coverage,
             sometimes: self.output.assertions.coverage.clone(),
             commands: self.output.commands.clone(),

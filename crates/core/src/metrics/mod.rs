@@ -1,11 +1,18 @@
 //! Counters and availability metrics, computed from a run's trace, history and schedule.
 
-use super::outcome::{OperationCounts, RunCounters, SiteAvailability};
-use super::plan::RunPlan;
+pub(crate) mod coverage_counts;
+pub(crate) mod fault_spans;
+mod history_coverage_points;
+pub mod operation_spans;
+pub mod request_spans;
+pub(crate) mod write_outages;
+
 use crate::fault::schedule::{FaultKind, FaultSchedule};
 use crate::history::History;
+use crate::plan::RunPlan;
 use crate::scenario::Scenario;
 use crate::trace::{EventKind, HostId, MessageId, MessageKind, Trace};
+use crate::verdict::outcome::{OperationCounts, RunCounters, SiteAvailability};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Counts message, link and process events.

@@ -4,10 +4,10 @@
 //! arrival times of both messages, and the times at which the node appended and applied the command. Any time before
 //! that request was sent is attributed to failed attempts.
 
-use super::CompletedRun;
 use super::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use crate::history::{Operation, OperationStatus};
 use crate::kv::RequestId;
+use crate::run::CompletedRun;
 use crate::trace::{Event, EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeMap;
 

@@ -1,0 +1,3 @@
+//! Executes a run in a simulator.
+
+pub(crate) mod failure_detection;

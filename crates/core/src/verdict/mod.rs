@@ -1,0 +1,20 @@
+//! Checks the output of a simulation, and decides the verdict.
+//!
+//! * [`checks`]: runs all checks.
+//! * `warm_up_trial`: finds violations that point to a wrong description of the system.
+//! * `process_failures`: checks of panics and of nodes that cannot start.
+//! * `data_loss`: the nodes whose disks were damaged or wiped, and whether a quorum remains.
+//! * `connected_majorities`: the majorities that stayed connected despite faults.
+//! * [`inconclusive`]: the requirements that a run did not meet.
+//! * `promised_properties`, `property_table`: the evidence for each property, and the verdict that follows.
+//! * `outcome`: the results.
+
+pub mod checks;
+mod connected_majorities;
+mod data_loss;
+pub mod inconclusive;
+pub(crate) mod outcome;
+pub(crate) mod process_failures;
+mod promised_properties;
+pub(crate) mod property_table;
+mod warm_up_trial;
