@@ -155,7 +155,7 @@ fn every_fault_scenario_tears_a_record() {
         let target = RunTarget { cluster: detector.clone(), ..target };
         let outcome = run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome;
         if let Some(violation) = outcome.violations.first() {
-            panic!("{} with seed {seed}: {}", scenario.name, violation.certificate.explanation);
+            panic!("{} with seed {seed}: {}", scenario.name, violation.certificate);
         }
         detector.has_found.load(Ordering::Relaxed)
     };

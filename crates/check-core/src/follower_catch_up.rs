@@ -5,7 +5,7 @@
 //! writes of a run supply such an entry, so the final replica states cannot reveal this bug. This check therefore
 //! examines the idle period before those writes.
 
-use super::{Certificate, CheckName, Violation, format_seconds, members_at};
+use super::{Certificate, CheckName, Finding, Seconds, Violation, members_at};
 use crate::history::History;
 use schism_trace::{EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
@@ -33,14 +33,16 @@ pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option
     let ReplicationProgress { applied, .. } = ReplicationProgress::at(trace, until_ns);
     let mut members = members_at(trace, until_ns).filter(|node| !params.excused.contains(*node));
     let node = members.find(|node| applied.get(node).is_none_or(|at| *at < committed))?;
-    let progress = applied.get(&node).map_or("nothing".to_owned(), |at| format!("index {at}"));
-    let explanation = format!(
-        "{node} did not catch up: it had applied {progress} at {}, although index {committed} was committed by \
-         {} and there were no requests or faults in between",
-        format_seconds(until_ns),
-        format_seconds(from_ns)
-    );
-    let certificate = Certificate { explanation, nodes: vec![node], at_ns: Some(until_ns), ..Certificate::default() };
+
+    let finding = LaggingMember {
+        node,
+        applied: applied.get(&node).copied(),
+        until: Seconds(until_ns),
+        committed,
+        since: Seconds(from_ns),
+    };
+    let certificate =
+        Certificate { finding: finding.into(), nodes: vec![node], at_ns: Some(until_ns), ..Certificate::default() };
     Some(Violation { check: CheckName::CatchUp, certificate })
 }
 
@@ -91,6 +93,23 @@ impl ReplicationProgress {
         progress
     }
 }
+
+/// A member that stayed behind throughout an idle period.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{node} did not catch up: it had applied {} at {until}, although index {committed} was committed by {since} \
+     and there were no requests or faults in between",
+    .applied.map_or("nothing".to_owned(), |index| format!("index {index}"))
+)]
+struct LaggingMember {
+    node: HostId,
+    applied: Option<u64>,
+    until: Seconds,
+    committed: u64,
+    since: Seconds,
+}
+
+impl Finding for LaggingMember {}
 
 #[cfg(test)]
 mod tests {
@@ -156,7 +175,8 @@ mod tests {
         assert_eq!(lagging_nodes(&[(160, 3, apply(2))], &[], &PARAMS), behind, "the member caught up after the limit");
         let restarted = [(110, 2, EventKind::Restored { upto: Some(at(1)) }), (111, 3, apply(2))];
         assert_eq!(lagging_nodes(&restarted, &[], &PARAMS), Some(vec![HostId(2)]), "a restart may lose applied state");
-        let Certificate { explanation, at_ns, .. } = certificate(&[], &[], &PARAMS).unwrap();
+        let Certificate { finding, at_ns, .. } = certificate(&[], &[], &PARAMS).unwrap();
+        let explanation = finding.to_string();
         assert!(
             explanation.starts_with("n3 did not catch up: it had applied index 1 at")
                 && explanation.contains("although index 2"),

@@ -26,7 +26,7 @@
 //! grant is void and the previous lease still applies.
 
 use super::leader_tenures::{LeaderTenure, tenures};
-use super::{Certificate, CheckName, Violation, format_seconds};
+use super::{Certificate, CheckName, Finding, Seconds, Violation};
 use schism_trace::{EventKind, HostId, RECORDS_PER_LEASE, Trace};
 use std::collections::BTreeMap;
 
@@ -62,11 +62,14 @@ fn check_lock_holders(trace: &Trace) -> Option<Violation> {
         return None;
     };
     let until_ns = until_ns.min(first_until_ns);
-    let (from, until) = (format_seconds(from_ns), format_seconds(until_ns));
-    let explanation =
-        format!("clients {first} and {second} both believed that they held the lock from {from} to {until}");
-    let certificate =
-        Certificate { explanation, since_ns: Some(from_ns), at_ns: Some(until_ns), ..Certificate::default() };
+
+    let finding = LeaseViolation::TwoLockHolders { first, second, since: Seconds(from_ns), until: Seconds(until_ns) };
+    let certificate = Certificate {
+        finding: finding.into(),
+        since_ns: Some(from_ns),
+        at_ns: Some(until_ns),
+        ..Certificate::default()
+    };
     Some(Violation { check: CheckName::LeaseExclusivity, certificate })
 }
 
@@ -100,15 +103,14 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
         Some((rival, second))
     })?;
     let until_ns = first.until_ns.min(second.until_ns);
-    let explanation = format!(
-        "{} and {} both believed that they held the lease from {} to {}",
-        trace.name(first.node),
-        trace.name(second.node),
-        format_seconds(second.from_ns),
-        format_seconds(until_ns)
-    );
+    let finding = LeaseViolation::TwoLeaseHolders {
+        first: trace.name(first.node).to_string(),
+        second: trace.name(second.node).to_string(),
+        since: Seconds(second.from_ns),
+        until: Seconds(until_ns),
+    };
     let certificate = Certificate {
-        explanation,
+        finding: finding.into(),
         nodes: vec![first.node, second.node],
         terms: vec![first.term, second.term],
         since_ns: Some(second.from_ns),
@@ -141,18 +143,13 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
                 if remaining_ns <= honoured_ns {
                     continue;
                 }
-                let explanation = format!(
-                    "at {}, {holder} assumed that its lease would last {} longer than its grantor {by} guarantees",
-                    format_seconds(event.t_ns),
-                    format_seconds(remaining_ns - honoured_ns)
-                );
-                return Some(Violation::from_event(
-                    CheckName::LeaseExclusivity,
-                    event,
-                    &[*holder, by],
-                    &[],
-                    explanation,
-                ));
+                let finding = LeaseViolation::Overestimated {
+                    time: Seconds(event.t_ns),
+                    holder: *holder,
+                    excess: Seconds(remaining_ns - honoured_ns),
+                    grantor: by,
+                };
+                return Some(Violation::from_event(CheckName::LeaseExclusivity, event, &[*holder, by], &[], finding));
             }
             _ => {}
         }
@@ -191,18 +188,18 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
             if let Some((holder, holder_term, expiry_ns)) =
                 granted.get(&host).filter(|(.., expiry_ns)| free_ns < *expiry_ns)
             {
-                let explanation = format!(
-                    "{host} started at {} and was willing to grant a new lease too early, {} before its lease to \
-                     {holder} expired",
-                    format_seconds(event.t_ns),
-                    format_seconds(expiry_ns - free_ns)
-                );
+                let finding = LeaseViolation::ForgottenInRestart {
+                    grantor: host,
+                    time: Seconds(event.t_ns),
+                    remaining: Seconds(expiry_ns - free_ns),
+                    holder: *holder,
+                };
                 return Some(Violation::from_event(
                     CheckName::LeaseExclusivity,
                     event,
                     &[host, *holder],
                     &[*holder_term],
-                    explanation,
+                    finding,
                 ));
             }
             continue;
@@ -217,21 +214,48 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
         }
         let is_early = |(holder, _, expiry_ns): &Grant| requested && *holder != to && local_ns < *expiry_ns;
         let Some((holder, holder_term, expiry_ns)) = last.filter(is_early) else { continue };
-        let explanation = format!(
-            "{host} granted {to} a lease at {} while its lease to {holder} had {} remaining on its own clock",
-            format_seconds(event.t_ns),
-            format_seconds(expiry_ns - local_ns)
-        );
+        let finding = LeaseViolation::GrantedEarly {
+            grantor: host,
+            to,
+            time: Seconds(event.t_ns),
+            holder,
+            remaining: Seconds(expiry_ns - local_ns),
+        };
         return Some(Violation::from_event(
             CheckName::LeaseExclusivity,
             event,
             &[host, holder, to],
             &[holder_term, term],
-            explanation,
+            finding,
         ));
     }
     None
 }
+
+/// A violation of lease exclusivity.
+#[derive(Debug, thiserror::Error)]
+enum LeaseViolation {
+    #[error("clients {first} and {second} both believed that they held the lock from {since} to {until}")]
+    TwoLockHolders { first: u32, second: u32, since: Seconds, until: Seconds },
+    #[error("{first} and {second} both believed that they held the lease from {since} to {until}")]
+    TwoLeaseHolders { first: String, second: String, since: Seconds, until: Seconds },
+    #[error(
+        "at {time}, {holder} assumed that its lease would last {excess} longer than its grantor {grantor} guarantees"
+    )]
+    Overestimated { time: Seconds, holder: HostId, excess: Seconds, grantor: HostId },
+    #[error(
+        "{grantor} started at {time} and was willing to grant a new lease too early, {remaining} before its lease to \
+         {holder} expired"
+    )]
+    ForgottenInRestart { grantor: HostId, time: Seconds, remaining: Seconds, holder: HostId },
+    #[error(
+        "{grantor} granted {to} a lease at {time} while its lease to {holder} had {remaining} remaining on its own \
+         clock"
+    )]
+    GrantedEarly { grantor: HostId, to: HostId, time: Seconds, holder: HostId, remaining: Seconds },
+}
+
+impl Finding for LeaseViolation {}
 
 #[cfg(test)]
 mod tests {
@@ -367,7 +391,7 @@ mod tests {
         let certificate =
             check_grants(&[(1, true, 0, 9_000_000_000), (2, true, 2_500_000_000, 11_500_000_000)]).unwrap();
         assert_eq!(
-            certificate.explanation,
+            certificate.to_string(),
             "n3 granted n2 a lease at 0.000 s while its lease to n1 had 6.500 s remaining on its own clock"
         );
         assert_eq!(certificate.nodes, [3, 1, 2].map(HostId));

@@ -2,6 +2,7 @@
 //!
 //! Use the `schism-check` crate, which re-exports them and adds file formats and models.
 
+mod finding;
 pub mod history;
 pub mod linearizability;
 
@@ -21,6 +22,7 @@ mod rules;
 pub mod split_brain;
 mod verdict;
 
+pub use finding::{AnyFinding, Finding, OperationNames, Seconds};
 pub use linearizability::SearchBudget;
 pub use linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
 pub use rules::sort_most_specific_first;
@@ -28,6 +30,7 @@ pub use verdict::Verdict;
 
 use schism_trace::{Event, EventId, EventKind, HostId, MessageId, Trace};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// A violation of a checked property, with its evidence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -39,17 +42,24 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// Returns the name of the check, followed by [`Certificate::symptom`] if there is one. Violations with the same
+    /// Returns the name of the check, followed by [`Finding::symptom`] if there is one. Violations with the same
     /// symptom probably have the same cause.
     pub fn symptom(&self) -> String {
-        let (check, symptom) = (self.check.name(), &self.certificate.symptom);
+        let check = self.check.name();
+        let symptom = self.certificate.finding.symptom();
         if symptom.is_empty() { check.to_owned() } else { format!("{check}: {symptom}") }
     }
 
     /// Creates a violation that occurred at the time of `event`.
-    fn from_event(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], explanation: String) -> Violation {
+    fn from_event(
+        check: CheckName,
+        event: &Event,
+        nodes: &[HostId],
+        terms: &[u64],
+        finding: impl Finding,
+    ) -> Violation {
         let certificate = Certificate {
-            explanation,
+            finding: finding.into(),
             nodes: nodes.to_vec(),
             terms: terms.to_vec(),
             at_ns: Some(event.t_ns),
@@ -60,14 +70,12 @@ impl Violation {
     }
 }
 
-/// Evidence for a violation, sufficient to verify it manually.
+/// Evidence for a violation, sufficient to verify it manually. `Display` gives its explanation.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Certificate {
-    /// A one-sentence explanation of the violation.
-    pub explanation: String,
-    /// The kind of violation, in words that do not depend on the run. Empty if the check does not distinguish kinds.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub symptom: String,
+    /// The facts of the violation. Serialized as `explanation` and `symptom`.
+    #[serde(flatten)]
+    pub finding: AnyFinding,
     /// The IDs of the operations involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<u32>,
@@ -93,6 +101,12 @@ pub struct Certificate {
     /// at that time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_latent: bool,
+}
+
+impl fmt::Display for Certificate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.finding.fmt(f)
+    }
 }
 
 /// Returns the cluster members at `instant_ns`, according to the latest configuration seen in any log. Returns all
@@ -195,7 +209,7 @@ pub enum CheckName {
 
 /// Formats simulated nanoseconds as seconds, for example `1.250 s`.
 pub fn format_seconds(t_ns: u64) -> String {
-    format!("{:.3} s", t_ns as f64 / 1e9)
+    Seconds(t_ns).to_string()
 }
 
 impl CheckName {

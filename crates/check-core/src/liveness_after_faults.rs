@@ -7,7 +7,7 @@
 //!
 //! A lock need not be fair. If all writes are compare-and-sets, a rejection therefore counts once any has succeeded.
 
-use super::{Certificate, CheckName, Violation, replica_convergence};
+use super::{AnyFinding, Certificate, CheckName, Finding, Seconds, Violation, replica_convergence};
 use crate::history::History;
 use schism_trace::kv::Op;
 use schism_trace::{HostSet, Trace};
@@ -85,37 +85,68 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     let unserved: Vec<u32> =
         clients.iter().filter(|(_, clients)| !clients.iter().all(in_time)).map(|(client, _)| *client).collect();
     let inactive = (params.clients as usize).saturating_sub(clients.len());
-    let limit_s = params.limit_ns as f64 / 1e9;
-    let since_s = params.last_fault_end_ns as f64 / 1e9;
-    let (diverged, circumstances) = match params.has_permanent_fault {
-        true => (None, "they could reach a connected majority from"),
-        false => (replica_convergence::check(trace, params.excused), "the last scheduled fault had ended by"),
+
+    let finding = match (unserved.first(), inactive) {
+        (Some(&client), _) => Some(AnyFinding::from(LivenessViolation::UnservedClients {
+            count: unserved.len() + inactive,
+            clients: params.clients.max(clients.len() as u32),
+            client,
+            params: *params,
+        })),
+        (None, 1..) => Some(LivenessViolation::InactiveClients { count: inactive, clients: params.clients }.into()),
+        (None, 0) if params.has_permanent_fault => None,
+        (None, 0) => replica_convergence::check(trace, params.excused).map(|diverged| diverged.certificate.finding),
     };
-    let explanation = match (unserved.first(), inactive, &diverged) {
-        (Some(client), _, _) => Some(format!(
-            "{} of {} clients, including client {client}, did not have each kind of request acknowledged \
-             within {limit_s:.1} s, although {circumstances} {since_s:.3} s",
-            unserved.len() + inactive,
-            params.clients.max(clients.len() as u32),
-        )),
-        (None, 1.., _) => Some(format!("{inactive} of {} clients never invoked an operation", params.clients)),
-        (None, 0, Some(diverged)) => Some(diverged.certificate.explanation.clone()),
-        (None, 0, None) => None,
-    };
+
     let acks = clients.values().flatten().map(|progress| progress.first_ack_ns);
     let last_ack = acks.collect::<Option<Vec<u64>>>().and_then(|acks| acks.into_iter().max());
     let recovered_ns = last_ack.filter(|_| inactive == 0).map(|ack| ack - params.last_fault_end_ns);
-    let live = explanation.is_none();
-    let violation = explanation.filter(|_| params.required).map(|explanation| Violation {
+    let live = finding.is_none();
+    if !params.required {
+        return LivenessReport { live, violation: None, recovered_ns };
+    }
+
+    let violation = finding.map(|finding| Violation {
         check: if unserved.is_empty() && inactive == 0 { CheckName::Convergence } else { CheckName::Liveness },
         certificate: Certificate {
-            explanation,
-            symptom: if unserved.is_empty() { "" } else { "clients are not served" }.into(),
+            finding,
             at_ns: Some(params.last_fault_end_ns + params.limit_ns),
             ..Certificate::default()
         },
     });
     LivenessReport { live, violation, recovered_ns }
+}
+
+/// A failure to serve clients after the faults.
+#[derive(Debug, thiserror::Error)]
+enum LivenessViolation {
+    #[error(
+        "{count} of {clients} clients, including client {client}, did not have each kind of request acknowledged \
+         within {:.1} s, although {} {}",
+        .params.limit_ns as f64 / 1e9,
+        describe_circumstances(.params),
+        Seconds(.params.last_fault_end_ns)
+    )]
+    UnservedClients { count: usize, clients: u32, client: u32, params: LivenessParams },
+    #[error("{count} of {clients} clients never invoked an operation")]
+    InactiveClients { count: usize, clients: u32 },
+}
+
+impl Finding for LivenessViolation {
+    fn symptom(&self) -> String {
+        match self {
+            LivenessViolation::UnservedClients { .. } => "clients are not served".to_owned(),
+            LivenessViolation::InactiveClients { .. } => String::new(),
+        }
+    }
+}
+
+fn describe_circumstances(params: &LivenessParams) -> &'static str {
+    if params.has_permanent_fault {
+        "they could reach a connected majority from"
+    } else {
+        "the last scheduled fault had ended by"
+    }
 }
 
 #[cfg(test)]
@@ -209,8 +240,8 @@ mod tests {
     fn certificate_counts_unserved_clients() {
         let params = LivenessParams { last_fault_end_ns: 3_000_000_000, limit_ns: 2_000_000_000, clients: 5, ..PARAMS };
         let operations = [operation(1, true, 4_000_000_000, 4_000_000_001, false), operation(2, true, 0, 1, true)];
-        let Certificate { explanation, at_ns, .. } =
-            run_check(&operations, [7, 7], &params).violation.unwrap().certificate;
+        let Certificate { finding, at_ns, .. } = run_check(&operations, [7, 7], &params).violation.unwrap().certificate;
+        let explanation = finding.to_string();
         assert_eq!(
             explanation,
             "5 of 5 clients, including client 1, did not have each kind of request acknowledged within 2.0 s, \

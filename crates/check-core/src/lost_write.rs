@@ -25,14 +25,14 @@
 
 mod value_lineage;
 
-use super::{Certificate, CheckName, Violation, format_seconds};
+use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
 use crate::history::{History, Operation};
 use schism_trace::kv::{Key, Op};
 use std::collections::{BTreeMap, BTreeSet};
 use value_lineage::ValueFamilies;
 
 /// Returns a violation for each lost write in `history`, in order of invocation.
-pub fn check(history: &History) -> Vec<Violation> {
+pub fn check(history: &History, names: OperationNames) -> Vec<Violation> {
     let mut keys: BTreeMap<Key, Vec<&Operation>> = BTreeMap::new();
     for operation in &history.operations {
         keys.entry(operation.key()).or_default().push(operation);
@@ -40,7 +40,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     let mut lost: Vec<(&Operation, &Operation)> =
         keys.into_values().flat_map(|operations| find_lost_writes(&operations)).collect();
     lost.sort_by_key(|(write, _)| (write.start_ns, write.id));
-    lost.into_iter().map(|(write, proof)| violation(write, proof)).collect()
+    lost.into_iter().map(|(write, proof)| violation(write, proof, names)).collect()
 }
 
 /// Returns `true` if replicas that merely lagged would explain this violation of [`check`].
@@ -80,37 +80,11 @@ fn find_lost_writes<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a
     writes.filter_map(|write| families.proof_of_loss(write).map(|proof| (write, proof))).collect()
 }
 
-fn violation(write: &Operation, proof: &Operation) -> Violation {
-    let format_acknowledger = |operation: &Operation, preposition: &str| match operation.acknowledger() {
-        Some(by) => format!(" {preposition} {}", by.node),
-        None => String::new(),
-    };
-    let description = match write.op {
-        Op::Put { key, value } => format!("put {key}={value}"),
-        Op::Cas { key, expected: Some(expected), new } => format!("cas {key} {expected}->{new}"),
-        Op::Cas { key, expected: None, new } => format!("cas {key} absent->{new}"),
-        op => op.to_string(),
-    };
-    let found = match proof.observed_value().flatten() {
-        Some(value) => value.to_string(),
-        None => "nothing".to_owned(),
-    };
-    let observation = match proof.op {
-        Op::Get { .. } => format!("read {found}"),
-        _ => format!("found {found} with a cas"),
-    };
-    let explanation = format!(
-        "client {}'s {description}, acknowledged{} at {}, was lost: client {} {observation}{} at {} although nothing overwrote it",
-        write.client,
-        format_acknowledger(write, "by"),
-        format_seconds(write.end_ns),
-        proof.client,
-        format_acknowledger(proof, "at"),
-        format_seconds(proof.end_ns),
-    );
+fn violation(write: &Operation, proof: &Operation, names: OperationNames) -> Violation {
+    let finding = LostWrite { write: *write, proof: *proof, names };
     let acknowledgers = [write, proof].map(|operation| operation.acknowledger());
     let certificate = Certificate {
-        explanation,
+        finding: finding.into(),
         operations: vec![write.id, proof.id],
         nodes: acknowledgers.iter().flatten().map(|by| by.node).collect(),
         terms: acknowledgers.iter().flatten().map(|by| by.term).collect(),
@@ -118,6 +92,42 @@ fn violation(write: &Operation, proof: &Operation) -> Violation {
         ..Certificate::default()
     };
     Violation { check: CheckName::LostWrite, certificate }
+}
+
+/// An acknowledged write, and the operation that proves its loss.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "client {}'s {}, acknowledged{} at {}, was lost: client {} {}{} at {} although nothing overwrote it",
+    .write.client,
+    .names.format(.write.op),
+    format_acknowledger(.write, "by"),
+    Seconds(.write.end_ns),
+    .proof.client,
+    format_observation(.proof),
+    format_acknowledger(.proof, "at"),
+    Seconds(.proof.end_ns)
+)]
+struct LostWrite {
+    write: Operation,
+    proof: Operation,
+    names: OperationNames,
+}
+
+impl Finding for LostWrite {}
+
+fn format_acknowledger(operation: &Operation, preposition: &str) -> String {
+    match operation.acknowledger() {
+        Some(by) => format!(" {preposition} {}", by.node),
+        None => String::new(),
+    }
+}
+
+fn format_observation(proof: &Operation) -> String {
+    let found = proof.observed_value().flatten().map_or("nothing".to_owned(), |value| value.to_string());
+    match proof.op {
+        Op::Get { .. } => format!("read {found}"),
+        _ => format!("found {found} with a cas"),
+    }
 }
 
 #[cfg(test)]

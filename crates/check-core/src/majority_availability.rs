@@ -10,7 +10,7 @@
 //! requests. It also ignores periods in which clients were redirected and contacted no node of the majority. Reads and
 //! writes must each be served, so acknowledgements of one kind do not excuse requests of the other that keep failing.
 
-use super::{Certificate, CheckName, Violation, format_seconds};
+use super::{Certificate, CheckName, Finding, Seconds, Violation};
 use crate::history::{History, Operation};
 use schism_trace::kv::Op;
 use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
@@ -59,23 +59,24 @@ struct Outage {
 /// Returns a violation for the longest outage of a connected majority that exceeds the limit. Operations must be sorted
 /// by start time.
 pub fn check(history: &History, trace: &Trace, params: &ConnectedMajorityParams) -> Option<Violation> {
-    let kinds = [("operations", None), ("writes", Some(true)), ("reads", Some(false))];
+    let kinds = [RequestKind::Any, RequestKind::Write, RequestKind::Read];
     kinds.into_iter().find_map(|kind| check_kind(history, trace, params, kind))
 }
 
-/// Checks the writes, the reads or, if `is_write` is `None`, all operations together. `name` is their plural.
+/// Checks the operations of one kind.
 fn check_kind(
     history: &History,
     trace: &Trace,
     params: &ConnectedMajorityParams,
-    (name, is_write): (&str, Option<bool>),
+    kind: RequestKind,
 ) -> Option<Violation> {
     // A cas that is rejected shows nothing about writes, unless there are no others, as for a lock.
     let has_puts = history.operations.iter().any(|operation| matches!(operation.op, Op::Put { .. }));
-    let is_selected = |operation: &&Operation| match is_write {
-        Some(true) if has_puts && operation.outcome().is_some() => operation.is_acknowledged_write(),
-        Some(is_write) => operation.op.is_write() == is_write,
-        None => true,
+    let is_selected = |operation: &&Operation| match kind {
+        RequestKind::Write if has_puts && operation.outcome().is_some() => operation.is_acknowledged_write(),
+        RequestKind::Write => operation.op.is_write(),
+        RequestKind::Read => !operation.op.is_write(),
+        RequestKind::Any => true,
     };
     let outages = params.majorities.iter().flat_map(|majority| {
         let is_from_reachable_client = |operation: &&Operation| {
@@ -87,26 +88,18 @@ fn check_kind(
         outages.into_iter().map(move |outage| (majority, outage))
     });
     let is_excessive = |outage: &Outage| {
-        outage.late_failures >= MIN_LATE_FAILURES || is_write.is_none() && outage.waited_ns > params.limit_ns
+        outage.late_failures >= MIN_LATE_FAILURES
+            || matches!(kind, RequestKind::Any) && outage.waited_ns > params.limit_ns
     };
     let candidates = outages.filter(|(_, outage)| is_excessive(outage)).filter(|(majority, outage)| {
         received_request(trace, majority, outage.from_ns + params.limit_ns, outage.until_ns)
     });
     let (majority, outage) = candidates.max_by_key(|(_, outage)| outage.waited_ns)?;
     let nodes: Vec<HostId> = majority.nodes.iter().collect();
-    let names: Vec<String> = nodes.iter().map(HostId::to_string).collect();
-    let (last, others) = names.split_last()?;
-    let names = if others.is_empty() { last.clone() } else { format!("{} and {last}", others.join(", ")) };
-    let (from, until) = (format_seconds(outage.from_ns), format_seconds(outage.until_ns));
-    let explanation = format!(
-        "{names} formed a connected majority from {} to {until} but served none of the {} {name} that their \
-         clients attempted",
-        from.trim_end_matches(" s"),
-        outage.attempted
-    );
+    let finding = UnavailableMajority { nodes: majority.nodes, outage, kind };
     let (since_ns, at_ns) = (Some(outage.from_ns), Some(outage.until_ns));
-    let symptom = format!("no {name} are served");
-    let certificate = Certificate { explanation, symptom, nodes, since_ns, at_ns, ..Certificate::default() };
+
+    let certificate = Certificate { finding: finding.into(), nodes, since_ns, at_ns, ..Certificate::default() };
     Some(Violation { check: CheckName::ConnectedMajority, certificate })
 }
 
@@ -142,6 +135,45 @@ fn received_request(trace: &Trace, majority: &ConnectedMajority, from_ns: u64, u
         let EventKind::Deliver { from, class, .. } = event.kind else { return false };
         class != MessageKind::Members && majority.clients.contains(from) && majority.nodes.contains(event.host)
     })
+}
+
+/// An outage of a connected majority.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{} formed a connected majority from {:.3} to {} but served none of the {} {kind} that their clients \
+     attempted",
+    format_nodes(*.nodes),
+    .outage.from_ns as f64 / 1e9,
+    Seconds(.outage.until_ns),
+    .outage.attempted
+)]
+struct UnavailableMajority {
+    nodes: HostSet,
+    outage: Outage,
+    kind: RequestKind,
+}
+
+impl Finding for UnavailableMajority {
+    fn symptom(&self) -> String {
+        format!("no {} are served", self.kind)
+    }
+}
+
+/// The operations that are checked together.
+#[derive(Debug, Clone, Copy, strum::Display)]
+enum RequestKind {
+    #[strum(to_string = "operations")]
+    Any,
+    #[strum(to_string = "writes")]
+    Write,
+    #[strum(to_string = "reads")]
+    Read,
+}
+
+fn format_nodes(nodes: HostSet) -> String {
+    let mut names: Vec<String> = nodes.iter().map(|node| node.to_string()).collect();
+    let last = names.pop().unwrap_or_default();
+    if names.is_empty() { last } else { format!("{} and {last}", names.join(", ")) }
 }
 
 #[cfg(test)]
@@ -192,7 +224,7 @@ mod tests {
     fn outage_reports_majority_and_interval() {
         let certificate = run_check(&timed_out(8, 28), HostId(3)).unwrap();
         assert_eq!(
-            certificate.explanation,
+            certificate.to_string(),
             "n2, n3 and n4 formed a connected majority from 8.000 to 28.000 s but served none of the 10 operations \
              that their clients attempted"
         );
@@ -225,7 +257,7 @@ mod tests {
         let put = |s, is_acked| Operation { op: Op::Put { key: Key(1), value: s as u64 }, ..brief(s, is_acked) };
         let symptom = |write: &dyn Fn(u32) -> Operation, is_read_acked| {
             let operations = Vec::from_iter((8..28).flat_map(|s| [write(s), brief(s, is_read_acked)]));
-            run_check(&operations, HostId(3)).map(|certificate| certificate.symptom)
+            run_check(&operations, HostId(3)).map(|certificate| certificate.finding.symptom())
         };
         assert_eq!(symptom(&|s| put(s, false), true).unwrap(), "no writes are served");
         assert_eq!(symptom(&|s| put(s, true), false).unwrap(), "no reads are served");

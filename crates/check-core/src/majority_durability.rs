@@ -8,7 +8,7 @@
 //! affected. It also reports a node that reverts to an older version, because earlier majorities may have depended on
 //! that node.
 
-use super::{CheckName, Violation, format_seconds};
+use super::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::{EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
@@ -29,32 +29,55 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         if !returned {
             let previous = stored.insert((key, event.host), version);
             if let Some((counter, writer)) = previous.filter(|previous| version < *previous) {
-                let explanation = format!(
-                    "{} lost version {counter} of {key}, written by {writer}: it had stored that version, but \
-                     has an older one or none at {}",
-                    event.host,
-                    format_seconds(event.t_ns)
-                );
-                return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], explanation));
+                let finding =
+                    VersionViolation::Lost { node: event.host, counter, key, writer, time: Seconds(event.t_ns) };
+                return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], finding));
             }
             continue;
         }
         let has_version = |node: &HostId| stored.get(&(key, *node)).is_some_and(|stored| *stored >= version);
         let holders: HostSet = trace.node_ids().filter(has_version).collect();
         if holders.len() * 2 <= trace.nodes {
-            let holder_names = if holders.is_empty() { "no node".to_owned() } else { format!("only {holders}") };
-            let explanation = format!(
-                "{} returned version {counter} of {key}, written by {writer}, to a client at {}, before a \
-                 majority had stored it ({holder_names} of the {} nodes had)",
-                event.host,
-                format_seconds(event.t_ns),
-                trace.nodes
-            );
-            return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], explanation));
+            let finding = VersionViolation::ReturnedEarly {
+                node: event.host,
+                counter,
+                key,
+                writer,
+                time: Seconds(event.t_ns),
+                holders,
+                nodes: trace.nodes,
+            };
+            return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], finding));
         }
     }
     None
 }
+
+/// A version that is not durable.
+#[derive(Debug, thiserror::Error)]
+enum VersionViolation {
+    #[error(
+        "{node} lost version {counter} of {key}, written by {writer}: it had stored that version, but has an older \
+         one or none at {time}"
+    )]
+    Lost { node: HostId, counter: u64, key: Key, writer: RequestId, time: Seconds },
+    #[error(
+        "{node} returned version {counter} of {key}, written by {writer}, to a client at {time}, before a majority \
+         had stored it ({} of the {nodes} nodes had)",
+        if .holders.is_empty() { "no node".to_owned() } else { format!("only {holders}") }
+    )]
+    ReturnedEarly {
+        node: HostId,
+        counter: u64,
+        key: Key,
+        writer: RequestId,
+        time: Seconds,
+        holders: HostSet,
+        nodes: usize,
+    },
+}
+
+impl Finding for VersionViolation {}
 
 #[cfg(test)]
 mod tests {
@@ -70,7 +93,7 @@ mod tests {
             Event { t_ns: at as u64, host: HostId(*node), seq: at as u32, kind }
         });
         let trace = Trace { nodes: 3, events: events.collect(), ..Trace::default() };
-        check(&trace).map(|violation| violation.certificate.explanation)
+        check(&trace).map(|violation| violation.certificate.to_string())
     }
 
     #[test]

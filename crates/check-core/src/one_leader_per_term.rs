@@ -4,8 +4,8 @@
 //! votes or applied entries is left to [`crate::raft`]: openraft and Paxos order leaders by number and node, so two of
 //! them may share a number.
 
-use crate::{CheckName, Violation, format_seconds};
-use schism_trace::{EventKind, Role, Trace};
+use crate::{CheckName, Finding, Seconds, Violation};
+use schism_trace::{EventKind, HostId, Role, Trace};
 use std::collections::BTreeMap;
 
 /// Returns a violation for the first term in which two nodes reported that they were leader, at any times.
@@ -18,18 +18,33 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         let EventKind::Role { role: Role::Leader, scope, term: term @ 1.. } = event.kind else { return None };
         let first = *first_claims.entry((scope, term)).or_insert(event);
         (first.host != event.host).then(|| {
-            let message = format!(
-                "term {term} has two leaders: {} (at {}) and {} (at {}); if the service has no terms, or lets leaders \
-                 share one, pass 0 to record_role",
-                first.host,
-                format_seconds(first.t_ns),
-                event.host,
-                format_seconds(event.t_ns)
-            );
-            Violation::from_event(CheckName::ElectionSafety, event, &[first.host, event.host], &[term, term], message)
+            let finding = TwoLeaders {
+                term,
+                first_node: first.host,
+                first_time: Seconds(first.t_ns),
+                node: event.host,
+                time: Seconds(event.t_ns),
+            };
+            Violation::from_event(CheckName::ElectionSafety, event, &[first.host, event.host], &[term, term], finding)
         })
     })
 }
+
+/// Two nodes that claimed the same term.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "term {term} has two leaders: {first_node} (at {first_time}) and {node} (at {time}); if the service has no \
+     terms, or lets leaders share one, pass 0 to record_role"
+)]
+struct TwoLeaders {
+    term: u64,
+    first_node: HostId,
+    first_time: Seconds,
+    node: HostId,
+    time: Seconds,
+}
+
+impl Finding for TwoLeaders {}
 
 #[cfg(test)]
 mod tests {

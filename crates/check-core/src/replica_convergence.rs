@@ -6,7 +6,7 @@
 //! A delayed or duplicated membership request may remove a node after a newer request added it back. Such a node is not
 //! required to converge.
 
-use super::{Certificate, CheckName, Violation, members_at};
+use super::{Certificate, CheckName, Finding, Violation, members_at};
 use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
 
@@ -26,17 +26,17 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
     };
     required.retain(|node| !excused.contains(*node));
     let first = *required.first().filter(|_| !states.is_empty())?;
-    let (explanation, nodes) = match required.iter().copied().find(|node| !states.contains_key(node)) {
-        Some(unresponsive) => (format!("{unresponsive} could not be read at the end of the run"), vec![unresponsive]),
+    let (finding, nodes) = match required.iter().copied().find(|node| !states.contains_key(node)) {
+        Some(unresponsive) => (Divergence::Unreadable { node: unresponsive }, vec![unresponsive]),
         None => {
             let diverged = required.into_iter().find(|node| states[node] != states[&first])?;
-            (format!("{first} and {diverged} hold different states at the end of the run"), vec![first, diverged])
+            (Divergence::DifferentStates { first, diverged }, vec![first, diverged])
         }
     };
     let at_ns = trace.events.last().map(|event| event.t_ns);
     Some(Violation {
         check: CheckName::Convergence,
-        certificate: Certificate { explanation, nodes, at_ns, ..Default::default() },
+        certificate: Certificate { finding: finding.into(), nodes, at_ns, ..Default::default() },
     })
 }
 
@@ -48,6 +48,17 @@ fn has_stale_membership_request(trace: &Trace) -> bool {
     });
     !requests.is_sorted_by(|previous, next| previous < next)
 }
+
+/// A replica that has not converged.
+#[derive(Debug, thiserror::Error)]
+enum Divergence {
+    #[error("{node} could not be read at the end of the run")]
+    Unreadable { node: HostId },
+    #[error("{first} and {diverged} hold different states at the end of the run")]
+    DifferentStates { first: HostId, diverged: HostId },
+}
+
+impl Finding for Divergence {}
 
 #[cfg(test)]
 mod tests {
@@ -92,7 +103,8 @@ mod tests {
         assert_eq!(reported_nodes(&[(1, 7), (2, 7), (3, 8)]), Some(vec![1, 3]));
         assert_eq!(reported_nodes(&[(1, 7), (3, 7)]), Some(vec![2]), "a missing state is a violation");
         assert_eq!(reported_nodes(&[]), None, "the system does not expose its state");
-        let Certificate { explanation, at_ns, .. } = certificate(&[(1, 7), (2, 7), (3, 8)]).unwrap();
+        let Certificate { finding, at_ns, .. } = certificate(&[(1, 7), (2, 7), (3, 8)]).unwrap();
+        let explanation = finding.to_string();
         assert_eq!((explanation.as_str(), at_ns), ("n1 and n3 hold different states at the end of the run", Some(1)));
     }
 }

@@ -17,9 +17,9 @@
 
 use super::happened_before::HappenedBefore;
 use super::leader_tenures::{LeaderTenure, tenures};
-use super::{Certificate, CheckName, Violation, format_seconds};
+use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
 use crate::history::{History, Operation};
-use schism_trace::kv::{Key, RequestId};
+use schism_trace::kv::{Key, Op, RequestId};
 use schism_trace::{EventKind, HostId, KeyScope, MessageId, MessageKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,7 +52,12 @@ struct Ack<'a> {
 }
 
 /// Returns at most one split-brain violation for each key in `suspects`. `trace` must be sorted.
-pub fn check(history: &History, trace: &Trace, suspects: &[NonLinearizableKey]) -> Vec<Violation> {
+pub fn check(
+    history: &History,
+    trace: &Trace,
+    suspects: &[NonLinearizableKey],
+    names: OperationNames,
+) -> Vec<Violation> {
     if suspects.is_empty() {
         return Vec::new();
     }
@@ -61,7 +66,7 @@ pub fn check(history: &History, trace: &Trace, suspects: &[NonLinearizableKey]) 
     let tenures = if has_roles { tenures(trace) } else { writing_periods(history, trace) };
     let certificate = |suspect: &NonLinearizableKey| {
         let acks = collect_acks(history, trace, suspect, &tenures, &log);
-        find_conflicting_pair(&acks, &log, has_roles).map(|(a, b)| build_violation(a, b, trace))
+        find_conflicting_pair(&acks, &log, has_roles).map(|(a, b)| build_violation(a, b, trace, names))
     };
     suspects.iter().filter_map(certificate).collect()
 }
@@ -234,29 +239,26 @@ fn request_and_response(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
     }
 }
 
-fn build_violation(a: Ack, b: Ack, trace: &Trace) -> Violation {
+fn build_violation(a: Ack, b: Ack, trace: &Trace, names: OperationNames) -> Violation {
     let from_ns = a.tenure.from_ns.max(b.tenure.from_ns);
     let until_ns = a.tenure.until_ns.min(b.tenure.until_ns);
-    let describe = |ack: &Ack| {
-        format!(
-            "{} (term {}) acknowledged client {}'s {} at {}",
-            ack.node,
-            ack.term,
-            ack.operation.client,
-            ack.operation.op,
-            format_seconds(ack.t_ns)
-        )
+    let write = |ack: &Ack| LeaderWrite {
+        node: ack.node,
+        term: ack.term,
+        client: ack.operation.client,
+        op: ack.operation.op,
+        names,
+        time: Seconds(ack.t_ns),
     };
-    let explanation = format!(
-        "{} and {}; both acted as leader for {} from {} to {}, and neither knew of the other's operation",
-        describe(&a),
-        describe(&b),
-        a.operation.key(),
-        format_seconds(from_ns),
-        format_seconds(until_ns)
-    );
+    let finding = SplitBrain {
+        first: write(&a),
+        second: write(&b),
+        key: a.operation.key(),
+        since: Seconds(from_ns),
+        until: Seconds(until_ns),
+    };
     let certificate = Certificate {
-        explanation,
+        finding: finding.into(),
         operations: vec![a.operation.id, b.operation.id],
         nodes: vec![a.node, b.node],
         terms: vec![a.term, b.term],
@@ -265,6 +267,34 @@ fn build_violation(a: Ack, b: Ack, trace: &Trace) -> Violation {
         ..Certificate::default()
     };
     Violation { check: CheckName::SplitBrain, certificate }
+}
+
+/// Two writes that different leaders acknowledged without knowing of each other.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{first} and {second}; both acted as leader for {key} from {since} to {until}, and neither knew of the \
+     other's operation"
+)]
+struct SplitBrain {
+    first: LeaderWrite,
+    second: LeaderWrite,
+    key: Key,
+    since: Seconds,
+    until: Seconds,
+}
+
+impl Finding for SplitBrain {}
+
+/// One of the writes of a [`SplitBrain`].
+#[derive(Debug, thiserror::Error)]
+#[error("{node} (term {term}) acknowledged client {client}'s {} at {time}", .names.format(*.op))]
+struct LeaderWrite {
+    node: HostId,
+    term: u64,
+    client: u32,
+    op: Op,
+    names: OperationNames,
+    time: Seconds,
 }
 
 #[cfg(test)]
@@ -316,7 +346,10 @@ mod tests {
         let trace = crate::test_trace(2, steps.iter().map(|(ms, host, kind)| (ms * 1_000_000, *host, *kind)));
         let history = History { operations: operations.to_vec() };
         let suspect = NonLinearizableKey { key: KEY, operations: vec![1, 2] };
-        check(&history, &trace, &[suspect]).into_iter().map(|violation| violation.certificate).collect()
+        check(&history, &trace, &[suspect], OperationNames::PutGet)
+            .into_iter()
+            .map(|violation| violation.certificate)
+            .collect()
     }
 
     fn fork() -> Vec<(u16, EventKind)> {
@@ -345,7 +378,7 @@ mod tests {
         assert_eq!(found[0].messages, [request, reply]);
         assert_eq!((&found[0].terms[..], found[0].at_ns), (&[0, 0][..], Some(6_000_000)));
         assert_eq!(
-            found[0].explanation,
+            found[0].to_string(),
             "n1 (term 0) acknowledged client 1's put k3=1 at 0.003 s and n2 (term 0) acknowledged client 2's put \
              k3=2 at 0.006 s; both acted as leader for k3 from 0.001 s to 0.006 s, and neither knew of the \
              other's operation"

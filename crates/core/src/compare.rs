@@ -253,11 +253,12 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
     let mut unmet = Vec::new();
     let safety_violations: Vec<_> = outcome.violations.iter().filter(|violation| violation.check.is_safety()).collect();
     match expected.safety {
-        ExpectedSafety::Holds => {
-            unmet.extend(safety_violations.iter().take(1).map(|violation| {
-                format!("{system} was expected to be safe, but: {}", violation.certificate.explanation)
-            }))
-        }
+        ExpectedSafety::Holds => unmet.extend(
+            safety_violations
+                .iter()
+                .take(1)
+                .map(|violation| format!("{system} was expected to be safe, but: {}", violation.certificate)),
+        ),
         ExpectedSafety::SplitBrain => {
             if !safety_violations.iter().any(|violation| violation.check == CheckName::SplitBrain) {
                 unmet.push(format!("{system} was expected to show a certified split-brain, but none was found"));
@@ -278,10 +279,8 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
     let tolerance = system.parse().map_or(expected.tolerate.as_ref(), |system| find_tolerance(scenario, system));
     match (expected.strands_majority, violation.next()) {
         (false, Some(violation)) if tolerance.is_none_or(|known| known.unavailable_percent == 0) => {
-            unmet.push(format!(
-                "{system} was expected to stay available during faults, but: {}",
-                violation.certificate.explanation
-            ));
+            unmet
+                .push(format!("{system} was expected to stay available during faults, but: {}", violation.certificate));
         }
         (true, None) => unmet
             .push(format!("{system} was expected to be unavailable despite a connected majority, but was available")),
@@ -289,10 +288,7 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
     }
     let lagging = outcome.violations.iter().find(|violation| violation.check == CheckName::CatchUp);
     if let (Some(violation), ExpectedSafety::Holds) = (lagging, expected.safety) {
-        unmet.push(format!(
-            "{system} was expected to keep its replicas up to date, but: {}",
-            violation.certificate.explanation
-        ));
+        unmet.push(format!("{system} was expected to keep its replicas up to date, but: {}", violation.certificate));
     }
     match (expected.live, outcome.liveness) {
         (Some(true) | None, LivenessResult::Failed) => {

@@ -1,8 +1,9 @@
 //! The handle of a running program.
 
-use crate::exit_description::{describe_event, describe_exit, is_crash, is_orderly_exit};
+use crate::exit_description::{describe_event, describe_exit, exit_reason, is_crash, is_orderly_exit};
 use crate::output::{Output, OutputTail};
 use crate::pipe::{PipeReader, PipeWriter, pipe};
+use schism_sim::executor::process_table::ExitReason;
 use schism_sim::host::Host;
 use std::process::ExitStatus;
 use std::rc::Rc;
@@ -100,12 +101,12 @@ impl Child {
         let signal = async {
             stop.requested().await;
             self.signal(stop_signal);
-            std::future::pending::<(ExitStatus, String)>().await
+            std::future::pending::<(ExitStatus, ExitReason)>().await
         };
         let (status, reason) = tokio::select! {
             biased;
             failure = descendant => failure,
-            status = self.wait() => (status, self.describe_exit(status)),
+            status = self.wait() => (status, exit_reason(&self.output.program.borrow(), status, &self.output())),
             ended = signal => ended,
         };
         if stop.is_requested() && !is_crash(status) && (is_orderly_exit(status) || status.code().is_none()) {
@@ -115,7 +116,7 @@ impl Child {
         if is_orderly_exit(status) || is_expected(&status) {
             self.host.end_process(reason, is_expected(&status))
         }
-        self.host.sim_state().report_panic(self.host.id(), reason);
+        self.host.sim_state().report_program_panic(self.host.id(), reason.to_string());
         std::future::pending().await
     }
 
@@ -125,9 +126,9 @@ impl Child {
         self.output.panicked.notified().await;
         // Let the thread print the rest of its message.
         tokio::time::sleep(Duration::from_millis(1)).await;
-        self.host.sim_state().report_panic(
+        self.host.sim_state().report_program_panic(
             self.host.id(),
-            describe_event(&self.output.program.borrow(), "printed a panic message", &self.output()),
+            describe_event(&self.output.program.borrow(), "printed a panic message", &self.output()).to_string(),
         );
     }
 }

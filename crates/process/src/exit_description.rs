@@ -1,5 +1,6 @@
 //! Describes how a program ended, in the simulator or on the wall clock.
 
+use schism_sim::executor::process_table::ExitReason;
 use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitStatus;
@@ -40,13 +41,17 @@ pub fn is_orderly_exit(status: ExitStatus) -> bool {
 
 /// Describes the exit of `program` in one line, followed by the [`last_lines`] of its `output`.
 pub fn describe_exit(program: &str, status: ExitStatus, output: &str) -> String {
+    exit_reason(program, status, output).to_string()
+}
+
+pub(crate) fn exit_reason(program: &str, status: ExitStatus, output: &str) -> ExitReason {
     describe_event(program, format_args!("ended with {status}"), output)
 }
 
-pub(crate) fn describe_event(program: &str, event: impl Display, output: &str) -> String {
+pub(crate) fn describe_event(program: &str, event: impl Display, output: &str) -> ExitReason {
     match last_lines(output).as_str() {
-        "" => format!("`{program}` {event}, without any output"),
-        lines => format!("`{program}` {event}; its last output:\n{lines}"),
+        "" => format!("`{program}` {event}, without any output").into(),
+        lines => ExitReason { summary: format!("`{program}` {event}"), output: Some(lines.to_owned()) },
     }
 }
 

@@ -1,7 +1,8 @@
 //! The output of a program, and the log for debugging.
 
-use crate::exit_description::{describe_exit, has_stack_trace, is_crash};
+use crate::exit_description::{exit_reason, has_stack_trace, is_crash};
 use schism_sim::executor::output_attribution;
+use schism_sim::executor::process_table::ExitReason;
 use schism_sim::host::Host;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -60,7 +61,7 @@ pub(crate) struct Output {
     /// Notified when the program prints the message of a Rust panic.
     pub panicked: Notify,
     /// The failures of descendants, each with its description.
-    pub failed_descendants: watch::Sender<Vec<(ExitStatus, String)>>,
+    pub failed_descendants: watch::Sender<Vec<(ExitStatus, ExitReason)>>,
 }
 
 impl Output {
@@ -76,7 +77,7 @@ impl Output {
         let follows_trace = stack_trace_ns
             .is_some_and(|ns| ns >= self.start_ns + STARTUP_NS && self.host.now_ns() < ns + STACK_TRACE_NS);
         if is_crash(status) || follows_trace && status.code().is_some_and(|code| code != 0) {
-            let description = describe_exit(program, status, &self.tail.to_string());
+            let description = exit_reason(program, status, &self.tail.to_string());
             self.failed_descendants.send_modify(|failures| failures.push((status, description)));
         }
     }

@@ -106,7 +106,7 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
     );
     let nodes = [enqueue, empty].iter().filter_map(|operation| operation.acknowledger()).map(|by| by.node).collect();
     let (operations, at_ns) = (vec![enqueue.id, empty.id], Some(empty.end_ns));
-    let certificate = Certificate { explanation: message, operations, nodes, at_ns, ..Certificate::default() };
+    let certificate = Certificate { finding: message.into(), operations, nodes, at_ns, ..Certificate::default() };
     Violation { check: CheckName::LostWrite, certificate }
 }
 
@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(check(&[enqueued(7), enqueued(8), dequeued(7), dequeued(8), EMPTY]).linearizable, Some(true));
         let mut lost = check(&[enqueued(7), enqueued(8), enqueued(9), dequeued(8), EMPTY]).violations;
         lost.retain(|violation| violation.check == CheckName::LostWrite);
-        let messages: Vec<&str> = lost.iter().map(|lost| lost.certificate.explanation.as_str()).collect();
+        let messages: Vec<String> = lost.iter().map(|lost| lost.certificate.to_string()).collect();
         assert_eq!(messages.len(), 2);
         assert_eq!(
             messages[0],
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn duplicated_or_reordered_items_are_reported() {
         let twice = check(&[enqueued(7), dequeued(7), dequeued(7)]);
-        assert!(twice.violations[0].certificate.explanation.contains("was dequeued twice"));
+        assert!(twice.violations[0].certificate.to_string().contains("was dequeued twice"));
         assert_eq!((twice.linearizable, twice.violations[0].certificate.operations.len()), (Some(false), 3));
         assert_eq!(
             check(&[enqueued(7), enqueued(8), dequeued(8), dequeued(7)]).violations[0].check,

@@ -19,7 +19,7 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
     let mut messages = Vec::new();
     run.outcome.violations.retain(|violation| {
         let overload = explain_violation(violation, delay, recovery_ns, lease_ns);
-        let result = format!("{} failed ({})", violation.check.name(), violation.certificate.explanation);
+        let result = format!("{} failed ({})", violation.check.name(), violation.certificate);
         messages.extend(
             overload.as_ref().map(|overload| (violation.check, format!("{overload}, which may be why {result}"))),
         );

@@ -175,7 +175,7 @@ impl ViolationEvidence {
         let at_ns =
             involved().filter(|operation| operation.outcome().is_some()).map(|operation| operation.end_ns).max();
         let operations = involved().map(|operation| operation.id).collect();
-        let certificate = Certificate { explanation: self.message, operations, at_ns, ..Certificate::default() };
+        let certificate = Certificate { finding: self.message.into(), operations, at_ns, ..Certificate::default() };
         Violation { check, certificate }
     }
 }

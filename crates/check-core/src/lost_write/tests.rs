@@ -47,7 +47,7 @@ fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
     let mut history = History { operations: operations.iter().enumerate().map(operation).collect() };
     history.sort();
     let pair = |violation: Violation| [violation.certificate.operations[0], violation.certificate.operations[1]];
-    check(&history).into_iter().map(pair).collect()
+    check(&history, OperationNames::PutGet).into_iter().map(pair).collect()
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn lag_explains(first_writer: u16, later: &[(u16, (Op, OperationStatus))]) -> bo
         operation(id, op, (2 * u64::from(id), 2 * u64::from(id) + 1), status)
     });
     let history = History { operations: operations.collect() };
-    may_be_stale_read(&check(&history)[0], &history)
+    may_be_stale_read(&check(&history, OperationNames::PutGet)[0], &history)
 }
 
 #[test]
@@ -177,11 +177,11 @@ fn certificate_names_clients_times_and_nodes() {
             operation(2, get(None).0, (9_800_000_000, 9_900_000_000), get(Some(17)).1),
         ],
     };
-    let certificate = &check(&history)[0].certificate;
+    let certificate = &check(&history, OperationNames::PutGet)[0].certificate;
     assert_eq!(certificate.nodes, [HostId(1), HostId(1)]);
     assert_eq!((certificate.terms.len(), certificate.at_ns), (2, Some(9_900_000_000)));
     assert_eq!(
-        certificate.explanation,
+        certificate.to_string(),
         "client 1's put k7=21, acknowledged by n1 at 4.210 s, was lost: client 2 read 17 at n1 at 9.900 s although nothing overwrote it"
     );
 }
@@ -220,7 +220,7 @@ fn linearizable_history_has_no_lost_writes() {
     let (mut linearizable_histories, mut with_lost_write) = (0, 0);
     for seed in 0..200_000 {
         let history = random_history(seed);
-        let lost = check(&history);
+        let lost = check(&history, OperationNames::PutGet);
         let legal = brute_force(&ColumnarHistory::from(&history));
         assert!(!legal || lost.is_empty(), "seed {seed}: {lost:?}\n{:#?}", history.operations);
         linearizable_histories += u32::from(legal);

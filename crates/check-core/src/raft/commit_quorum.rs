@@ -19,8 +19,8 @@
 mod quorum_overlap;
 
 use super::replicas::ReplicaState;
-use super::{ClusterState, LeaderId, Property, current_term_commit, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, LeaderId, Property, current_term_commit, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
@@ -184,15 +184,15 @@ impl Property for CommitQuorum {
                     let is_late = earlier.is_some_and(|last| last.term == upto.term && last.index >= upto.index);
                     return if is_late { None } else { current_term_commit::check(event, upto, before) };
                 };
-                let holder_names = if holders.is_empty() { "no node".to_owned() } else { holders.to_string() };
-                let message = format!(
-                    "{} committed index {} at {}, but the entry is durable on {holder_names}, which is not a majority of \
-                     {lacking}",
-                    event.host,
-                    upto.index,
-                    format_seconds(event.t_ns)
-                );
-                Some(violation(CheckName::CommitQuorum, event, &[event.host], &[upto.term], message))
+
+                let finding = MinorityCommit {
+                    node: event.host,
+                    index: upto.index,
+                    time: Seconds(event.t_ns),
+                    holders,
+                    voters: lacking,
+                };
+                Some(violation(CheckName::CommitQuorum, event, &[event.host], &[upto.term], finding))
             }
             _ => None,
         }
@@ -203,6 +203,23 @@ impl Property for CommitQuorum {
 fn find_without_majority(voters: &[HostSet], nodes: HostSet) -> Option<HostSet> {
     voters.iter().copied().find(|set| !nodes.is_majority_of(*set))
 }
+
+/// A commit of an entry that no quorum holds.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{node} committed index {index} at {time}, but the entry is durable on {}, which is not a majority of \
+     {voters}",
+    if .holders.is_empty() { "no node".to_owned() } else { .holders.to_string() }
+)]
+struct MinorityCommit {
+    node: HostId,
+    index: u64,
+    time: Seconds,
+    holders: HostSet,
+    voters: HostSet,
+}
+
+impl Finding for MinorityCommit {}
 
 #[cfg(test)]
 mod tests {

@@ -19,8 +19,9 @@
 //!   installs a snapshot over a conflicting suffix. If that suffix conflicts with a committed entry, a quorum without this
 //!   node has all earlier entries. The installation may then take time or end in a crash, but no append may precede it.
 
-use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::replicas::CommittedEntry;
+use super::{ClusterState, LeaderId, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
@@ -56,21 +57,21 @@ impl Property for CommittedImmutable {
         match event.kind {
             EventKind::Commit { upto } => {
                 before.newly_committed(event.host, upto).find_map(|(index, leader, payload)| {
-                    check_same_entry(event, before, index, leader, payload, "committed")
+                    check_same_entry(event, before, index, leader, payload, LogAction::Commit)
                 })
             }
             EventKind::ApplyEntry { at, payload, .. } => {
-                check_same_entry(event, before, at.index, at.into(), Some(payload), "applied")
+                check_same_entry(event, before, at.index, at.into(), Some(payload), LogAction::Apply)
             }
             EventKind::SnapshotBuilt { upto: Some(upto), .. } => {
-                check_snapshot_end(event, before, upto, "built a snapshot up to")
+                check_snapshot_end(event, before, upto, LogAction::BuildSnapshot)
             }
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
-                check_snapshot_end(event, before, upto, "installed a snapshot up to")
+                check_snapshot_end(event, before, upto, LogAction::InstallSnapshot)
             }
-            EventKind::Purge { upto } => check_snapshot_end(event, before, upto, "purged its log up to"),
+            EventKind::Purge { upto } => check_snapshot_end(event, before, upto, LogAction::Purge),
             EventKind::Truncate { from } => {
-                let (last, violation) = check_removal(event, before, from, "truncated")?;
+                let (last, violation) = check_removal(event, before, from, LogAction::Truncate)?;
                 if before.node(event.host).commit.is_some_and(|commit| from <= commit) {
                     return Some(violation);
                 }
@@ -82,7 +83,7 @@ impl Property for CommittedImmutable {
                 let held = before.node(event.host).log.get(&at.index)?;
                 let replaced = held.leader != LeaderId::from(at) || held.payload != payload;
                 replaced
-                    .then(|| check_removal(event, before, at.index, "overwrote"))
+                    .then(|| check_removal(event, before, at.index, LogAction::Overwrite))
                     .flatten()
                     .map(|(_, violation)| violation)
             }
@@ -99,7 +100,7 @@ fn may_conflict_with_committed(cluster: &ClusterState, host: HostId, from: u64) 
     })
 }
 
-fn check_snapshot_end(event: &Event, before: &ClusterState, upto: LogPosition, action: &str) -> Option<Violation> {
+fn check_snapshot_end(event: &Event, before: &ClusterState, upto: LogPosition, action: LogAction) -> Option<Violation> {
     check_same_entry(event, before, upto.index, upto.into(), None, action)
 }
 
@@ -110,29 +111,28 @@ fn check_same_entry(
     index: u64,
     leader: LeaderId,
     payload: Option<u64>,
-    action: &str,
+    action: LogAction,
 ) -> Option<Violation> {
     let known = before.committed.get(&index)?;
     let same_payload = payload.zip(known.payload).is_none_or(|(ours, theirs)| ours == theirs);
     if known.leader == leader && same_payload {
         return None;
     }
-    let message = format!(
-        "{} {action} index {index} from {leader} at {}, but {} knew that a different entry, from {}, was \
-         committed at that index as of {}",
-        event.host,
-        format_seconds(event.t_ns),
-        known.reported_by,
-        known.leader,
-        format_seconds(known.at_ns)
-    );
+    let finding = CommittedEntryChange::Replaced {
+        node: event.host,
+        action,
+        index,
+        leader,
+        time: Seconds(event.t_ns),
+        known: *known,
+    };
     let (nodes, terms) = ([event.host, known.reported_by], [leader.term, known.leader.term]);
-    Some(violation(CheckName::CommittedImmutable, event, &nodes, &terms, message))
+    Some(violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding))
 }
 
 /// Checks the removal of all entries starting at `from`. If any is committed, returns the last such index and a
 /// violation.
-fn check_removal(event: &Event, before: &ClusterState, from: u64, action: &str) -> Option<(u64, Violation)> {
+fn check_removal(event: &Event, before: &ClusterState, from: u64, action: LogAction) -> Option<(u64, Violation)> {
     let node = before.node(event.host);
     let mut removed = node.log.range(from..).filter_map(|(index, held)| {
         let known = before.committed.get(index)?;
@@ -142,18 +142,53 @@ fn check_removal(event: &Event, before: &ClusterState, from: u64, action: &str) 
     });
     let (index, known) = removed.next()?;
     let last = removed.next_back().map_or(index, |(last, _)| last);
-    let message = format!(
-        "at {}, {} {action} {}'s entry of term {} at index {index}, although {} knew that this entry was committed \
-         as of {}",
-        format_seconds(event.t_ns),
-        event.host,
-        known.leader.node,
-        known.leader.term,
-        known.reported_by,
-        format_seconds(known.at_ns)
-    );
+    let finding =
+        CommittedEntryChange::Removed { time: Seconds(event.t_ns), node: event.host, action, index, known: *known };
     let (nodes, terms) = ([event.host, known.reported_by], [known.leader.term]);
-    Some((last, violation(CheckName::CommittedImmutable, event, &nodes, &terms, message)))
+    Some((last, violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding)))
+}
+
+/// An action that contradicts an entry which is known to be committed.
+#[derive(Debug, thiserror::Error)]
+enum CommittedEntryChange {
+    #[error(
+        "{node} {action} index {index} from {leader} at {time}, but {} knew that a different entry, from {}, was \
+         committed at that index as of {}",
+        .known.reported_by,
+        .known.leader,
+        Seconds(.known.at_ns)
+    )]
+    Replaced { node: HostId, action: LogAction, index: u64, leader: LeaderId, time: Seconds, known: CommittedEntry },
+    #[error(
+        "at {time}, {node} {action} {}'s entry of term {} at index {index}, although {} knew that this entry was \
+         committed as of {}",
+        .known.leader.node,
+        .known.leader.term,
+        .known.reported_by,
+        Seconds(.known.at_ns)
+    )]
+    Removed { time: Seconds, node: HostId, action: LogAction, index: u64, known: CommittedEntry },
+}
+
+impl Finding for CommittedEntryChange {}
+
+/// An action of a node on an entry.
+#[derive(Debug, Clone, Copy, strum::Display)]
+enum LogAction {
+    #[strum(to_string = "committed")]
+    Commit,
+    #[strum(to_string = "applied")]
+    Apply,
+    #[strum(to_string = "built a snapshot up to")]
+    BuildSnapshot,
+    #[strum(to_string = "installed a snapshot up to")]
+    InstallSnapshot,
+    #[strum(to_string = "purged its log up to")]
+    Purge,
+    #[strum(to_string = "truncated")]
+    Truncate,
+    #[strum(to_string = "overwrote")]
+    Overwrite,
 }
 
 #[cfg(test)]

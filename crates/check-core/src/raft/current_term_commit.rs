@@ -1,8 +1,8 @@
 //! A leader does not commit an entry of an earlier term by counting its replicas, because a later leader could still
 //! overwrite that entry (Raft paper, section 5.4.2 and figure 8).
 
-use super::{ClusterState, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, LeaderId, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, LogPosition};
 
 /// The rule, for explanations.
@@ -17,14 +17,21 @@ pub(super) fn check(event: &Event, upto: LogPosition, before: &ClusterState) -> 
     if !is_elected || leader.node != event.host || !(1..leader.term).contains(&upto.term) {
         return None;
     }
-    let message = format!(
-        "{leader} committed index {} of term {} at {}, but {CURRENT_TERM_RULE}",
-        upto.index,
-        upto.term,
-        format_seconds(event.t_ns)
-    );
-    Some(violation(CheckName::CommitQuorum, event, &[event.host], &[leader.term], message))
+    let finding = EarlierTermCommit { leader, index: upto.index, term: upto.term, time: Seconds(event.t_ns) };
+    Some(violation(CheckName::CommitQuorum, event, &[event.host], &[leader.term], finding))
 }
+
+/// A commit that ends at an entry from before the leader's term.
+#[derive(Debug, thiserror::Error)]
+#[error("{leader} committed index {index} of term {term} at {time}, but {CURRENT_TERM_RULE}")]
+struct EarlierTermCommit {
+    leader: LeaderId,
+    index: u64,
+    term: u64,
+    time: Seconds,
+}
+
+impl Finding for EarlierTermCommit {}
 
 #[cfg(test)]
 mod tests {

@@ -7,9 +7,9 @@
 //! A node's memory may be ahead of its storage, so the two are not compared. By log matching, the last entry of a log
 //! determines all earlier ones, and thus the configuration.
 
-use super::{ClusterState, LeaderId, format_seconds, violation};
-use crate::{CheckName, Violation};
-use schism_trace::{EventKind, HostSet, LogPosition, Trace};
+use super::{ClusterState, LeaderId, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
+use schism_trace::{EventKind, HostId, HostSet, LogPosition, Trace};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,15 +77,34 @@ pub(super) fn check(trace: &Trace) -> Option<Violation> {
             return None;
         }
 
-        let message = format!(
-            "at {}, {} used the voters [{voters}] of index {index}, but the latest configuration in its log has the \
-             voters [{latest_voters}], at index {latest_index} (Raft dissertation, section 4.1)",
-            format_seconds(event.t_ns),
-            event.host
-        );
-        Some(violation(CheckName::Membership, event, &[event.host], &[], message))
+        let finding = WrongConfiguration {
+            time: Seconds(event.t_ns),
+            node: event.host,
+            voters,
+            index,
+            latest_voters,
+            latest_index,
+        };
+        Some(violation(CheckName::Membership, event, &[event.host], &[], finding))
     })
 }
+
+/// A configuration in use that is not the latest in the node's log.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "at {time}, {node} used the voters [{voters}] of index {index}, but the latest configuration in its log has \
+     the voters [{latest_voters}], at index {latest_index} (Raft dissertation, section 4.1)"
+)]
+struct WrongConfiguration {
+    time: Seconds,
+    node: HostId,
+    voters: HostSet,
+    index: u64,
+    latest_voters: HostSet,
+    latest_index: u64,
+}
+
+impl Finding for WrongConfiguration {}
 
 #[cfg(test)]
 mod tests {

@@ -13,8 +13,8 @@
 //! Two cases are legal: a node that restarts with a committed vote for itself resumes as leader without an election,
 //! and a delayed candidate may win after a higher one.
 
-use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, LeaderId, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,9 +65,8 @@ fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<
         return None;
     }
 
-    let time = format_seconds(event.t_ns);
-    let message = format!("{} acted as leader at {time}, although it had accepted the leader {accepted}", event.host);
-    Some(violation(CheckName::ElectionSafety, event, &[event.host, accepted.node], &[term, accepted.term], message))
+    let finding = ElectionViolation::DeposedLeader { node: event.host, time: Seconds(event.t_ns), accepted };
+    Some(violation(CheckName::ElectionSafety, event, &[event.host, accepted.node], &[term, accepted.term], finding))
 }
 
 impl Property for ElectionSafety {
@@ -94,33 +93,49 @@ impl Property for ElectionSafety {
             && candidate == event.host
             && let Some(again_ns) = self.campaigned_again.get(&leader)
         {
-            let message = format!(
-                "{candidate} won term {term} at {} in a second campaign (started at {}) with a leader ID that it \
-                 had already used",
-                format_seconds(event.t_ns),
-                format_seconds(*again_ns)
-            );
-            return Some(violation(CheckName::ElectionSafety, event, &[candidate], &[term], message));
+            let finding = ElectionViolation::ReusedLeaderId {
+                candidate,
+                term,
+                time: Seconds(event.t_ns),
+                campaign_time: Seconds(*again_ns),
+            };
+            return Some(violation(CheckName::ElectionSafety, event, &[candidate], &[term], finding));
         }
         if self.regressions.is_empty() {
             return None;
         }
         let both_won = |r: &&VoteRegression| self.won.contains(&r.higher) && self.won.contains(&r.granted);
         let regression = self.regressions.iter().find(both_won)?;
-        let message = format!(
-            "{} took part in the election of {} at {}, but at {} voted for {}, which has a lower leader ID; as a \
-             result, both candidates were elected",
-            regression.voter,
-            regression.higher,
-            format_seconds(regression.at_ns),
-            format_seconds(regression.granted_at_ns),
-            regression.granted
-        );
+        let finding = ElectionViolation::ElectedOutOfOrder { regression: *regression };
         let (nodes, terms) =
             ([regression.higher.node, regression.granted.node], [regression.higher.term, regression.granted.term]);
-        Some(violation(CheckName::ElectionSafety, event, &nodes, &terms, message))
+        Some(violation(CheckName::ElectionSafety, event, &nodes, &terms, finding))
     }
 }
+
+/// A violation of election safety.
+#[derive(Debug, thiserror::Error)]
+enum ElectionViolation {
+    #[error("{node} acted as leader at {time}, although it had accepted the leader {accepted}")]
+    DeposedLeader { node: HostId, time: Seconds, accepted: LeaderId },
+    #[error(
+        "{candidate} won term {term} at {time} in a second campaign (started at {campaign_time}) with a leader ID \
+         that it had already used"
+    )]
+    ReusedLeaderId { candidate: HostId, term: u64, time: Seconds, campaign_time: Seconds },
+    #[error(
+        "{} took part in the election of {} at {}, but at {} voted for {}, which has a lower leader ID; as a result, \
+         both candidates were elected",
+        .regression.voter,
+        .regression.higher,
+        Seconds(.regression.at_ns),
+        Seconds(.regression.granted_at_ns),
+        .regression.granted
+    )]
+    ElectedOutOfOrder { regression: VoteRegression },
+}
+
+impl Finding for ElectionViolation {}
 
 #[cfg(test)]
 mod tests {

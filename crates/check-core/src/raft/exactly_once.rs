@@ -5,8 +5,8 @@
 //! replicas diverge if one of them loses a session. After a restart, a node may reapply entries whose effects it had
 //! not persisted.
 
-use super::{ClusterState, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId};
 use std::collections::BTreeMap;
@@ -26,14 +26,34 @@ impl Property for ExactlyOnce {
         if first == index {
             return None;
         }
-        let message = format!(
-            "command {request_id} took effect twice: at index {index} on {} at {}, and at index {first} on {by}",
-            event.host,
-            format_seconds(event.t_ns)
-        );
-        Some(violation(CheckName::ExactlyOnce, event, &[event.host, by], &[], message))
+        let finding = RepeatedCommand {
+            request_id,
+            index,
+            node: event.host,
+            time: Seconds(event.t_ns),
+            first_index: first,
+            first_node: by,
+        };
+        Some(violation(CheckName::ExactlyOnce, event, &[event.host, by], &[], finding))
     }
 }
+
+/// A command that took effect through two entries.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "command {request_id} took effect twice: at index {index} on {node} at {time}, and at index {first_index} on \
+     {first_node}"
+)]
+struct RepeatedCommand {
+    request_id: RequestId,
+    index: u64,
+    node: HostId,
+    time: Seconds,
+    first_index: u64,
+    first_node: HostId,
+}
+
+impl Finding for RepeatedCommand {}
 
 #[cfg(test)]
 mod tests {

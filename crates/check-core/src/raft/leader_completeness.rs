@@ -8,8 +8,9 @@
 //! learned of the commit. That vote is an upper bound on the leader's ID. The check may therefore miss a violation, but
 //! never reports a false one.
 
-use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::replicas::CommittedEntry;
+use super::{ClusterState, LeaderId, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind};
 use std::collections::BTreeSet;
 
@@ -34,19 +35,30 @@ impl Property for LeaderCompleteness {
                 && winner.log.get(index).map_or(!winner.may_hold(**index), |held| held.leader != entry.leader)
         });
         let (index, entry) = missing?;
-        let message = format!(
-            "{leader} was elected at {} without {}'s entry of term {} at index {index}, which {} knew to be \
-             committed at {}",
-            format_seconds(event.t_ns),
-            entry.leader.node,
-            entry.leader.term,
-            entry.reported_by,
-            format_seconds(entry.at_ns)
-        );
+        let finding = IncompleteLeader { leader, time: Seconds(event.t_ns), index: *index, known: *entry };
         let (nodes, terms) = ([candidate, entry.leader.node], [term, entry.leader.term]);
-        Some(violation(CheckName::LeaderCompleteness, event, &nodes, &terms, message))
+        Some(violation(CheckName::LeaderCompleteness, event, &nodes, &terms, finding))
     }
 }
+
+/// A leader that was elected without a committed entry.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{leader} was elected at {time} without {}'s entry of term {} at index {index}, which {} knew to be committed \
+     at {}",
+    .known.leader.node,
+    .known.leader.term,
+    .known.reported_by,
+    Seconds(.known.at_ns)
+)]
+struct IncompleteLeader {
+    leader: LeaderId,
+    time: Seconds,
+    index: u64,
+    known: CommittedEntry,
+}
+
+impl Finding for IncompleteLeader {}
 
 #[cfg(test)]
 mod tests {

@@ -7,8 +7,9 @@
 //! The recovered log must not be shorter than the recorded log, end in a different entry at the same index, or end in
 //! an entry from an older leader. A process must also make the recovered log durable before it continues.
 
-use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::replicas::format_entry;
+use super::{ClusterState, LeaderId, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
@@ -31,9 +32,9 @@ impl Property for LogDurability {
                 self.installed.remove(&event.host);
                 None
             }
-            EventKind::FoundLog { last } => check_log_end(event, last, durable?, "recovered"),
+            EventKind::FoundLog { last } => check_log_end(event, last, durable?, Recovery::Actual),
             EventKind::SurvivingLog { last, .. } => durable
-                .and_then(|durable| check_log_end(event, last, durable, "would, after a power loss, have recovered"))
+                .and_then(|durable| check_log_end(event, last, durable, Recovery::Hypothetical))
                 .or_else(|| check_recovered_log_is_durable(event, last, before.node(event.host).recovered_index?)),
             EventKind::SurvivingState { purged, applied, .. } => self.check_persisted_state(event, purged, applied),
             _ => None,
@@ -46,31 +47,35 @@ impl LogDurability {
     fn check_persisted_state(&self, event: &Event, purged: u64, applied: u64) -> Option<Violation> {
         let installed = self.installed.get(&event.host).copied().unwrap_or(0);
         let (index, action) = match (purged > applied, installed > applied) {
-            (true, _) => (purged, "purged its log"),
-            (_, true) => (installed, "installed a snapshot"),
+            (true, _) => (purged, Compaction::Purge),
+            (_, true) => (installed, Compaction::InstallSnapshot),
             _ => return None,
         };
-        let message = format!(
-            "{} would have lost state in a power loss at {}: it would have recovered only up to index {applied}, \
-             but had {action} up to index {index}",
-            event.host,
-            format_seconds(event.t_ns)
-        );
-        Some(violation(CheckName::LogDurability, event, &[event.host], &[], message))
+        let finding = DurabilityViolation::StateNotDurable {
+            node: event.host,
+            time: Seconds(event.t_ns),
+            applied,
+            action,
+            index,
+        };
+        Some(violation(CheckName::LogDurability, event, &[event.host], &[], finding))
     }
 }
 
 /// Checks that the recovered log would survive a power loss, because the node may have acknowledged those entries.
 fn check_recovered_log_is_durable(event: &Event, surviving: Option<LogPosition>, recovered: u64) -> Option<Violation> {
     let surviving = surviving.map_or(0, |surviving| surviving.index);
-    let message = || {
-        let (host, at) = (event.host, format_seconds(event.t_ns));
-        format!(
-            "{host} recovered a log up to index {recovered} without making it durable: only entries up to index \
-             {surviving} would have survived a power loss at {at}"
-        )
+    if surviving >= recovered {
+        return None;
+    }
+
+    let finding = DurabilityViolation::RecoveredLogNotDurable {
+        node: event.host,
+        recovered,
+        surviving,
+        time: Seconds(event.t_ns),
     };
-    (surviving < recovered).then(|| violation(CheckName::LogDurability, event, &[event.host], &[], message()))
+    Some(violation(CheckName::LogDurability, event, &[event.host], &[], finding))
 }
 
 /// Checks that the recovered log ends at or after the last durable entry.
@@ -78,7 +83,7 @@ fn check_log_end(
     event: &Event,
     recovered: Option<LogPosition>,
     (index, leader): (u64, LeaderId),
-    action: &str,
+    action: Recovery,
 ) -> Option<Violation> {
     let is_intact = recovered.is_some_and(|recovered| {
         let by = LeaderId::from(recovered);
@@ -87,16 +92,63 @@ fn check_log_end(
     if is_intact {
         return None;
     }
-    let description = recovered.map_or("nothing".to_owned(), |recovered| {
-        format!("index {} from {}", recovered.index, LeaderId::from(recovered))
-    });
-    let message = format!(
-        "{} {action} {description} at the end of its log at {}, losing index {index} from {leader}, which was \
-         durable",
-        event.host,
-        format_seconds(event.t_ns),
-    );
-    Some(violation(CheckName::LogDurability, event, &[event.host], &[leader.term], message))
+
+    let finding = DurabilityViolation::LostEntry {
+        node: event.host,
+        action,
+        recovered,
+        time: Seconds(event.t_ns),
+        index,
+        leader,
+    };
+    Some(violation(CheckName::LogDurability, event, &[event.host], &[leader.term], finding))
+}
+
+/// Data that a node lost, or would have lost in a power loss.
+#[derive(Debug, thiserror::Error)]
+enum DurabilityViolation {
+    #[error(
+        "{node} would have lost state in a power loss at {time}: it would have recovered only up to index {applied}, \
+         but had {action} up to index {index}"
+    )]
+    StateNotDurable { node: HostId, time: Seconds, applied: u64, action: Compaction, index: u64 },
+    #[error(
+        "{node} recovered a log up to index {recovered} without making it durable: only entries up to index \
+         {surviving} would have survived a power loss at {time}"
+    )]
+    RecoveredLogNotDurable { node: HostId, recovered: u64, surviving: u64, time: Seconds },
+    #[error(
+        "{node} {action} {} at the end of its log at {time}, losing index {index} from {leader}, which was durable",
+        .recovered.map_or("nothing".to_owned(), format_entry)
+    )]
+    LostEntry {
+        node: HostId,
+        action: Recovery,
+        recovered: Option<LogPosition>,
+        time: Seconds,
+        index: u64,
+        leader: LeaderId,
+    },
+}
+
+impl Finding for DurabilityViolation {}
+
+/// An action after which a node depends on its persisted state machine.
+#[derive(Debug, Clone, Copy, strum::Display)]
+enum Compaction {
+    #[strum(to_string = "purged its log")]
+    Purge,
+    #[strum(to_string = "installed a snapshot")]
+    InstallSnapshot,
+}
+
+/// The occasion on which a log was read back.
+#[derive(Debug, Clone, Copy, strum::Display)]
+enum Recovery {
+    #[strum(to_string = "recovered")]
+    Actual,
+    #[strum(to_string = "would, after a power loss, have recovered")]
+    Hypothetical,
 }
 
 #[cfg(test)]

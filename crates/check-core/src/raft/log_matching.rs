@@ -5,8 +5,8 @@
 //! the same payload, and their preceding entries must come from the same leader. This costs one lookup per append and
 //! avoids comparing whole logs.
 
-use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, LeaderId, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
@@ -45,23 +45,26 @@ impl Property for LogMatching {
         };
         let nodes = [first.by, event.host];
         if first.payload != payload {
-            let message = format!(
-                "{} and {} hold different entries at index {} from the same leader, {leader}, as of {}",
-                first.by,
-                event.host,
-                at.index,
-                format_seconds(event.t_ns)
-            );
-            return Some(violation(CheckName::LogMatching, event, &nodes, &[at.term], message));
+            let finding = LogMismatch::Payload {
+                first_node: first.by,
+                node: event.host,
+                index: at.index,
+                leader,
+                time: Seconds(event.t_ns),
+            };
+            return Some(violation(CheckName::LogMatching, event, &nodes, &[at.term], finding));
         }
         match (first.previous, previous) {
             (Some(theirs), Some(ours)) if theirs != ours => {
-                let message = format!(
-                    "{} and {} agree on index {} (from {leader}), but their preceding entries are from {theirs} \
-                     and {ours}",
-                    first.by, event.host, at.index
-                );
-                Some(violation(CheckName::LogMatching, event, &nodes, &[theirs.term, ours.term], message))
+                let finding = LogMismatch::Predecessor {
+                    first_node: first.by,
+                    node: event.host,
+                    index: at.index,
+                    leader,
+                    theirs,
+                    ours,
+                };
+                Some(violation(CheckName::LogMatching, event, &nodes, &[theirs.term, ours.term], finding))
             }
             (None, Some(_)) => {
                 first.previous = previous;
@@ -77,12 +80,32 @@ fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ClusterSta
     let log = &before.node(event.host).log;
     let own =
         log.get(&upto.index).filter(|own| own.leader != upto.into() && log.contains_key(&(upto.index + 1)))?.leader;
-    let (node, index, time) = (event.host, upto.index, format_seconds(event.t_ns));
-    let message = format!(
-        "{node} kept its entries after index {index} at {time}, although its entry there, from {own}, conflicts with a snapshot"
-    );
-    Some(violation(CheckName::LogMatching, event, &[node], &[own.term, upto.term], message))
+
+    let node = event.host;
+    let finding = LogMismatch::Snapshot { node, index: upto.index, time: Seconds(event.t_ns), own };
+    Some(violation(CheckName::LogMatching, event, &[node], &[own.term, upto.term], finding))
 }
+
+/// A violation of log matching.
+#[derive(Debug, thiserror::Error)]
+enum LogMismatch {
+    #[error(
+        "{first_node} and {node} hold different entries at index {index} from the same leader, {leader}, as of {time}"
+    )]
+    Payload { first_node: HostId, node: HostId, index: u64, leader: LeaderId, time: Seconds },
+    #[error(
+        "{first_node} and {node} agree on index {index} (from {leader}), but their preceding entries are from \
+         {theirs} and {ours}"
+    )]
+    Predecessor { first_node: HostId, node: HostId, index: u64, leader: LeaderId, theirs: LeaderId, ours: LeaderId },
+    #[error(
+        "{node} kept its entries after index {index} at {time}, although its entry there, from {own}, conflicts with \
+         a snapshot"
+    )]
+    Snapshot { node: HostId, index: u64, time: Seconds, own: LeaderId },
+}
+
+impl Finding for LogMismatch {}
 
 #[cfg(test)]
 mod tests {

@@ -27,7 +27,7 @@ mod snapshot_agreement;
 mod state_machine_safety;
 mod storage_contract;
 
-use super::{CheckName, Violation, format_seconds};
+use super::{CheckName, Finding, Violation};
 use replicas::{ClusterState, LeaderId};
 use schism_trace::{Event, EventKind, HostId, Trace};
 
@@ -107,8 +107,8 @@ fn is_raft_event(kind: &EventKind) -> bool {
 }
 
 /// Creates a violation that occurred at `event`.
-fn violation(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], message: String) -> Violation {
-    let mut violation = Violation::from_event(check, event, nodes, terms, message);
+fn violation(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], finding: impl Finding) -> Violation {
+    let mut violation = Violation::from_event(check, event, nodes, terms, finding);
     violation.certificate.is_latent =
         matches!(event.kind, EventKind::SurvivingLog { .. } | EventKind::SurvivingState { .. });
     violation

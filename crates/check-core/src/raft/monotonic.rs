@@ -4,8 +4,8 @@
 //! are monotonic and volatile. The vote must therefore not regress even across restarts, but the commit and applied
 //! indices may restart from the snapshot or from 0.
 
-use super::{ClusterState, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, LeaderId, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl Monotonic {
         allowed: impl Fn(u64, u64) -> bool,
     ) -> Option<Violation> {
         let last = self.applied.insert(event.host, at.index)?;
-        (!allowed(last, at.index)).then(|| regression(event, "applied index", last, at.index))
+        (!allowed(last, at.index)).then(|| regression(event, IndexKind::Applied, last, at.index))
     }
 }
 
@@ -35,13 +35,9 @@ impl Property for Monotonic {
                 let (leader, was_committed) = before.node(event.host).vote?;
                 let has_regressed = (term, candidate, committed) < (leader.term, leader.node, was_committed);
                 has_regressed.then(|| {
-                    let message = format!(
-                        "the vote of {} went backwards: it voted for {candidate} in term {term} at {}, after it \
-                         had voted for {leader}",
-                        event.host,
-                        format_seconds(event.t_ns)
-                    );
-                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], message)
+                    let finding =
+                        Regression::Vote { node: event.host, candidate, term, time: Seconds(event.t_ns), leader };
+                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], finding)
                 })
             }
             EventKind::SurvivingLog { term, candidate, .. } => {
@@ -50,17 +46,13 @@ impl Property for Monotonic {
                 let has_regressed =
                     term < leader.term || term == leader.term && !was_committed && candidate < leader.node;
                 has_regressed.then(|| {
-                    let message = format!(
-                        "{} would have lost its vote for {leader} after a power loss at {}",
-                        event.host,
-                        format_seconds(event.t_ns)
-                    );
-                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], message)
+                    let finding = Regression::VoteNotDurable { node: event.host, leader, time: Seconds(event.t_ns) };
+                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], finding)
                 })
             }
             EventKind::Commit { upto } => {
                 let last = before.node(event.host).commit?;
-                (upto.index < last).then(|| regression(event, "commit index", last, upto.index))
+                (upto.index < last).then(|| regression(event, IndexKind::Commit, last, upto.index))
             }
             EventKind::ApplyEntry { at, .. } => self.record_applied(event, at, |last, now| now > last),
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
@@ -75,10 +67,34 @@ impl Property for Monotonic {
     }
 }
 
-fn regression(event: &Event, description: &str, last: u64, now: u64) -> Violation {
-    let message =
-        format!("the {description} of {} went from {last} to {now} at {}", event.host, format_seconds(event.t_ns));
-    violation(CheckName::Monotonic, event, &[event.host], &[], message)
+fn regression(event: &Event, kind: IndexKind, last: u64, now: u64) -> Violation {
+    let finding = Regression::Index { kind, node: event.host, last, now, time: Seconds(event.t_ns) };
+    violation(CheckName::Monotonic, event, &[event.host], &[], finding)
+}
+
+/// A vote or an index that decreased.
+#[derive(Debug, thiserror::Error)]
+enum Regression {
+    #[error(
+        "the vote of {node} went backwards: it voted for {candidate} in term {term} at {time}, after it had voted for \
+         {leader}"
+    )]
+    Vote { node: HostId, candidate: HostId, term: u64, time: Seconds, leader: LeaderId },
+    #[error("{node} would have lost its vote for {leader} after a power loss at {time}")]
+    VoteNotDurable { node: HostId, leader: LeaderId, time: Seconds },
+    #[error("the {kind} of {node} went from {last} to {now} at {time}")]
+    Index { kind: IndexKind, node: HostId, last: u64, now: u64, time: Seconds },
+}
+
+impl Finding for Regression {}
+
+/// An index that must not decrease.
+#[derive(Debug, Clone, Copy, strum::Display)]
+enum IndexKind {
+    #[strum(to_string = "applied index")]
+    Applied,
+    #[strum(to_string = "commit index")]
+    Commit,
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@
 //!
 //! Nodes that have never been leader are not checked, because they may offer explicitly stale reads.
 
-use super::{ClusterState, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,16 +61,15 @@ impl ReadIndex {
         if applied >= required.index || !self.leaders.contains(&event.host) {
             return None;
         }
-        let message = format!(
-            "{} served a stale read at {}: it had applied entries only up to index {applied}, but {} had \
-             acknowledged index {} at {}, before the read started",
-            event.host,
-            format_seconds(event.t_ns),
-            required.by,
-            required.index,
-            format_seconds(required.at_ns)
-        );
-        let mut found = violation(CheckName::ReadIndex, event, &[event.host, required.by], &[term], message);
+        let finding = StaleRead {
+            node: event.host,
+            time: Seconds(event.t_ns),
+            applied,
+            writer: required.by,
+            write_index: required.index,
+            write_time: Seconds(required.at_ns),
+        };
+        let mut found = violation(CheckName::ReadIndex, event, &[event.host, required.by], &[term], finding);
         found.certificate.operations.extend(operation);
         Some(found)
     }
@@ -99,6 +98,23 @@ impl Property for ReadIndex {
         None
     }
 }
+
+/// A read from a state that lacks an acknowledged write.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{node} served a stale read at {time}: it had applied entries only up to index {applied}, but {writer} had \
+     acknowledged index {write_index} at {write_time}, before the read started"
+)]
+struct StaleRead {
+    node: HostId,
+    time: Seconds,
+    applied: u64,
+    writer: HostId,
+    write_index: u64,
+    write_time: Seconds,
+}
+
+impl Finding for StaleRead {}
 
 #[cfg(test)]
 mod tests {

@@ -3,9 +3,9 @@
 //! A correct Raft may omit them, so they are checked only if a scenario asks for them. Other faults can have the same
 //! effects as their absence, so leaders and replication are examined only before the first such fault.
 
-use super::{format_seconds, violation};
+use super::violation;
 use crate::leader_tenures::{LeaderTenure, tenures};
-use crate::{Certificate, CheckName, Violation};
+use crate::{Certificate, CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -83,17 +83,17 @@ fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
 fn check_leader(leaders: &[LeaderTenure], configuration: &Configuration, settled_ns: &Range<u64>) -> Option<Violation> {
     let is_current = |tenure: &&LeaderTenure| (tenure.from_ns..tenure.until_ns).contains(&settled_ns.start);
     let Some(leader) = leaders.iter().find(is_current) else {
-        return Some(configuration.violation(settled_ns.start, &[], "the cluster had no leader (section 4.2.3)"));
+        return Some(configuration.violation(settled_ns.start, &[], Disruption::NoLeader));
     };
 
     let node = leader.node;
     if !configuration.members.contains(node) {
-        let problem = format!("{node} had not stepped down (section 4.2.2)");
-        return Some(configuration.violation(settled_ns.start, &[node], &problem));
+        let problem = Disruption::RemovedLeader { node };
+        return Some(configuration.violation(settled_ns.start, &[node], problem));
     }
     if leader.until_ns < settled_ns.end {
-        let problem = format!("{node} was deposed without a fault (section 4.2.3)");
-        return Some(configuration.violation(leader.until_ns, &[node], &problem));
+        let problem = Disruption::DeposedLeader { node };
+        return Some(configuration.violation(leader.until_ns, &[node], problem));
     }
     None
 }
@@ -112,12 +112,8 @@ fn check_replication(
     }
 
     let node = configuration.members.iter().find(|node| last_stored_index(trace, *node, deadline_ns) < index)?;
-    let problem = format!(
-        "{node} still lacked index {index}, which {} had at {} (section 4.2.1)",
-        first.host,
-        format_seconds(first.t_ns)
-    );
-    Some(configuration.violation(deadline_ns, &[node, first.host], &problem))
+    let problem = Disruption::LaggingMember { node, index, holder: first.host, time: Seconds(first.t_ns) };
+    Some(configuration.violation(deadline_ns, &[node, first.host], problem))
 }
 
 /// Checks that a node becomes a voter only once it has the entries that were committed before it joined.
@@ -134,12 +130,8 @@ fn check_promotions(trace: &Trace, configurations: &[Configuration]) -> Option<V
             let Some(missed) = missed_indices.remove(&node) else { continue };
             let stored = last_stored_index(trace, node, now_ns);
             if stored < missed {
-                let message = format!(
-                    "{node} became a voter at {} with entries up to index {stored}, although index {missed} was \
-                     committed before it joined (section 4.2.1)",
-                    format_seconds(now_ns)
-                );
-                return Some(violation(CheckName::Reconfiguration, new.event, &[node, new.event.host], &[], message));
+                let finding = ReconfigurationViolation::EarlyPromotion { node, time: Seconds(now_ns), stored, missed };
+                return Some(violation(CheckName::Reconfiguration, new.event, &[node, new.event.host], &[], finding));
             }
         }
     }
@@ -169,17 +161,48 @@ fn commit_index(trace: &Trace, at_ns: u64) -> u64 {
 }
 
 impl Configuration<'_> {
-    fn violation(&self, at_ns: u64, nodes: &[HostId], problem: &str) -> Violation {
-        let explanation = format!(
-            "the members were {} from {}, but at {}, {problem}",
-            self.members,
-            format_seconds(self.event.t_ns),
-            format_seconds(at_ns)
-        );
-        let certificate =
-            Certificate { explanation, nodes: nodes.to_vec(), at_ns: Some(at_ns), ..Certificate::default() };
+    fn violation(&self, at_ns: u64, nodes: &[HostId], problem: Disruption) -> Violation {
+        let finding = ReconfigurationViolation::Unsettled {
+            members: self.members,
+            since: Seconds(self.event.t_ns),
+            time: Seconds(at_ns),
+            problem,
+        };
+        let certificate = Certificate {
+            finding: finding.into(),
+            nodes: nodes.to_vec(),
+            at_ns: Some(at_ns),
+            ..Certificate::default()
+        };
         Violation { check: CheckName::Reconfiguration, certificate }
     }
+}
+
+/// A membership change that put availability at risk.
+#[derive(Debug, thiserror::Error)]
+enum ReconfigurationViolation {
+    #[error(
+        "{node} became a voter at {time} with entries up to index {stored}, although index {missed} was committed \
+         before it joined (section 4.2.1)"
+    )]
+    EarlyPromotion { node: HostId, time: Seconds, stored: u64, missed: u64 },
+    #[error("the members were {members} from {since}, but at {time}, {problem}")]
+    Unsettled { members: HostSet, since: Seconds, time: Seconds, problem: Disruption },
+}
+
+impl Finding for ReconfigurationViolation {}
+
+/// A problem that remained after a configuration should have settled.
+#[derive(Debug, thiserror::Error)]
+enum Disruption {
+    #[error("the cluster had no leader (section 4.2.3)")]
+    NoLeader,
+    #[error("{node} had not stepped down (section 4.2.2)")]
+    RemovedLeader { node: HostId },
+    #[error("{node} was deposed without a fault (section 4.2.3)")]
+    DeposedLeader { node: HostId },
+    #[error("{node} still lacked index {index}, which {holder} had at {time} (section 4.2.1)")]
+    LaggingMember { node: HostId, index: u64, holder: HostId, time: Seconds },
 }
 
 #[cfg(test)]
@@ -214,7 +237,7 @@ mod tests {
 
         let report = check(&trace, &ReconfigurationParams { settle_ns: 10, healthy_until_ns: 100 });
         assert!(report.settled_changes > 0);
-        report.violation.map(|violation| violation.certificate.explanation)
+        report.violation.map(|violation| violation.certificate.to_string())
     }
 
     #[test]

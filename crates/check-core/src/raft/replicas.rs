@@ -33,6 +33,11 @@ impl From<LogPosition> for LeaderId {
     }
 }
 
+/// Formats the position of an entry, for example as `index 7 from n1 of term 2`.
+pub(crate) fn format_entry(at: LogPosition) -> String {
+    format!("index {} from {}", at.index, LeaderId::from(at))
+}
+
 /// A log entry without its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LogEntry {

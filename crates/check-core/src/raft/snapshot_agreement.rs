@@ -7,8 +7,8 @@
 //! Serialized snapshots may depend on the node or on hash map order, so the check compares only the content that the
 //! application provides for this purpose.
 
-use super::{ClusterState, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
@@ -61,20 +61,40 @@ impl Property for SnapshotAgreement {
         if first == content {
             return None;
         }
-        let message = format!(
-            "the state in {} at {} differs from the state in {}, although both include all entries up to index {}",
-            location.describe(event.host),
-            format_seconds(event.t_ns),
-            first_location.describe(by),
-            last.map_or(0, |last| last.index)
-        );
-        let mut result = violation(CheckName::SnapshotAgreement, event, &[by, event.host], &terms, message);
+        let finding = StateMismatch {
+            location,
+            node: event.host,
+            time: Seconds(event.t_ns),
+            first_location,
+            first_node: by,
+            index: last.map_or(0, |last| last.index),
+        };
+        let mut result = violation(CheckName::SnapshotAgreement, event, &[by, event.host], &terms, finding);
         // A bad snapshot can be sent to other nodes at any time, whereas a bad disk state matters only after a power
         // loss.
         result.certificate.is_latent = [location, first_location] == [StateLocation::Disk; 2];
         Some(result)
     }
 }
+
+/// Two different states that were built from the same entries.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the state in {} at {time} differs from the state in {}, although both include all entries up to index \
+     {index}",
+    .location.describe(*.node),
+    .first_location.describe(*.first_node)
+)]
+struct StateMismatch {
+    location: StateLocation,
+    node: HostId,
+    time: Seconds,
+    first_location: StateLocation,
+    first_node: HostId,
+    index: u64,
+}
+
+impl Finding for StateMismatch {}
 
 #[cfg(test)]
 mod tests {

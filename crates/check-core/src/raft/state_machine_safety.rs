@@ -8,8 +8,8 @@
 //! at which some node may have a snapshot, because the restarted node may have crashed while installing that snapshot.
 //! Snapshot contents are compared by the snapshot agreement check.
 
-use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
+use super::{ClusterState, LeaderId, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,14 +53,13 @@ impl StateMachineSafety {
             return None;
         }
 
-        let message = format!(
-            "{} started at {} with a state machine at index {}, but had never applied an index above {}",
-            event.host,
-            format_seconds(event.t_ns),
-            upto.index,
-            machine.max_applied
-        );
-        Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[upto.term], message))
+        let finding = ApplyViolation::RestoredAhead {
+            node: event.host,
+            time: Seconds(event.t_ns),
+            index: upto.index,
+            max_applied: machine.max_applied,
+        };
+        Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[upto.term], finding))
     }
 }
 
@@ -90,13 +89,9 @@ impl Property for StateMachineSafety {
             _ => return None,
         };
         if machine.skips(at.index) {
-            let message = format!(
-                "{} applied index {} at {} without applying all preceding entries",
-                event.host,
-                at.index,
-                format_seconds(event.t_ns)
-            );
-            return Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[at.term], message));
+            let finding =
+                ApplyViolation::SkippedEntries { node: event.host, index: at.index, time: Seconds(event.t_ns) };
+            return Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[at.term], finding));
         }
         machine.last = Some(at.index);
         machine.max_applied = machine.max_applied.max(at.index);
@@ -105,18 +100,46 @@ impl Property for StateMachineSafety {
         if (first, first_payload) == (leader, payload) {
             return None;
         }
-        let first_node = if by == event.host { format!("{by} itself") } else { by.to_string() };
-        let message = format!(
-            "{} applied an entry from {leader} at index {} at {}, but {first_node} had applied a different entry from \
-             {first}",
-            event.host,
-            at.index,
-            format_seconds(event.t_ns)
-        );
+
+        let finding = ApplyViolation::DifferentEntry {
+            node: event.host,
+            leader,
+            index: at.index,
+            time: Seconds(event.t_ns),
+            first_node: by,
+            first_leader: first,
+        };
         let (nodes, terms) = ([by, event.host], [first.term, at.term]);
-        Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, message))
+        Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, finding))
     }
 }
+
+/// A violation of state machine safety.
+#[derive(Debug, thiserror::Error)]
+enum ApplyViolation {
+    #[error(
+        "{node} started at {time} with a state machine at index {index}, but had never applied an index above \
+         {max_applied}"
+    )]
+    RestoredAhead { node: HostId, time: Seconds, index: u64, max_applied: u64 },
+    #[error("{node} applied index {index} at {time} without applying all preceding entries")]
+    SkippedEntries { node: HostId, index: u64, time: Seconds },
+    #[error(
+        "{node} applied an entry from {leader} at index {index} at {time}, but {} had applied a different entry from \
+         {first_leader}",
+        if .first_node == .node { format!("{first_node} itself") } else { .first_node.to_string() }
+    )]
+    DifferentEntry {
+        node: HostId,
+        leader: LeaderId,
+        index: u64,
+        time: Seconds,
+        first_node: HostId,
+        first_leader: LeaderId,
+    },
+}
+
+impl Finding for ApplyViolation {}
 
 #[cfg(test)]
 mod tests {
@@ -195,7 +218,7 @@ mod tests {
         let restarted =
             [(1, apply(at(1, 1, 1), 1)), (1, EventKind::Crash), (1, EventKind::Start), (1, apply(at(1, 1, 1), 2))];
         assert!(violates_state_machine_safety(&restarted), "different incarnation");
-        let message = |steps: &[(u16, EventKind)]| check(&trace(steps))[0].certificate.explanation.clone();
+        let message = |steps: &[(u16, EventKind)]| check(&trace(steps))[0].certificate.to_string();
         let others = [(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))];
         assert!(message(&others).contains("but n1 had applied a different entry"), "{}", message(&others));
         assert!(message(&restarted).contains("but n1 itself had applied a different entry"), "{}", message(&restarted));

@@ -7,9 +7,10 @@
 //! trace. The check is therefore available only for the built-in Raft store and for applications that wrap their
 //! storage in `ObservedLog` and `ObservedStateMachine`.
 
-use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::{CheckName, Violation};
-use schism_trace::{Event, EventKind, LogPosition, StorageItem};
+use super::replicas::format_entry;
+use super::{ClusterState, LeaderId, Property, violation};
+use crate::{CheckName, Finding, Seconds, Violation};
+use schism_trace::{Event, EventKind, HostId, LogPosition, StorageItem};
 
 /// Checker for the storage contract.
 pub(crate) struct StorageContract;
@@ -17,42 +18,60 @@ pub(crate) struct StorageContract;
 impl Property for StorageContract {
     fn observe(&mut self, event: &Event, _before: &ClusterState) -> Option<Violation> {
         let EventKind::Misread { item, found, expected } = event.kind else { return None };
-        let (node, at) = (event.host, format_seconds(event.t_ns));
-        let entry = |at: LogPosition| format!("index {} from {}", at.index, LeaderId::from(at));
-        let message = match (item, found) {
+        let node = event.host;
+        let time = Seconds(event.t_ns);
+
+        let finding = match (item, found) {
             (StorageItem::Vote, found) => {
-                let found = found.map_or("no vote".to_owned(), |vote| format!("a vote for {}", LeaderId::from(vote)));
-                format!(
-                    "{node} read {found} from its storage at {at}, but had saved a vote for {}",
-                    LeaderId::from(expected)
-                )
+                Misread::Vote { node, found: found.map(LeaderId::from), time, expected: LeaderId::from(expected) }
             }
             (StorageItem::Entry, Some(found)) if found != expected => {
-                format!("the storage of {node} returned {} at {at}, but had stored {}", entry(found), entry(expected))
+                Misread::WrongEntry { node, found, time, expected }
             }
-            (StorageItem::Entry, _) => {
-                format!(
-                    "the storage of {node} returned {} at {at}, but its content differs from what was stored",
-                    entry(expected)
-                )
+            (StorageItem::Entry, _) => Misread::WrongContent { node, expected, time },
+            (StorageItem::Members, Some(found)) if found != expected => {
+                Misread::WrongMembership { node, time, found, expected }
             }
-            (StorageItem::Members, Some(found)) if found != expected => format!(
-                "the storage of {node} returned the wrong membership at {at}: it is from {}, but the stored \
-                 state has the membership of {}",
-                entry(found),
-                entry(expected)
-            ),
-            (StorageItem::Members, _) => {
-                format!(
-                    "the storage of {node} returned its state at {at} without the matching membership, which was \
-                     set at {}",
-                    entry(expected)
-                )
-            }
+            (StorageItem::Members, _) => Misread::MissingMembership { node, time, expected },
         };
-        Some(violation(CheckName::StorageContract, event, &[node], &[expected.term], message))
+        Some(violation(CheckName::StorageContract, event, &[node], &[expected.term], finding))
     }
 }
+
+/// Data that storage returned in place of what was written.
+#[derive(Debug, thiserror::Error)]
+enum Misread {
+    #[error(
+        "{node} read {} from its storage at {time}, but had saved a vote for {expected}",
+        .found.map_or("no vote".to_owned(), |vote| format!("a vote for {vote}"))
+    )]
+    Vote { node: HostId, found: Option<LeaderId>, time: Seconds, expected: LeaderId },
+    #[error(
+        "the storage of {node} returned {} at {time}, but had stored {}",
+        format_entry(*.found),
+        format_entry(*.expected)
+    )]
+    WrongEntry { node: HostId, found: LogPosition, time: Seconds, expected: LogPosition },
+    #[error(
+        "the storage of {node} returned {} at {time}, but its content differs from what was stored",
+        format_entry(*.expected)
+    )]
+    WrongContent { node: HostId, expected: LogPosition, time: Seconds },
+    #[error(
+        "the storage of {node} returned the wrong membership at {time}: it is from {}, but the stored state has the \
+         membership of {}",
+        format_entry(*.found),
+        format_entry(*.expected)
+    )]
+    WrongMembership { node: HostId, time: Seconds, found: LogPosition, expected: LogPosition },
+    #[error(
+        "the storage of {node} returned its state at {time} without the matching membership, which was set at {}",
+        format_entry(*.expected)
+    )]
+    MissingMembership { node: HostId, time: Seconds, expected: LogPosition },
+}
+
+impl Finding for Misread {}
 
 #[cfg(test)]
 mod tests {
@@ -65,7 +84,7 @@ mod tests {
             let violations = super::super::check(&trace(&[(2, EventKind::Misread { item, found, expected })]));
             assert_eq!(violations.len(), 1);
             assert_eq!(violations[0].check, CheckName::StorageContract);
-            violations[0].certificate.explanation.clone()
+            violations[0].certificate.to_string()
         };
         let (old, new) = (at(1, 1, 7), at(3, 2, 7));
         let vote = |found| message(StorageItem::Vote, found, at(3, 2, 0));

@@ -48,7 +48,7 @@ pub(crate) struct ScenarioColumn {
     /// A note on the scenario for the reader.
     pub note: Option<String>,
     /// Restricts the nemesis to this fault kind and disables random message faults.
-    pub only: Option<String>,
+    pub only: Option<FaultKindId>,
     /// Whether to replace compare-and-set operations with plain writes. Without this option, a store that lacks
     /// compare-and-set fails every scenario for the same reason.
     #[serde(default)]
@@ -87,7 +87,7 @@ impl ScenarioColumn {
             nemesis.kinds = vec![*kind];
             scenario.messages = Default::default();
             scenario.coverage.clear();
-            scenario.name = format!("{}-{}", scenario.name, kind.replace('_', "-"));
+            scenario.name = format!("{}-{}", scenario.name, kind.name().replace('_', "-"));
         }
         scenario.validate()?;
         Ok(scenario)

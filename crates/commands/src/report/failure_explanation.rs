@@ -9,7 +9,7 @@ use schism_viewer::text_table::{Column, format_rows};
 /// Appends the violation, its rule, the steps that led to it, and the logs.
 pub(super) fn write_explanation(explanation: &Explanation, text: &mut TextBuilder) {
     let Explanation { violation, rule, steps, omitted, logs } = explanation;
-    text.certificate("  ", &format!("{}: {}", violation.check.name(), violation.certificate.explanation));
+    text.certificate("  ", &format!("{}: {}", violation.check.name(), violation.certificate));
     text.prefixed_paragraph(None, "  rule: ", rule, 4);
 
     if !steps.is_empty() {

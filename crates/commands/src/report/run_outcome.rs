@@ -3,7 +3,8 @@
 use super::comparison_rows::{describe_occurrence, describe_two_writers};
 use super::failure_explanation::write_explanation;
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
-use schism_core::check::CheckName;
+use schism_core::check::{CheckName, Seconds};
+use schism_core::executor::process_table::NodeExit;
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
@@ -67,8 +68,8 @@ impl Report for FailureReport<'_> {
         if !others.is_empty() {
             write_metric(text, "also violated", others.join(", "));
         }
-        if let Some(exit) = outcome.exits.last() {
-            write_metric(text, "last exit", without_output(exit));
+        if let Some(exit) = self.0.exits.last() {
+            write_metric(text, "last exit", summarize_exit(exit));
         }
         write_simulator_limits(outcome, text);
     }
@@ -131,8 +132,8 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     }
     metric("messages", format_message_counters(&outcome.counters));
     metric("faults", format_fault_counters(&outcome.counters));
-    for exit in outcome.exits.iter().take(MAX_CERTIFICATES_SHOWN) {
-        metric("exit", without_output(exit).into());
+    for exit in run.exits.iter().take(MAX_CERTIFICATES_SHOWN) {
+        metric("exit", summarize_exit(exit));
     }
 
     for (name, is_met) in [("covered", true), ("not covered", false)] {
@@ -144,9 +145,9 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     }
 }
 
-/// Removes the quoted output of a program from the description of its exit.
-fn without_output(exit: &str) -> &str {
-    exit.split("; its last output").next().unwrap_or_default()
+/// Describes an exit without the output of the program.
+fn summarize_exit(exit: &NodeExit) -> String {
+    format!("{} at {}: {}", exit.host, Seconds(exit.t_ns), exit.reason.summary)
 }
 
 fn write_simulator_limits(outcome: &RunOutcome, text: &mut TextBuilder) {

@@ -213,7 +213,7 @@ mod tests {
     fn sentences_are_not_repeated() {
         let mut failing = test_fixtures::failing_run();
         failing.outcome.violations.truncate(1);
-        failing.outcome.violations[0].certificate.explanation = "counterexample".into();
+        failing.outcome.violations[0].certificate.finding = "counterexample".into();
         failing.scenario.expect.clear();
         let scenario = failing.scenario.clone();
         let runs = vec![failing, test_fixtures::passing_run(), test_fixtures::passing_run()];

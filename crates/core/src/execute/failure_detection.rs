@@ -1,7 +1,7 @@
 //! Decides whether a run has failed before it is over. Restarting a broken system, and waiting for it to recover, would
 //! otherwise take most of the time of a search.
 
-use crate::check::{SearchBudget, linearizability, lost_write};
+use crate::check::{OperationNames, SearchBudget, linearizability, lost_write};
 use crate::clients::EndCondition;
 use crate::history::History;
 use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
@@ -54,7 +54,7 @@ fn is_linearizable(history: &History) -> bool {
 /// Returns `true` if only later reads can tell whether a write is lost. A lagging replica explains a read that misses it
 /// only if the read is from before `settled_ns`, and nothing since has contradicted that explanation.
 fn may_have_lost_write(history: &History, settled_ns: u64) -> bool {
-    let candidates = lost_write::check(history);
+    let candidates = lost_write::check(history, OperationNames::PutGet);
     let is_recent = candidates.iter().filter_map(|lost| lost.certificate.at_ns).min().is_some_and(|ns| ns > settled_ns);
     is_recent || candidates.iter().any(|lost| !lost_write::may_be_stale_read(lost, history))
 }

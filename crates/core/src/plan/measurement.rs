@@ -164,7 +164,7 @@ impl From<&CompletedRun> for Measurement {
             has_named_processes: run.has_named_processes,
             ..SystemProfile::default()
         };
-        let violation = run.outcome.violations.first().map(|violation| violation.certificate.explanation.clone());
+        let violation = run.outcome.violations.first().map(|violation| violation.certificate.to_string());
         let is_unsafe = run.outcome.safety_violations().next().is_some();
         Measurement { profile, has_served: served().any(|operation| operation.op.is_write()), violation, is_unsafe }
     }

@@ -62,7 +62,7 @@ pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
     add_attempts(run, &mut log);
     log.extend(run.outcome.violations.iter().map(|violation| {
         let t_ns = violation.certificate.at_ns.unwrap_or((run.outcome.simulated_s * 1e9) as u64);
-        let text = format!("{}: {}", violation.check.name(), violation.certificate.explanation);
+        let text = format!("{}: {}", violation.check.name(), violation.certificate);
         LogEntry { t_ns, kind: LogKind::Violation, host: None, source: "violation".into(), text }
     }));
     // A fault at time 0 starts after the warm-up.

@@ -15,7 +15,7 @@ pub fn format_certificates(outcome: &RunOutcome, max_per_check: usize, max_check
     for violations in outcome.violations_by_check().take(max_checks) {
         let check = violations[0].check.name();
         for violation in violations.iter().take(max_per_check) {
-            texts.push(format!("{check}: {}", violation.certificate.explanation));
+            texts.push(format!("{check}: {}", violation.certificate));
         }
         if violations.len() > max_per_check && max_per_check > 1 {
             texts.push(format!("{check}: and {} more", violations.len() - max_per_check));

@@ -2,23 +2,24 @@
 
 use super::connected_majorities::SearchLimitReached;
 use super::data_loss::DataLoss;
+use super::findings::{ExplainedOutage, FailedAssertion, InvalidResponse, NonLinearizable, UnservingNode};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, LivenessResult, RunOutcome};
 use super::promised_properties::{self, RecoveryEvidence};
-use super::property_table::PropertyTable;
+use super::property_table::{PropertyTable};
 use super::{connected_majorities, process_failures, warm_up_trial};
-use crate::check::linearizability::WitnessReason;
-use crate::check::raft::reconfiguration::{self, ReconfigurationParams};
-use crate::check::{self, Certificate, CheckName, Verdict, Violation, linearizability};
+use crate::check::linearizability::{WitnessReason};
+use crate::check::raft::reconfiguration::{ReconfigurationParams, self};
+use crate::check::{Certificate, CheckName, OperationNames, Seconds, Verdict, Violation, linearizability, self};
 use crate::clients::ClientReport;
-use crate::executor::process_table::NodePanic;
+use crate::executor::process_table::{NodeExit, NodePanic};
 use crate::fault::kinds::FaultKind;
 use crate::history::{History, OperationStatus};
-use crate::host::program_output::wording;
-use crate::metrics;
+use crate::host::program_output::{wording};
+use crate::{metrics};
 use crate::metrics::{coverage_counts, write_outages};
-use crate::plan::RunPlan;
-use crate::run::RunError;
+use crate::plan::{RunPlan};
+use crate::run::{RunError};
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
 use crate::systems::PromisedAvailability;
@@ -77,6 +78,7 @@ pub fn check_run(
     table.apply(&unsupported, input.model_property(), &[]);
     reasons.extend(unsupported.into_iter().filter(|_| !is_explained));
     let outcome = input.build_outcome(results, table, &reasons, coverage);
+    let exits = input.explained_exits().cloned().collect();
     let has_named_processes = output.has_named_processes;
     let SimOutput { simulator, trace, message_faults, bytes_between_nodes, inputs, program_output, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
@@ -100,6 +102,7 @@ pub fn check_run(
         reasons,
         bytes_between_nodes,
         has_named_processes,
+        exits,
         inputs,
         program_output,
     })
@@ -126,11 +129,9 @@ impl CheckInput<'_> {
                 let trial = warm_up_trial::check(history, &self.clients.warm_up_exchanges, options.budget);
                 // If the description of a system is wrong, the rest of the history says nothing about the system.
                 let is_linearizable = if trial.is_some() { Some(false) } else { report.is_linearizable() };
-                let mut violations =
-                    trial.map_or_else(|| client_visible_violations(history, trace, &report), |found| vec![found]);
-                if self.uses_node_protocol() {
-                    violations.iter_mut().for_each(use_node_protocol_names);
-                }
+                let names = if self.uses_node_protocol() { OperationNames::WriteRead } else { OperationNames::PutGet };
+                let violations = trial
+                    .map_or_else(|| client_visible_violations(history, trace, &report, names), |found| vec![found]);
                 ModelCheckResult { linearizable: is_linearizable, violations }
             }
         };
@@ -193,13 +194,15 @@ impl CheckInput<'_> {
     /// Returns a violation for the first response that no correct system gives.
     fn check_valid_response(&self) -> Option<Violation> {
         let invalid = self.clients.invalid_response.as_ref()?;
-        let mut certificate = assertion_violation(invalid, self.history).certificate;
+        let exchange = if invalid.t_ns == 0 { self.clients.warm_up_exchanges.last() } else { None };
+        let finding = InvalidResponse {
+            time: Seconds(invalid.t_ns),
+            message: invalid.message.clone(),
+            exchanges: warm_up_trial::Exchanges::new(exchange),
+        };
 
-        // The message quotes the response, which differs from run to run.
-        certificate.symptom.clear();
-        if certificate.at_ns == Some(0) {
-            certificate.explanation += &warm_up_trial::explain(self.clients.warm_up_exchanges.last());
-        }
+        let certificate =
+            Certificate { finding: finding.into(), ..assertion_violation(invalid, self.history).certificate };
         Some(Violation { check: CheckName::ValidResponse, certificate })
     }
 
@@ -318,12 +321,12 @@ impl CheckInput<'_> {
         let Some(mut violation) = check::majority_availability::check(self.history, &self.output.trace, &params) else {
             return Ok(majorities.len());
         };
-        let Certificate { explanation, since_ns, at_ns, .. } = &mut violation.certificate;
+        let Certificate { finding, since_ns, at_ns, .. } = &mut violation.certificate;
         let slow_leader = since_ns.zip(*at_ns).and_then(|(from_ns, until_ns)| {
             connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from_ns, until_ns)
         });
-        if let Some(reason) = slow_leader {
-            explanation.push_str(&format!("; {reason}"));
+        if let Some(cause) = slow_leader {
+            *finding = ExplainedOutage { outage: finding.clone(), cause }.into();
         }
         violations.push(violation);
         Ok(majorities.len())
@@ -374,13 +377,11 @@ impl CheckInput<'_> {
         let unserving =
             self.clients.unserving_nodes.iter().find(|(node, _)| !damaged.contains(*node)).filter(|_| report.live).map(
                 |(node, problem)| {
-                    let explanation = format!(
-                        "{node} does not serve {:.1} s after the faults: {problem}",
-                        load.recovery_ms as f64 / 1e3
-                    );
+                    let finding =
+                        UnservingNode { node: *node, recovery_ms: load.recovery_ms, problem: problem.clone() };
                     let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
-                    let (symptom, nodes) = ("a node does not serve".into(), vec![*node]);
-                    let certificate = Certificate { explanation, symptom, nodes, at_ns, ..Certificate::default() };
+                    let certificate =
+                        Certificate { finding: finding.into(), nodes: vec![*node], at_ns, ..Certificate::default() };
                     Violation { check: CheckName::Liveness, certificate }
                 },
             );
@@ -414,7 +415,6 @@ impl CheckInput<'_> {
     ) -> RunOutcome {
         let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
         let CheckResults { violations, liveness, recovered_ms, .. } = results;
-        let explained = self.output.exits.iter().filter(|exit| process_failures::is_explained(self.output, spec, exit));
         let mut counters = metrics::count_events(trace, &spec.schedule);
         counters.crashes = counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]);
         let ended_early_ns = self.clients.has_ended_early.then_some(self.output.ended_ns);
@@ -439,7 +439,8 @@ impl CheckInput<'_> {
             model: self.model_property(),
             overloaded: false,
             ended_early: self.clients.has_ended_early,
-            exits: explained
+            exits: self
+                .explained_exits()
                 .map(|exit| format!("{} at {}: {}", exit.host, check::format_seconds(exit.t_ns), exit.reason))
                 .collect(),
             refused_calls: self.output.limits.refused_names(),
@@ -482,6 +483,11 @@ impl CheckInput<'_> {
         outcome
     }
 
+    /// Returns the exits that were intended or that a fault explains.
+    fn explained_exits(&self) -> impl Iterator<Item = &NodeExit> {
+        self.output.exits.iter().filter(|exit| process_failures::is_explained(self.output, &self.plan.spec, exit))
+    }
+
     /// Returns the history of scripted operations only.
     fn scripted_history(&self) -> History {
         let mut scripted = self.history.clone();
@@ -495,6 +501,7 @@ fn client_visible_violations(
     history: &History,
     trace: &Trace,
     report: &linearizability::LinearizabilityReport,
+    names: OperationNames,
 ) -> Vec<Violation> {
     let suspects: Vec<_> = report
         .witnesses()
@@ -507,39 +514,20 @@ fn client_visible_violations(
         // A linearizable history has no lost writes.
         return Vec::new();
     }
-    let mut violations = check::split_brain::check(history, trace, &suspects);
+    let mut violations = check::split_brain::check(history, trace, &suspects, names);
     let has_two_writers = !violations.is_empty();
     violations.extend(report.witnesses().map(|witness| Violation {
         check: CheckName::Linearizability,
         certificate: Certificate {
-            explanation: witness.explanation.clone(),
-            symptom: describe_symptom(&witness.reason, history).into(),
+            finding: NonLinearizable::new(witness, history).into(),
             operations: witness.operations.clone(),
             at_ns: Some(witness.at_ns),
             ..Certificate::default()
         },
     }));
     let is_lost = |violation: &Violation| has_two_writers || !check::lost_write::may_be_stale_read(violation, history);
-    violations.extend(check::lost_write::check(history).into_iter().filter(is_lost));
+    violations.extend(check::lost_write::check(history, names).into_iter().filter(is_lost));
     violations
-}
-
-/// Returns the kind of a violation of linearizability.
-fn describe_symptom(reason: &WitnessReason, history: &History) -> &'static str {
-    let essential = reason.essential_operations();
-    let mut reads = history.operations.iter().filter(|operation| !operation.op.is_write());
-    match reason {
-        WitnessReason::NeverWritten { .. } => "a value that no write explains",
-        WitnessReason::Fork { .. } => "two cas operations replace one value",
-        _ if reads.any(|read| essential.contains(&read.id)) => "inconsistent read",
-        _ => "inconsistent writes",
-    }
-}
-
-/// Renames the puts and gets in an explanation to the requests that an external program receives.
-fn use_node_protocol_names(violation: &mut Violation) {
-    let explanation = &mut violation.certificate.explanation;
-    *explanation = explanation.replace("put k", "write k").replace("get k", "read k");
 }
 
 /// Converts a failed assertion into a violation that refers to the last two operations before it.
@@ -547,10 +535,10 @@ fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
     // A scripted test can invoke an operation 1 ns after the current time.
     let earlier = history.operations.iter().rev().filter(|operation| operation.start_ns <= panic.t_ns + 1);
     let operations = earlier.take(2).map(|operation| operation.id).collect();
-    let explanation = format!("{}: {}", check::format_seconds(panic.t_ns), panic.message);
-    let symptom = wording(panic.message.lines().next().unwrap_or_default());
+
+    let finding = FailedAssertion { time: Seconds(panic.t_ns), message: panic.message.clone() };
     let certificate =
-        Certificate { explanation, symptom, operations, at_ns: Some(panic.t_ns), ..Certificate::default() };
+        Certificate { finding: finding.into(), operations, at_ns: Some(panic.t_ns), ..Certificate::default() };
     Violation { check: CheckName::Assertion, certificate }
 }
 
@@ -563,7 +551,7 @@ fn run_digest(outcome: &RunOutcome, trace: &Trace, history: &History) -> digest:
     hasher.add(&outcome.verdict);
     for violation in &outcome.violations {
         hasher.add(&(violation.check as u32));
-        hasher.add(&violation.certificate.explanation);
+        hasher.add(&violation.certificate.to_string());
     }
     hasher.add(&outcome.counters);
     hasher.finish()

@@ -12,6 +12,7 @@
 pub mod checks;
 mod connected_majorities;
 mod data_loss;
+mod findings;
 pub mod inconclusive;
 pub(crate) mod outcome;
 pub(crate) mod process_failures;

@@ -5,7 +5,8 @@ use super::inconclusive::{InconclusiveReason, UnmetRequirement};
 use super::property_table::PropertyTable;
 use crate::check::{CheckName, Verdict, Violation};
 use crate::clients::attempt_log::AttemptRecord;
-use crate::fault::kinds::FaultKindId;
+use crate::fault::kinds::{FaultKindId};
+use crate::executor::process_table::{NodeExit};
 use crate::fault::message_chaos::MessageFault;
 use crate::history::{History, Operation};
 use crate::host::program_inputs::ProgramInputs;
@@ -47,6 +48,8 @@ pub struct CompletedRun {
     pub bytes_between_nodes: u64,
     /// Whether any node has a process that faults can target by name.
     pub has_named_processes: bool,
+    /// The exits that [`RunOutcome::exits`] describes.
+    pub exits: Vec<NodeExit>,
     /// The inputs of external programs.
     pub inputs: ProgramInputs,
     /// The lines that those programs printed, and the errors of their clients.

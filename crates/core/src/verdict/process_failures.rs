@@ -1,12 +1,13 @@
 //! Checks of processes that ended without a fault crashing them: panics, exits, and nodes that cannot start.
 
-use crate::check::{Certificate, CheckName, Violation, format_seconds};
-use crate::executor::process_table::{NodeExit, NodePanic, RefusedCall};
+use crate::check::{Certificate, CheckName, Finding, Violation, format_seconds};
+use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
 use crate::fault::effect::{FaultEffect, TargetResolver};
-use crate::fault::kinds::FaultKind;
-use crate::history::History;
-use crate::host::program_output::wording;
-use crate::metrics::fault_spans::fault_spans;
+use crate::fault::kinds::{FaultKind};
+use crate::history::{History};
+use crate::host::program_output::{wording};
+use crate::metrics::fault_spans::{fault_spans};
+use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
@@ -40,34 +41,35 @@ pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
         follows_disk_error(output, panic.host, panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS), panic.t_ns)
     };
     let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
-    let NodePanic { host, t_ns, message } = *panics.first()?;
-    let location = |panic: &&NodePanic| panic.message.split(": ").next().unwrap_or_default().to_owned();
-    // The message of an external program starts with its command in backticks, and has no source location.
-    let is_other_location = |location: &String| !location.starts_with('`') && !message.starts_with(location.as_str());
-    let other_locations: BTreeSet<String> = panics.iter().map(location).filter(is_other_location).collect();
-    let other_locations: String = other_locations.iter().map(|location| format!(", also at {location}")).collect();
-    let more = match panics.len() {
-        1 => String::new(),
-        total => format!(" ({total} panics in total{other_locations})"),
+    let first = *panics.first()?;
+
+    let mut starts = start_times(output, first.host).filter(|start_ns| *start_ns <= first.t_ns);
+    let start_ns = starts.next().unwrap_or(0);
+    let is_restart = starts.next().is_some();
+
+    let finding = ProcessPanic {
+        first: first.clone(),
+        total: panics.len(),
+        other_locations: other_locations(first, &panics),
+        prevents_restart: is_restart && start_ns == first.t_ns,
+        follows_disk_error: follows_disk_error(output, first.host, start_ns, first.t_ns),
     };
-    let mut starts = start_times(output, *host).filter(|start_ns| start_ns <= t_ns);
-    let (start_ns, is_restart) = (starts.next().unwrap_or(0), starts.next().is_some());
-    let subject = if is_restart && start_ns == *t_ns { format!("{host} cannot start: it") } else { host.to_string() };
-    let remedy = match follows_disk_error(output, *host, start_ns, *t_ns) && !message.starts_with('`') {
-        true => "; this process had received an injected disk error: to stop because of it, call `host.exit(error)`",
-        false => "",
-    };
-    let explanation = match message.starts_with('`') {
-        true => format!("{subject} panicked at {}{more}: {message}", format_seconds(*t_ns)),
-        false => format!("{subject} panicked at {}: {message}{more}{remedy}", format_seconds(*t_ns)),
-    };
-    Some(process_violation(*host, *t_ns, explanation, message))
+    Some(process_violation(first.host, first.t_ns, finding))
 }
 
-/// Returns a violation of `panic`. Its symptom is the wording of the last line of `cause`, which ends with any output.
-fn process_violation(node: HostId, t_ns: u64, explanation: String, cause: &str) -> Violation {
-    let (symptom, nodes) = (wording(cause.lines().last().unwrap_or_default()), vec![node]);
-    let certificate = Certificate { explanation, symptom, nodes, at_ns: Some(t_ns), ..Certificate::default() };
+/// Returns the source locations of `panics`, without that of `first`.
+fn other_locations(first: &NodePanic, panics: &[&NodePanic]) -> BTreeSet<String> {
+    let locations = panics.iter().filter_map(|panic| match (&panic.origin, &first.origin) {
+        (PanicOrigin::Source(location), PanicOrigin::Source(shown)) if shown.starts_with(location) => None,
+        (PanicOrigin::Source(location), _) => Some(location.clone()),
+        _ => None,
+    });
+    locations.collect()
+}
+
+fn process_violation(node: HostId, t_ns: u64, finding: impl Finding) -> Violation {
+    let certificate =
+        Certificate { finding: finding.into(), nodes: vec![node], at_ns: Some(t_ns), ..Certificate::default() };
     Violation { check: CheckName::Panic, certificate }
 }
 
@@ -106,13 +108,10 @@ pub(super) fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn
 /// Returns a violation for the first exit that nothing explains.
 pub(crate) fn check_exits(output: &SimOutput, spec: &SimulationSpec) -> Option<Violation> {
     let exits: Vec<&NodeExit> = output.exits.iter().filter(|exit| !is_explained(output, spec, exit)).collect();
-    let NodeExit { host, t_ns, reason, .. } = *exits.first()?;
-    let more = if exits.len() > 1 { format!("{} such exits in total; ", exits.len()) } else { String::new() };
-    let explanation = format!(
-        "{host} exited at {}, and no fault explains it ({more}list intended exit codes in `expected_exits`): {reason}",
-        format_seconds(*t_ns)
-    );
-    Some(process_violation(*host, *t_ns, explanation, reason))
+    let first = *exits.first()?;
+
+    let finding = UnexplainedExit { first: first.clone(), total: exits.len() };
+    Some(process_violation(first.host, first.t_ns, finding))
 }
 
 /// Counts the processes that a panic or an exit ended, at most `tick_ns` later.
@@ -160,7 +159,7 @@ pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall
         Some(first) => Err(format!(
             "no verdict: the simulator refused system calls that it does not implement ({}), which may be why {}",
             Vec::from_iter(names).join(", "),
-            first.certificate.explanation
+            first.certificate
         )),
         None => Ok(()),
     }
@@ -187,10 +186,14 @@ pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) 
         if has_recovered || has_fault && is_live {
             return None;
         }
-        let (count, time) = (failures.len(), format_seconds(exit.t_ns));
-        let explanation = format!("{node} cannot start: {} ({count} attempts, the last at {time})", exit.reason);
-        let (symptom, at_ns) = ("a node cannot start".into(), Some(exit.t_ns));
-        let certificate = Certificate { explanation, symptom, nodes: vec![node], at_ns, ..Certificate::default() };
+
+        let finding = FailedStart { last: exit.clone(), attempts: failures.len() };
+        let certificate = Certificate {
+            finding: finding.into(),
+            nodes: vec![node],
+            at_ns: Some(exit.t_ns),
+            ..Certificate::default()
+        };
         Some(Violation { check: CheckName::Liveness, certificate })
     })
 }
@@ -198,11 +201,14 @@ pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::executor::process_table::ExitReason;
 
     #[test]
     fn symptom_of_an_exit_is_its_last_line_of_output_without_numbers() {
         let symptom = |line: &str| {
-            process_violation(HostId(1), 0, String::new(), &format!("its last output:\nstarting\n{line}")).symptom()
+            let reason = ExitReason { summary: "it ended".to_owned(), output: Some(format!("starting\n{line}")) };
+            let first = NodeExit { host: HostId(1), t_ns: 0, reason, is_intended: false };
+            process_violation(HostId(1), 0, UnexplainedExit { first, total: 1 }).symptom()
         };
         assert_eq!(symptom("12:01 record 7 is invalid"), "panic: record is invalid");
         assert_eq!(symptom("12:09 record 31 is invalid"), "panic: record is invalid");

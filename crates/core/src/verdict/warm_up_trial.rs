@@ -2,13 +2,13 @@
 //! no operations overlap, so a violation more often lies in the description than in the system.
 
 use super::inconclusive::{InconclusiveReason, UnmetRequirement};
-use crate::check::{Certificate, CheckName, SearchBudget, Violation, linearizability};
+use crate::check::{Certificate, CheckName, Finding, SearchBudget, Violation, linearizability};
 use crate::history::{History, Operation, OperationStatus};
 use crate::kv::RequestId;
+use std::fmt;
 
 /// The number of exchanges that an explanation shows.
 const MAX_EXCHANGES: usize = 8;
-const SYMPTOM: &str = "wrong result before any fault";
 
 /// Returns a violation if the operations for which there are `exchanges` are not linearizable.
 pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget: SearchBudget) -> Option<Violation> {
@@ -22,25 +22,20 @@ pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget
     let mut trial = History { operations: history.operations.iter().filter_map(in_sequence).collect() };
     trial.sort();
     let operations = linearizability::check(&trial, budget).witnesses().next()?.operations.clone();
-    let cited = Vec::from_iter(trial.operations.iter().filter(|operation| operations.contains(&operation.id)));
-    let describe = |operation: &&Operation| match operation.outcome() {
-        Some(outcome) => format!("`{}` ({outcome})", operation.op),
-        None => format!("`{}` (no result)", operation.op),
-    };
-    let shown = Vec::from_iter(exchanges.iter().filter(|(id, _)| cited.iter().any(|cited| cited.request_id == *id)));
-    let explanation = format!(
-        "these operations ran one after another, and their results contradict each other: {}{}",
-        Vec::from_iter(cited.iter().map(describe)).join(", "),
-        explain(shown[shown.len().saturating_sub(MAX_EXCHANGES)..].iter().copied())
-    );
-    let (symptom, at_ns) = (SYMPTOM.to_owned(), Some(0));
-    let certificate = Certificate { explanation, symptom, operations, at_ns, ..Certificate::default() };
+
+    let mut cited = trial.operations;
+    cited.retain(|operation| operations.contains(&operation.id));
+    let is_cited = |id: &RequestId| cited.iter().any(|operation| operation.request_id == *id);
+    let exchanges = Exchanges::new(exchanges.iter().filter(|(id, _)| is_cited(id)));
+
+    let finding = WrongWarmUpResult { operations: cited, exchanges };
+    let certificate = Certificate { finding: finding.into(), operations, at_ns: Some(0), ..Certificate::default() };
     Some(Violation { check: CheckName::Linearizability, certificate })
 }
 
 /// Returns a reason for each check that is left out if one of the `violations` is that of [`check`].
 pub(super) fn skipped_checks(violations: &[Violation]) -> Vec<InconclusiveReason> {
-    let has_failed = violations.iter().any(|violation| violation.certificate.symptom == SYMPTOM);
+    let has_failed = violations.iter().any(|violation| violation.certificate.finding.is::<WrongWarmUpResult>());
     let reason = |check: CheckName| {
         let message = format!("{} was not checked, because the warm-up already had a wrong result", check.name());
         InconclusiveReason::new(UnmetRequirement::Evidence(check), message)
@@ -48,14 +43,52 @@ pub(super) fn skipped_checks(violations: &[Violation]) -> Vec<InconclusiveReason
     [CheckName::LostWrite, CheckName::SplitBrain].into_iter().filter(|_| has_failed).map(reason).collect()
 }
 
-/// Returns the lines that follow a violation in the warm-up. They are empty if there are no `exchanges`.
-pub(super) fn explain<'a>(exchanges: impl IntoIterator<Item = &'a (RequestId, String)>) -> String {
-    let lines: String = exchanges.into_iter().map(|(_, exchange)| format!("\n{exchange}")).collect();
-    if lines.is_empty() {
-        return lines;
+/// Operations of the warm-up that are not linearizable.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "these operations ran one after another, and their results contradict each other: {}{exchanges}",
+    format_results(.operations)
+)]
+struct WrongWarmUpResult {
+    operations: Vec<Operation>,
+    exchanges: Exchanges,
+}
+
+impl Finding for WrongWarmUpResult {
+    fn symptom(&self) -> String {
+        "wrong result before any fault".to_owned()
     }
-    format!(
-        ". No fault had occurred, so the description of the system may be at fault. Check its commands, and what \
-         [protocol] makes of these responses:{lines}"
-    )
+}
+
+fn format_results(operations: &[Operation]) -> String {
+    let results = operations.iter().map(|operation| match operation.outcome() {
+        Some(outcome) => format!("`{}` ({outcome})", operation.op),
+        None => format!("`{}` (no result)", operation.op),
+    });
+    results.collect::<Vec<_>>().join(", ")
+}
+
+/// The requests and responses that follow the explanation of a violation in the warm-up, if there are any.
+#[derive(Debug)]
+pub(super) struct Exchanges(Vec<String>);
+
+impl Exchanges {
+    pub(super) fn new<'a>(exchanges: impl IntoIterator<Item = &'a (RequestId, String)>) -> Exchanges {
+        Exchanges(exchanges.into_iter().map(|(_, exchange)| exchange.clone()).collect())
+    }
+}
+
+impl fmt::Display for Exchanges {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+
+        let lines = self.0[self.0.len().saturating_sub(MAX_EXCHANGES)..].join("\n");
+        write!(
+            f,
+            ". No fault had occurred, so the description of the system may be at fault. Check its commands, and what \
+             [protocol] makes of these responses:\n{lines}"
+        )
+    }
 }

@@ -70,7 +70,7 @@ fn each_kind_of_unmet_expectation_is_reported() {
     runs[0].outcome.liveness = LivenessResult::Ok;
     scenario.expect.get_mut("raft").unwrap().strands_majority = true;
     assert!(unmet(&scenario, &runs[0]).contains("despite a connected majority"));
-    let certificate = Certificate { explanation: "n1 and n2 were connected".into(), ..Certificate::default() };
+    let certificate = Certificate { finding: "n1 and n2 were connected".into(), ..Certificate::default() };
     runs[0].outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate });
     assert_eq!(unmet(&scenario, &runs[0]), "");
     scenario.expect.get_mut("raft").unwrap().strands_majority = false;

@@ -24,7 +24,7 @@ faults = [
         );
         let scenario = Scenario::parse("slow", &text).unwrap();
         let run = run(&scenario, RAFT, 0, &RunOptions::default()).expect("the run should complete");
-        let messages = run.outcome.violations.into_iter().map(|violations| violations.certificate.explanation);
+        let messages = run.outcome.violations.into_iter().map(|violations| violations.certificate.to_string());
         messages.collect::<Vec<_>>().join("; ")
     };
     let during = |fault: &str| format!(", {{ at_ms = 5000, for_ms = 15000, {fault} }}");

@@ -1,7 +1,7 @@
 //! Tests the verdict on a node that panics.
 
 use crate::fixtures;
-use schism_core::check::{Certificate, CheckName};
+use schism_core::check::Certificate;
 use schism_core::host::Host;
 use schism_core::kv::{Key, Value};
 use schism_core::run::{RunOptions, RunTarget, Verdict};
@@ -56,7 +56,8 @@ fn panic_is_a_violation_even_if_all_other_checks_pass() {
     assert_eq!((healthy.verdict, healthy.failed_checks()), (Verdict::Pass, vec![]), "{:?}", healthy.inconclusive);
     let panicked = outcome_with(true);
     assert_eq!((panicked.verdict, panicked.failed_checks()), (Verdict::Violation, vec![CheckName::Panic]));
-    let Certificate { explanation, nodes, .. } = &panicked.violations[0].certificate;
+    let Certificate { finding, nodes, .. } = &panicked.violations[0].certificate;
+    let explanation = finding.to_string();
     assert!(explanation.starts_with("n5 panicked at 1.0") && explanation.ends_with("injected panic"), "{explanation}");
     assert_eq!(nodes, &[HostId(5)]);
     assert_ne!(healthy.digest, panicked.digest);

@@ -20,6 +20,9 @@ pub(crate) struct Feedback {
     pub seed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The Raft rule that the message names.
+    #[serde(skip)]
+    pub rule: Option<String>,
     /// The violation that clients observed as a consequence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub symptom: Option<String>,
@@ -49,6 +52,7 @@ impl Feedback {
             reason: Some(diagnosis.reason),
             seed: Some(*seed),
             message: Some(diagnosis.message.clone()),
+            rule: diagnosis.rule.clone(),
             symptom: diagnosis.symptom.clone(),
             hint: course.hint(step, trial, diagnosis).map(|hint| hint.trim().to_owned()),
             ..Feedback::default()

@@ -2,7 +2,7 @@
 
 use super::feedback::Feedback;
 use super::student_submission::Submission;
-use crate::course::diagnosis::{FailureReason, find_rule};
+use crate::course::diagnosis::FailureReason;
 use crate::course::{CourseStep, SeedSet, Trial};
 use serde::Serialize;
 
@@ -105,9 +105,9 @@ impl GradeRow {
         let is_redacted = self.feedback.message.is_none();
         let is_same_scope =
             !self.concerns_algorithm() || self.step == earlier.step && (self.part == earlier.part || is_redacted);
-        let [rule, earlier_rule] = [self, earlier].map(|row| row.feedback.message.as_deref().map(find_rule));
+        let is_same_rule = earlier.feedback.message.is_some() && self.feedback.rule == earlier.feedback.rule;
         let is_same_hint = self.feedback.hint == earlier.feedback.hint || !self.concerns_algorithm();
-        self.has_same_result(earlier) && is_same_scope && is_same_hint && (is_redacted || rule == earlier_rule)
+        self.has_same_result(earlier) && is_same_scope && is_same_hint && (is_redacted || is_same_rule)
     }
 
     /// Returns the name of the seed set, for people.

@@ -99,6 +99,8 @@ pub(crate) struct Diagnosis {
     pub reason: FailureReason,
     /// A description of the failure, with nodes, operations and times.
     pub message: String,
+    /// The Raft rule that was broken, if the message names one. Several rules share one check.
+    pub rule: Option<String>,
     /// The violation that clients observed, if `reason` is a rule that the nodes broke internally.
     pub symptom: Option<String>,
     /// The URL fragment, including `#`, that opens the run's report at the violation. Empty if there is no such time.
@@ -108,7 +110,7 @@ pub(crate) struct Diagnosis {
 impl Diagnosis {
     /// Creates a diagnosis that does not refer to a time in the run.
     fn new(reason: FailureReason, message: String) -> Diagnosis {
-        Diagnosis { reason, message, symptom: None, fragment: String::new() }
+        Diagnosis { reason, message, rule: None, symptom: None, fragment: String::new() }
     }
 
     /// Returns the diagnosis of a run that ended with `error`, or `None` if the error is not a timeout.
@@ -128,7 +130,7 @@ impl Diagnosis {
 
     /// Returns `true` if both failures have the same reason and, if they name one, the same Raft rule.
     pub(crate) fn has_same_cause(&self, other: &Diagnosis) -> bool {
-        self.reason == other.reason && find_rule(&self.message) == find_rule(&other.message)
+        self.reason == other.reason && self.rule == other.rule
     }
 
     /// Returns the diagnosis of `run`, or `None` if it passed.
@@ -146,17 +148,13 @@ impl Diagnosis {
         let symptom = symptom.filter(|_| cause.is_some() && *check != CheckName::Panic);
         Some(Diagnosis {
             reason: FailureReason::Check(*check),
-            message: certificate.explanation.clone(),
+            message: certificate.to_string(),
+            rule: certificate.finding.rule().map(str::to_owned),
             symptom: symptom
-                .map(|symptom| format!("{}: {}", symptom.check.name(), abbreviate(&symptom.certificate.explanation))),
+                .map(|symptom| format!("{}: {}", symptom.check.name(), abbreviate(&symptom.certificate.to_string()))),
             fragment: format_fragment(run, certificate).unwrap_or_default(),
         })
     }
-}
-
-/// Returns the Raft rule with which a failure's message ends, if any. Several rules share one check.
-pub(crate) fn find_rule(message: &str) -> Option<&str> {
-    message.rsplit_once(". Rule: ").map(|(_, rule)| rule)
 }
 
 /// Returns the earliest violation inside the nodes, such as a broken Raft rule or a panic, and the first violation that
@@ -240,9 +238,12 @@ mod tests {
 
     #[test]
     fn rules_of_one_check_are_different_causes() {
-        let broke = |message: &str| Diagnosis::new(FailureReason::Check(ElectionSafety), message.to_owned());
-        assert!(broke("n1 voted. Rule: a").has_same_cause(&broke("n2 voted. Rule: a")));
-        assert!(!broke("n1 voted. Rule: a").has_same_cause(&broke("n1 voted. Rule: b")));
+        let broke = |message: &str, rule: &str| Diagnosis {
+            rule: Some(rule.to_owned()),
+            ..Diagnosis::new(FailureReason::Check(ElectionSafety), message.to_owned())
+        };
+        assert!(broke("n1 voted", "a").has_same_cause(&broke("n2 voted", "a")));
+        assert!(!broke("n1 voted", "a").has_same_cause(&broke("n1 voted", "b")));
     }
 
     #[test]

@@ -59,7 +59,7 @@ fn injected_bugs_do_not_panic_the_engine() {
         let outcome =
             run(&scenario, format!("bug:{system}").parse().unwrap(), seed, &RunOptions::default()).unwrap().outcome;
         for panic in outcome.violations.iter().filter(|violation| violation.check == CheckName::Panic) {
-            let message = &panic.certificate.explanation;
+            let message = panic.certificate.to_string();
             let mut locations = message.split(" s: ").skip(1).chain(message.split("also at ").skip(1));
             assert!(
                 locations.all(|location| ["src/", "crates/"].iter().any(|own| location.starts_with(own))),

@@ -133,7 +133,7 @@ impl RequestTracker {
                     envelope.dest,
                     abbreviate(envelope.body.get())
                 );
-                sim_state.report_panic(responder, message);
+                sim_state.report_program_panic(responder, message);
                 ClientReply::Unknown.into()
             }
         }

@@ -77,7 +77,8 @@ pub(crate) async fn run(
                 host.record(EventKind::Start);
             }
             StopReason::Process(NodeError::Program(reason)) => {
-                host.sim_state().report_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
+                host.sim_state()
+                    .report_program_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
                 std::future::pending::<()>().await;
             }
             StopReason::Process(NodeError::Environment(EnvironmentError(reason))) => {

@@ -56,7 +56,7 @@ pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
         }
         never = node.write_input(stdin) => never,
     };
-    host.sim_state().report_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
+    host.sim_state().report_program_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
     pending().await
 }
 

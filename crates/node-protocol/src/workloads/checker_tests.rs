@@ -32,7 +32,7 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
     workload
         .check(&recorded_calls(&history, &exchanges), context)
         .into_iter()
-        .map(|violation| violation.certificate.explanation)
+        .map(|violation| violation.certificate.to_string())
         .collect()
 }
 

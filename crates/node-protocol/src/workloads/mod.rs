@@ -72,7 +72,8 @@ impl ModelChecker for WorkloadChecker {
         let linearizable = Some(violations.is_empty());
         violations.extend(self.cluster.unanswered_final_reads().into_iter().map(|(read, node)| {
             let explanation = format!("{node} did not respond to its final read");
-            let certificate = Certificate { explanation, operations: vec![read], ..Certificate::default() };
+            let certificate =
+                Certificate { finding: explanation.into(), operations: vec![read], ..Certificate::default() };
             Violation { check: CheckName::Convergence, certificate }
         }));
         Ok(ModelCheckResult { linearizable, violations })
@@ -127,7 +128,7 @@ fn service_violation(message: String, calls: &[&RecordedCall]) -> Violation {
     let end_times = calls.iter().map(|call| call.operation.end_ns).filter(|end_ns| *end_ns < u64::MAX);
     let at_ns = end_times.max();
     let operations = calls.iter().map(|call| call.operation.id).collect();
-    let certificate = Certificate { explanation: message, operations, at_ns, ..Certificate::default() };
+    let certificate = Certificate { finding: message.into(), operations, at_ns, ..Certificate::default() };
     Violation { check: CheckName::Service, certificate }
 }
 

@@ -200,7 +200,7 @@ fn program_errors_are_reported_with_the_offending_line() {
             let (_dir, command) = write_python_program(code);
             let run = run_program(&short, &command, NodeService::LinKv, 1).expect("the run failed");
             let panic = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Panic);
-            panic.map(|violation| violation.certificate.explanation.clone()).unwrap_or_default()
+            panic.map(|violation| violation.certificate.to_string()).unwrap_or_default()
         });
         assert!(message.contains(expected), "{code}: {message}");
     }

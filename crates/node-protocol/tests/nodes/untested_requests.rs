@@ -87,8 +87,8 @@ fn every_node_must_answer_a_final_read() {
         run_code(THREE_NODES, NodeService::Broadcast, &code).outcome
     };
     let silent = run_with("node.now > 5000");
-    let explanations = Vec::from_iter(silent.violations.iter().map(|violation| &*violation.certificate.explanation));
-    assert!(explanations.contains(&"n2 did not respond to its final read"), "{explanations:?}");
+    let explanations = Vec::from_iter(silent.violations.iter().map(|violation| violation.certificate.to_string()));
+    assert!(explanations.contains(&"n2 did not respond to its final read".to_owned()), "{explanations:?}");
     let late = run_with("node.now > 5000 and next(skips, None) is not None");
     assert_eq!(late.verdict, Verdict::Pass, "the final read is repeated at the same node: {:?}", late.inconclusive);
 }

@@ -62,7 +62,7 @@ impl FailedCheck {
         let mut failed = Vec::<FailedCheck>::new();
         for violation @ Violation { check, certificate } in violations {
             let index = failed.iter().position(|known| known.check == check.name()).unwrap_or_else(|| {
-                let first = FailedCheck::new(check.name(), certificate.explanation.clone());
+                let first = FailedCheck::new(check.name(), certificate.to_string());
                 failed.push(FailedCheck { symptoms: BTreeSet::new(), ..first });
                 failed.len() - 1
             });
@@ -118,7 +118,7 @@ mod tests {
     fn violations_are_grouped_by_check() {
         let violation = |check, explanation: &str, operations: &[u32]| {
             let certificate = Certificate {
-                explanation: explanation.into(),
+                finding: explanation.to_owned().into(),
                 operations: operations.into(),
                 ..Certificate::default()
             };

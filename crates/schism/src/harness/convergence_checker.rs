@@ -98,5 +98,8 @@ fn find_unread_node(history: &History, final_reads: &BTreeMap<u32, HostId>) -> O
 fn violation(check: CheckName, explanation: String, reads: &[&Operation]) -> Violation {
     let (operations, at_ns) =
         (reads.iter().map(|read| read.id).collect(), reads.iter().map(|read| read.start_ns).max());
-    Violation { check, certificate: Certificate { explanation, operations, at_ns, ..Certificate::default() } }
+    Violation {
+        check,
+        certificate: Certificate { finding: explanation.into(), operations, at_ns, ..Certificate::default() },
+    }
 }

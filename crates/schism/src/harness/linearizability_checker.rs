@@ -64,7 +64,7 @@ impl<O: WorkloadModel> LinearizabilityChecker<O> {
             format!("none of the {} responses made progress; the first was `{first:?}`", responses().count());
         Some(Violation {
             check: CheckName::Liveness,
-            certificate: Certificate { explanation, ..Certificate::default() },
+            certificate: Certificate { finding: explanation.into(), ..Certificate::default() },
         })
     }
 }

@@ -11,7 +11,7 @@ use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, build_plan};
 use crate::scenario::{Scenario, ScriptedOp, SystemExpectation, WorkloadConfig as Load};
 use crate::systems::{self, ProcessFuture};
 use schism_core::clients::ClientReport;
-use schism_core::executor::process_table::NodePanic;
+use schism_core::executor::process_table::{NodePanic, PanicOrigin};
 use schism_core::host::event_recorder::EventRecorder;
 use schism_core::sim::{SimWorkload, simulate};
 use schism_core::verdict::checks::check_run;
@@ -113,9 +113,9 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
                         .map_or(String::new(), |location| format!(" (last cluster call at {location})"))
                 };
                 let message = error.map(|error| format!("the test returned an error: {error}{}", location()));
-                state.finish(
-                    message.map_or(Ok(()), |message| Err(NodePanic { host: host.id(), t_ns: host.now_ns(), message })),
-                );
+                state.finish(message.map_or(Ok(()), |message| {
+                    Err(NodePanic { host: host.id(), t_ns: host.now_ns(), message, origin: PanicOrigin::Unknown })
+                }));
             }));
         }
         process

@@ -12,7 +12,7 @@ use crate::systems::{AttemptResult, Cluster, OperationAttempt, ProcessFuture};
 use crate::trace::{EventKind, HostId};
 use schism_core::clients::attempt_log::AttemptLog;
 use schism_core::executor::panic_capture;
-use schism_core::executor::process_table::NodePanic;
+use schism_core::executor::process_table::{NodePanic, PanicOrigin};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future, pending};
@@ -125,7 +125,7 @@ impl<S: Service> ScriptState<S> {
                  longer waits)",
                 IDLE_TIMEOUT.as_secs()
             );
-            self.finish(Err(NodePanic { host: self.test_host(), t_ns: now_ns, message }));
+            self.finish(Err(NodePanic { host: self.test_host(), t_ns: now_ns, message, origin: PanicOrigin::Unknown }));
         }
         self.result.borrow().is_some()
     }
@@ -164,8 +164,8 @@ impl<S: Service> ScriptState<S> {
             match panic_capture::catch_future_panic(task).await {
                 // The receiver may have been dropped.
                 Ok(value) => drop(sender.send(value)),
-                Err(panic_capture::CaughtPanic(message)) => {
-                    state.finish(Err(NodePanic { host: task_host.id(), t_ns: task_host.now_ns(), message }))
+                Err(panic_capture::CaughtPanic { message, origin }) => {
+                    state.finish(Err(NodePanic { host: task_host.id(), t_ns: task_host.now_ns(), message, origin }))
                 }
             }
         };

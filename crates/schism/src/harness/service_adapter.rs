@@ -19,7 +19,7 @@ use crate::systems::{
 use crate::trace::HostId;
 use schism_core::compare::find_tolerance;
 use schism_core::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
-use schism_core::executor::process_table::NodePanic;
+use schism_core::executor::process_table::{NodePanic, PanicOrigin};
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -156,6 +156,7 @@ impl<S: Service> ServiceCluster<S> {
                     host: HostId::WORLD,
                     t_ns: attempt.client.scenario_ns(),
                     message,
+                    origin: PanicOrigin::Unknown,
                 });
                 ClientReply::Unknown.into()
             }
@@ -284,7 +285,7 @@ impl<S: Service> Cluster for ServiceCluster<S> {
 
 /// Describes a panic in a method of the service that does not run on a node.
 fn method_failure(method: &str, t_ns: u64, panic: CaughtPanic) -> NodePanic {
-    NodePanic { host: HostId::WORLD, t_ns, message: format!("`{method}` panicked at {panic}") }
+    NodePanic { host: HostId::WORLD, t_ns, message: format!("`{method}` panicked at {panic}"), origin: panic.origin }
 }
 
 /// Wraps `service` in a target for one run of `scenario`.

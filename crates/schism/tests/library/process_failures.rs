@@ -86,9 +86,9 @@ fn count(run: &CompletedRun, is_counted: fn(&EventKind) -> bool) -> usize {
 }
 
 /// Returns the only violation of a run.
-fn violation(run: &CompletedRun) -> (CheckName, &str) {
+fn violation(run: &CompletedRun) -> (CheckName, String) {
     let [violation] = &run.outcome.violations[..] else { panic!("{:?}", run.outcome.violations) };
-    (violation.check, &violation.certificate.explanation)
+    (violation.check, violation.certificate.to_string())
 }
 
 #[test]

@@ -103,8 +103,8 @@ impl<T> Future for HostTask<T> {
         };
         if !run.is_node(id) {
             step();
-        } else if let Err(panic_capture::CaughtPanic(message)) = panic_capture::catch_panic(step) {
-            processes.report_panic(id, message);
+        } else if let Err(panic_capture::CaughtPanic { message, origin }) = panic_capture::catch_panic(step) {
+            processes.report_panic(id, message, origin);
         }
         result.map_or(Poll::Pending, Poll::Ready)
     }

@@ -3,6 +3,7 @@
 //! A panic ends the node's process, as an abort would, but not the run, so that the checkers see the state that the
 //! process left behind. A panic in a process that has already ended, for example through a power loss, is ignored.
 
+use super::process_table::PanicOrigin;
 use super::task_owner::current_owner;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -34,14 +35,19 @@ const EXPLANATIONS: [(&[&str], &str); 3] = [
 thread_local! {
     /// Whether this thread is inside [`catch_panic`].
     static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
-    /// The location and message of the first panic that has not been reported. Later ones are usually its consequences.
-    static FIRST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
+    /// The first panic that has not been reported. Later ones are usually its consequences.
+    static FIRST_PANIC: RefCell<Option<CaughtPanic>> = const { RefCell::new(None) };
 }
 
-/// A caught panic, formatted as `location: message`.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct CaughtPanic(pub String);
+/// A caught panic.
+#[derive(Debug, Clone, Default, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct CaughtPanic {
+    /// The description, formatted as `location: message`. Empty if the process had already ended.
+    pub message: String,
+    /// The code that panicked.
+    pub origin: PanicOrigin,
+}
 
 /// Calls `f` and catches any panic without printing it.
 ///
@@ -63,7 +69,7 @@ pub fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     }
     let result = catch_unwind(AssertUnwindSafe(f));
     IS_CATCHING.set(was_catching);
-    result.map_err(|_| CaughtPanic(FIRST_PANIC.take()))
+    result.map_err(|_| FIRST_PANIC.take().unwrap_or_default())
 }
 
 /// Like [`catch_panic`], but for a future.
@@ -84,8 +90,8 @@ pub(crate) fn catch_panic_including_nested<T>(f: impl FnOnce() -> T) -> Result<T
     FIRST_PANIC.take();
     let result = catch_panic(f)?;
     match FIRST_PANIC.take() {
-        message if message.is_empty() => Ok(result),
-        message => Err(CaughtPanic(message)),
+        None => Ok(result),
+        Some(panic) => Err(panic),
     }
 }
 
@@ -94,22 +100,22 @@ fn is_current_host_halted() -> bool {
     current_owner().is_some_and(|owner| owner.processes().is_halted(owner.id()))
 }
 
-/// Stores a panic message, unless there is an earlier one.
-fn store_panic(panic: String) {
-    FIRST_PANIC.with_borrow_mut(|message| {
-        if message.is_empty() {
-            *message = panic;
-        }
+/// Stores a panic, unless there is an earlier one.
+fn store_panic(panic: CaughtPanic) {
+    FIRST_PANIC.with_borrow_mut(|first| {
+        first.get_or_insert(panic);
     });
 }
 
 /// Formats a panic's location and message as one machine-independent line.
-fn describe(info: &PanicHookInfo<'_>) -> String {
+fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
     let text = info.payload_as_str().unwrap_or("no message");
     let explanation = EXPLANATIONS.iter().find(|(parts, _)| parts.iter().any(|part| text.contains(part)));
     let text = explanation.map_or(text, |(_, explanation)| explanation).replace('\n', " ");
-    info.location()
-        .map_or(text.clone(), |location| format!("{}:{}: {text}", portable_path(location.file()), location.line()))
+    let Some(location) = info.location() else { return CaughtPanic { message: text, origin: PanicOrigin::Unknown } };
+
+    let location = format!("{}:{}", portable_path(location.file()), location.line());
+    CaughtPanic { message: format!("{location}: {text}"), origin: PanicOrigin::Source(location) }
 }
 
 /// Strips the machine-specific prefix from a source path.
@@ -127,9 +133,9 @@ mod tests {
     #[test]
     fn panic_is_returned_as_its_message() {
         assert_eq!(catch_panic(|| 7), Ok(7));
-        let message = catch_panic(|| panic!("sixty is\ntoo much")).unwrap_err().0;
+        let message = catch_panic(|| panic!("sixty is\ntoo much")).unwrap_err().message;
         assert!(message.starts_with(file!()) && message.ends_with(": sixty is too much"), "{message}");
-        assert!(catch_panic(|| Vec::<u8>::new()[1]).unwrap_err().0.contains("index out of bounds"));
+        assert!(catch_panic(|| Vec::<u8>::new()[1]).unwrap_err().message.contains("index out of bounds"));
     }
 
     #[test]
@@ -139,10 +145,10 @@ mod tests {
             swallow();
             panic!("consequence")
         };
-        assert!(catch_panic(twice).unwrap_err().0.ends_with(": cause"));
-        assert!(catch_panic_including_nested(twice).unwrap_err().0.ends_with(": cause"));
+        assert!(catch_panic(twice).unwrap_err().message.ends_with(": cause"));
+        assert!(catch_panic_including_nested(twice).unwrap_err().message.ends_with(": cause"));
         assert_eq!(catch_panic(swallow), Ok(()));
-        assert!(catch_panic(|| panic!("unrelated")).unwrap_err().0.ends_with(": unrelated"));
+        assert!(catch_panic(|| panic!("unrelated")).unwrap_err().message.ends_with(": unrelated"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use rand::Rng;
 use schism_trace::rng::{self, RngStream};
 use schism_trace::{EventKind, HostId, HostSet};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, watch};
@@ -22,6 +23,21 @@ pub struct NodePanic {
     pub t_ns: u64,
     /// The source location and message.
     pub message: String,
+    /// The code that failed.
+    #[serde(skip)]
+    pub origin: PanicOrigin,
+}
+
+/// The code in which a panic occurred.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum PanicOrigin {
+    /// Rust code in this process, at this `file:line`.
+    Source(String),
+    /// An external program. The message may end with its output.
+    Program,
+    /// The origin was not recorded.
+    #[default]
+    Unknown,
 }
 
 /// A record of a process that ended by its own decision, for example because its storage could not be opened.
@@ -32,9 +48,33 @@ pub struct NodeExit {
     /// The time of the exit, in nanoseconds of scenario time.
     pub t_ns: u64,
     /// The reason that the process gave.
-    pub reason: String,
+    pub reason: ExitReason,
     /// Whether the system has declared that it may exit in this way.
     pub is_intended: bool,
+}
+
+/// The description of why a process ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExitReason {
+    /// The error or the exit status.
+    pub summary: String,
+    /// The last lines that an external program printed, if any.
+    pub output: Option<String>,
+}
+
+impl From<String> for ExitReason {
+    fn from(summary: String) -> ExitReason {
+        ExitReason { summary, output: None }
+    }
+}
+
+impl fmt::Display for ExitReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.output {
+            Some(output) => write!(f, "{}; its last output:\n{output}", self.summary),
+            None => f.write_str(&self.summary),
+        }
+    }
 }
 
 /// A system call that the simulator does not implement, and that it answered with an error.
@@ -175,13 +215,13 @@ impl ProcessTable {
     }
 
     /// Records a panic and stops the node's tasks until the simulator crashes the process.
-    pub(crate) fn report_panic(&self, host: HostId, message: String) {
+    pub(crate) fn report_panic(&self, host: HostId, message: String, origin: PanicOrigin) {
         // The message of a panic in a halted process is not captured.
         if message.is_empty() && self.is_halted(host) {
             return;
         }
         self.context.recorder().record(host, EventKind::Panic);
-        let panic = NodePanic { host, t_ns: self.context.recorder().scenario_ns(), message };
+        let panic = NodePanic { host, t_ns: self.context.recorder().scenario_ns(), message, origin };
         self.pause_gate(host).pause();
         lock(&self.panics).push(panic);
         self.has_updates.store(true, Ordering::Relaxed);

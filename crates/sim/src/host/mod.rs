@@ -36,7 +36,7 @@ pub use crate::mutex::lock;
 
 use crate::disk::sim_disk::Disk;
 use crate::executor::host_task;
-use crate::executor::process_table::{NodeExit, ProcessTable};
+use crate::executor::process_table::{ExitReason, NodeExit, ProcessTable};
 use crate::executor::task_owner::{CurrentOwnerGuard, NO_CURRENT_HOST, TaskOwner, current_owner};
 use crate::network::receive_loop::receive_loop;
 use crate::network::rpc_transport::RpcTransport;
@@ -238,7 +238,7 @@ impl Host {
     ///
     /// # Panics
     /// Panics if this host is not a node.
-    pub fn end_process(&self, reason: String, is_intended: bool) -> ! {
+    pub fn end_process(&self, reason: impl Into<ExitReason>, is_intended: bool) -> ! {
         assert!(self.sim_state().is_node(self.id()), "only a node can exit, but {} is a client host", self.name());
         self.record_process_end(reason, is_intended);
         // A detached disk does not report the activity of the current step.
@@ -260,8 +260,8 @@ impl Host {
         }
     }
 
-    fn record_process_end(&self, reason: String, is_intended: bool) {
-        let exit = NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason, is_intended };
+    fn record_process_end(&self, reason: impl Into<ExitReason>, is_intended: bool) {
+        let exit = NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason: reason.into(), is_intended };
         self.sim_state().processes().record_exit(exit);
     }
 

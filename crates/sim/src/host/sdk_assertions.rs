@@ -3,7 +3,7 @@
 //! Outside Antithesis, an SDK appends one JSON object per line to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names
 //! (protocol 1.1.0). A process writes only the first true and the first false evaluation of each assertion.
 
-use crate::executor::process_table::NodePanic;
+use crate::executor::process_table::{NodePanic, PanicOrigin};
 use schism_trace::HostId;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ impl SdkAssertions {
             let file = location["file"].as_str().and_then(|path| path.rsplit('/').next()).unwrap_or("?");
             let details = if is_truthy(details) { format!(": {:.500}", details.to_string()) } else { String::new() };
             let message = format!("`{message}` {problem} on {host}, at {file}:{}{details}", location["begin_line"]);
-            self.failure = Some(NodePanic { host, t_ns, message });
+            self.failure = Some(NodePanic { host, t_ns, message, origin: PanicOrigin::Unknown });
         }
         Ok(())
     }

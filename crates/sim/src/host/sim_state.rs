@@ -12,7 +12,7 @@ use crate::clock::local_clock::Clocks;
 use crate::context::RunContext;
 use crate::context::event_recorder::EventRecorder;
 use crate::disk::sim_disk::Disk;
-use crate::executor::process_table::{ProcessTable, SimulatorLimits};
+use crate::executor::process_table::{PanicOrigin, ProcessTable, SimulatorLimits};
 use crate::fault::active_faults::{ActiveFaults, ProcessState};
 use crate::fault::kinds::CorruptFile;
 use crate::fault::message_chaos::MessageFault;
@@ -181,10 +181,10 @@ impl SimState {
         &self.processes
     }
 
-    /// Records that a node's process panicked, or that an external process failed in a similar way. The simulator
+    /// Records that a node's external program failed in a way that counts as a panic. The simulator
     /// crashes the process after the current step.
-    pub fn report_panic(&self, host: HostId, message: String) {
-        self.processes.report_panic(host, message);
+    pub fn report_program_panic(&self, host: HostId, message: String) {
+        self.processes.report_panic(host, message, PanicOrigin::Program);
     }
 
     /// Ends the run without a verdict, because the simulator cannot continue. Only the first reason is kept.

@@ -62,10 +62,10 @@ impl<'a> IsolatedHost<'a> {
         host.enter(|| {
             if !sim_state.is_node(host.id()) {
                 owned.run_for(tick);
-            } else if let Err(panic_capture::CaughtPanic(message)) =
+            } else if let Err(panic_capture::CaughtPanic { message, origin }) =
                 panic_capture::catch_panic_including_nested(|| owned.run_for(tick))
             {
-                sim_state.report_panic(host.id(), message);
+                sim_state.processes().report_panic(host.id(), message, origin);
             }
         });
     }

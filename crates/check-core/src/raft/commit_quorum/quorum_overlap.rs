@@ -4,7 +4,7 @@
 
 use super::{CommitQuorum, find_without_majority};
 use crate::raft::{ClusterState, LeaderId, violation};
-use crate::{CheckName, Violation, format_seconds};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, HostSet, LogPosition};
 
 impl CommitQuorum {
@@ -18,10 +18,9 @@ impl CommitQuorum {
         // A node uses the configuration of a snapshot before it has finished installing it.
         let mut later = self.configurations.range(index + 1..).flat_map(|(_, known)| known);
         let voters = lacking(&active.voters).filter(|_| later.all(|known| lacking(&known.voters).is_some()))?;
-        let time = format_seconds(event.t_ns);
-        let message =
-            format!("{winner} was elected at {time} with the votes of {voted}, which is not a majority of {voters}");
-        Some(violation(CheckName::ElectionSafety, event, &[winner.node], &[winner.term], message))
+
+        let finding = QuorumViolation::ElectedByMinority { winner, time: Seconds(event.t_ns), voted, voters };
+        Some(violation(CheckName::ElectionSafety, event, &[winner.node], &[winner.term], finding))
     }
 
     /// Checks that `winner` is a voter. A node may also campaign for as long as it does not know that its removal is
@@ -45,8 +44,8 @@ impl CommitQuorum {
             }
         }
 
-        let message = format!("{winner} was elected at {}, although it was not a voter", format_seconds(event.t_ns));
-        Some(violation(CheckName::Membership, event, &[winner.node], &[winner.term], message))
+        let finding = QuorumViolation::ElectedNonVoter { winner, time: Seconds(event.t_ns) };
+        Some(violation(CheckName::Membership, event, &[winner.node], &[winner.term], finding))
     }
 
     /// Returns whether an entry of `leader` is committed, even if no node has recorded that yet.
@@ -77,18 +76,41 @@ impl CommitQuorum {
         let old_at = old.leader.position(index);
         let is_known_committed = index == 0 || old.applied.is_some() || before.committed.contains_key(&index);
         let problem = if !old.voters.iter().any(|a| voters.iter().any(|b| overlap(*a, *b))) {
-            let (from, to) = (old.voters.first()?, voters.first()?);
-            format!("from {from} to {to} in one step, although they have disjoint majorities")
+            ChangeProblem::DisjointMajorities { from: *old.voters.first()?, to: *voters.first()? }
         } else if !is_known_committed && self.missing_quorum(event.host, old_at, before).is_some() {
-            format!("before the previous change, at index {index}, was committed")
+            ChangeProblem::PreviousUncommitted { index }
         } else if !self.has_committed_own_entry(leader, before) {
-            "before it had committed an entry of its own term".to_owned()
+            ChangeProblem::NoCommitInTerm
         } else {
             return None;
         };
-        let message = format!("at {}, {leader} changed the voters {problem}", format_seconds(event.t_ns));
-        Some(violation(CheckName::Membership, event, &[event.host], &[leader.term], message))
+        let finding = QuorumViolation::UnsafeChange { time: Seconds(event.t_ns), leader, problem };
+        Some(violation(CheckName::Membership, event, &[event.host], &[leader.term], finding))
     }
+}
+
+/// An election or a membership change after which two quorums may be disjoint.
+#[derive(Debug, thiserror::Error)]
+enum QuorumViolation {
+    #[error("{winner} was elected at {time} with the votes of {voted}, which is not a majority of {voters}")]
+    ElectedByMinority { winner: LeaderId, time: Seconds, voted: HostSet, voters: HostSet },
+    #[error("{winner} was elected at {time}, although it was not a voter")]
+    ElectedNonVoter { winner: LeaderId, time: Seconds },
+    #[error("at {time}, {leader} changed the voters {problem}")]
+    UnsafeChange { time: Seconds, leader: LeaderId, problem: ChangeProblem },
+}
+
+impl Finding for QuorumViolation {}
+
+/// The reason why a change of the voters is unsafe.
+#[derive(Debug, thiserror::Error)]
+enum ChangeProblem {
+    #[error("from {from} to {to} in one step, although they have disjoint majorities")]
+    DisjointMajorities { from: HostSet, to: HostSet },
+    #[error("before the previous change, at index {index}, was committed")]
+    PreviousUncommitted { index: u64 },
+    #[error("before it had committed an entry of its own term")]
+    NoCommitInTerm,
 }
 
 #[cfg(test)]

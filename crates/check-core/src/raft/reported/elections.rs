@@ -2,7 +2,7 @@
 
 use super::{Observations, Rule};
 use crate::raft::ClusterState;
-use crate::{CheckName, Violation};
+use crate::{CheckName, Finding, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, Role};
 
 const TERM_INCREASES: Rule = Rule(CheckName::Monotonic, "currentTerm never decreases (Raft paper, section 5.1)");
@@ -43,12 +43,12 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
     match event.kind {
         EventKind::Vote { term, candidate, .. } if !node.has_reported => check_recovery(event, term, candidate, seen),
         EventKind::Vote { term, .. } if term < node.term => {
-            TERM_INCREASES.broken(event, &[], format!("went from term {} back to term {term}", node.term))
+            TERM_INCREASES.broken(event, &[], ElectionAction::LoweredTerm { old: node.term, term })
         }
         EventKind::Vote { term, candidate, .. } => check_vote(event, term, candidate, before, seen),
         EventKind::Role { role: Role::Leader, term, .. } if node.has_reported => check_election(event, term, seen),
         EventKind::Send { .. } if node.leader_term.is_some() && node.outdated_rounds >= MAX_OUTDATED_ROUNDS => {
-            let action = format!("was still leader of term {} after repeated responses from a higher term", node.term);
+            let action = ElectionAction::IgnoredHigherTerm { term: node.term };
             STEP_DOWN.broken(event, &[], action)
         }
         _ => None,
@@ -66,10 +66,7 @@ fn check_recovery(event: &Event, term: u64, vote: HostId, seen: &Observations) -
     if term > promised_term || term == promised_term && is_harmless {
         return None;
     }
-    let action = format!(
-        "restarted in term {term} with {}, although it had voted for {candidate} in term {promised_term}",
-        describe_vote(vote)
-    );
+    let action = ElectionAction::ForgotVote { term, vote, candidate, promised_term };
     PERSIST_VOTE.broken(event, &[], action)
 }
 
@@ -81,7 +78,7 @@ fn check_vote(event: &Event, term: u64, vote: HostId, before: &ClusterState, see
         return None;
     }
     if let Some(earlier) = earlier {
-        let action = format!("replaced its vote for {earlier} in term {term} with {}", describe_vote(vote));
+        let action = ElectionAction::ChangedVote { earlier, term, vote };
         return ONE_VOTE.broken(event, &[], action);
     }
     if vote == HostId::WORLD || vote == event.host {
@@ -89,18 +86,21 @@ fn check_vote(event: &Event, term: u64, vote: HostId, before: &ClusterState, see
     }
     let was_asked = node.heard_terms.get(&vote).is_some_and(|heard| *heard >= term);
     let Some(&theirs) = seen.campaigns.get(&(term, vote)).filter(|_| was_asked) else {
-        let action = format!("voted for {vote} in term {term} without a request from {vote} as candidate in that term");
+        let action = ElectionAction::VotedUnasked { vote, term };
         return CURRENT_REQUEST.broken(event, &[vote], action);
     };
     let ours = before.node(event.host).last_term_and_index();
     if theirs >= ours {
         return None;
     }
-    let action = format!(
-        "voted for {vote} in term {term}, although {vote}'s log ends at index {} of term {} and its own at index {} of \
-         term {}",
-        theirs.1, theirs.0, ours.1, ours.0
-    );
+    let action = ElectionAction::VotedForStaleLog {
+        vote,
+        term,
+        their_index: theirs.1,
+        their_term: theirs.0,
+        own_index: ours.1,
+        own_term: ours.0,
+    };
     UP_TO_DATE.broken(event, &[vote], action)
 }
 
@@ -108,17 +108,50 @@ fn check_election(event: &Event, term: u64, seen: &Observations) -> Option<Viola
     let node = seen.node(event.host);
     match (seen.leaders.get(&term), node.leader_term) {
         (Some(leader), _) if *leader == event.host => return None,
-        (_, Some(old)) => return STEP_DOWN.broken(event, &[], format!("moved from term {old} to {term} as leader")),
+        (_, Some(old)) => return STEP_DOWN.broken(event, &[], ElectionAction::ChangedTermAsLeader { old, term }),
         _ => {}
     }
     let own_vote: HostSet = node.vote.filter(|vote| *vote == event.host).into_iter().collect();
     let voters = node.voters.union(own_vote);
     if !seen.is_majority(voters) {
-        let names = if voters.is_empty() { String::new() } else { format!(" ({voters})") };
-        let (count, nodes) = (voters.len(), seen.nodes.len());
-        let action = format!("became leader of term {term} with {count} of {nodes} votes in that term{names}");
+        let action = ElectionAction::WonWithoutMajority { term, voters, nodes: seen.nodes.len() };
         return MAJORITY_OF_VOTES.broken(event, &[], action);
     }
     let other = *seen.leaders.get(&term)?;
-    ONE_VOTE.broken(event, &[other], format!("became leader of term {term}, which {other} had already won"))
+    ONE_VOTE.broken(event, &[other], ElectionAction::BecameSecondLeader { term, other })
 }
+
+/// An action that breaks a rule for terms, votes or elections.
+#[derive(Debug, thiserror::Error)]
+enum ElectionAction {
+    #[error("went from term {old} back to term {term}")]
+    LoweredTerm { old: u64, term: u64 },
+    #[error("was still leader of term {term} after repeated responses from a higher term")]
+    IgnoredHigherTerm { term: u64 },
+    #[error(
+        "restarted in term {term} with {}, although it had voted for {candidate} in term {promised_term}",
+        describe_vote(*.vote)
+    )]
+    ForgotVote { term: u64, vote: HostId, candidate: HostId, promised_term: u64 },
+    #[error("replaced its vote for {earlier} in term {term} with {}", describe_vote(*.vote))]
+    ChangedVote { earlier: HostId, term: u64, vote: HostId },
+    #[error("voted for {vote} in term {term} without a request from {vote} as candidate in that term")]
+    VotedUnasked { vote: HostId, term: u64 },
+    #[error(
+        "voted for {vote} in term {term}, although {vote}'s log ends at index {their_index} of term {their_term} and \
+         its own at index {own_index} of term {own_term}"
+    )]
+    VotedForStaleLog { vote: HostId, term: u64, their_index: u64, their_term: u64, own_index: u64, own_term: u64 },
+    #[error("moved from term {old} to {term} as leader")]
+    ChangedTermAsLeader { old: u64, term: u64 },
+    #[error(
+        "became leader of term {term} with {} of {nodes} votes in that term{}",
+        .voters.len(),
+        if .voters.is_empty() { String::new() } else { format!(" ({voters})") }
+    )]
+    WonWithoutMajority { term: u64, voters: HostSet, nodes: usize },
+    #[error("became leader of term {term}, which {other} had already won")]
+    BecameSecondLeader { term: u64, other: HostId },
+}
+
+impl Finding for ElectionAction {}

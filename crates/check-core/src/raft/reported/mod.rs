@@ -12,9 +12,9 @@ mod replication;
 #[cfg(test)]
 mod tests;
 
-use super::{ClusterState, Property, committed_immutable, format_seconds, leader_completeness, log_matching};
+use super::{ClusterState, Property, committed_immutable, leader_completeness, log_matching};
 use crate::history::History;
-use crate::{CheckName, Violation};
+use crate::{AnyFinding, CheckName, Finding, Seconds, Violation};
 use observations::Observations;
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId, Trace};
@@ -25,9 +25,10 @@ struct Rule(CheckName, &'static str);
 
 impl Rule {
     /// Returns the violation in which the host of `event` did `action`, involving `others`.
-    fn broken(&self, event: &Event, others: &[HostId], action: String) -> Option<Violation> {
-        let explanation = format!("at {}, {} {action}. Rule: {}", format_seconds(event.t_ns), event.host, self.1);
-        Some(Violation::from_event(self.0, event, &[&[event.host], others].concat(), &[], explanation))
+    fn broken(&self, event: &Event, others: &[HostId], action: impl Finding) -> Option<Violation> {
+        let finding =
+            BrokenRule::Action { time: Seconds(event.t_ns), node: event.host, action: action.into(), rule: self.1 };
+        Some(Violation::from_event(self.0, event, &[&[event.host], others].concat(), &[], finding))
     }
 }
 
@@ -106,10 +107,11 @@ fn check_invariant(
     let mut violation = property.observe(event, before)?;
     let certificate = &mut violation.certificate;
     if !seen.node(event.host).has_reported {
-        let action = "restarted with a log that it never had".to_owned();
+        let action = UnreportedAction::Recovery;
         return RECOVER_LOG.broken(event, &[], action);
     }
-    certificate.explanation.push_str(&format!(". Rule: {rule}"));
+
+    certificate.finding = BrokenRule::Invariant { finding: certificate.finding.clone(), rule }.into();
     // As in the other rules, the node that is at fault comes first.
     certificate.nodes.sort_by_key(|node| *node != event.host);
     certificate.terms.clear();
@@ -125,18 +127,46 @@ fn check_completeness(
 ) -> Option<Violation> {
     match event.kind {
         EventKind::Send { .. } if is_required && !seen.node(event.host).has_reported => {
-            REPORT_STATE.broken(event, &[], "sent a message without having reported its Raft state".to_owned())
+            REPORT_STATE.broken(event, &[], UnreportedAction::Message)
         }
         // An entry may hold several writes, but none that was invoked after the entry was created.
         EventKind::Acknowledge { request_id, .. } if is_required || !seen.created_ns.is_empty() => {
             let invoked_ns = *writes.get(&request_id).filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
-            let action = format!(
-                "acknowledged a write that was invoked at {}, but no entry appended since then is reported as \
-                 committed",
-                format_seconds(invoked_ns)
-            );
+            let action = UnreportedAction::Write { invoked: Seconds(invoked_ns) };
             COMMIT_BEFORE_RESPONDING.broken(event, &[], action)
         }
         _ => None,
     }
 }
+
+/// A violation, with the rule that would have prevented it.
+#[derive(Debug, thiserror::Error)]
+enum BrokenRule {
+    #[error("at {time}, {node} {action}. Rule: {rule}")]
+    Action { time: Seconds, node: HostId, action: AnyFinding, rule: &'static str },
+    #[error("{finding}. Rule: {rule}")]
+    Invariant { finding: AnyFinding, rule: &'static str },
+}
+
+impl Finding for BrokenRule {
+    fn rule(&self) -> Option<&'static str> {
+        let (BrokenRule::Action { rule, .. } | BrokenRule::Invariant { rule, .. }) = self;
+        Some(rule)
+    }
+}
+
+/// An action that a node's reports do not account for.
+#[derive(Debug, thiserror::Error)]
+enum UnreportedAction {
+    #[error("restarted with a log that it never had")]
+    Recovery,
+    #[error("sent a message without having reported its Raft state")]
+    Message,
+    #[error(
+        "acknowledged a write that was invoked at {invoked}, but no entry appended since then is reported as \
+         committed"
+    )]
+    Write { invoked: Seconds },
+}
+
+impl Finding for UnreportedAction {}

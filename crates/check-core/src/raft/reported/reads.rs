@@ -2,7 +2,7 @@
 
 use super::{Observations, Rule};
 use crate::raft::ClusterState;
-use crate::{CheckName, Violation, format_seconds};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind};
 use std::collections::BTreeMap;
@@ -32,9 +32,9 @@ pub(super) fn check(
     match event.kind {
         // The leader has until the end of its second round of messages.
         EventKind::Deliver { .. } if node.leader_term.is_some_and(|term| log.last_term_and_index().0 < term) => {
-            let action = || format!("led term {} for two rounds of messages without appending an entry", node.term);
+            let action = ReadAction::OmittedNoOp { term: node.term };
             seen.is_majority(seen.responders(event.host, node.elected_ns + 1))
-                .then(|| NO_OP.broken(event, &[], action()))?
+                .then(|| NO_OP.broken(event, &[], action))?
         }
         EventKind::Acknowledge { request_id, .. } => {
             // An entry that was created and committed since the invocation meets both rules.
@@ -44,19 +44,33 @@ pub(super) fn check(
                 return None;
             }
             if before.term_at(log, node.commit_index) != Some(node.term) {
-                let action = format!("served a read in term {} before committing an entry of that term", node.term);
+                let action = ReadAction::ReadBeforeCommit { term: node.term };
                 return COMMIT_BEFORE_READING.broken(event, &[], action);
             }
             let responders = seen.responders(event.host, invoked_ns);
-            let action = || {
-                let (invoked, count, nodes) = (format_seconds(invoked_ns), responders.len(), seen.nodes.len());
-                format!(
-                    "served a read that was invoked at {invoked}, although only {count} of {nodes} nodes had \
-                     confirmed its leadership since then"
-                )
+            let action = ReadAction::ReadUnconfirmed {
+                invoked: Seconds(invoked_ns),
+                count: responders.len(),
+                nodes: seen.nodes.len(),
             };
-            (!seen.is_majority(responders)).then(|| CONFIRM_LEADERSHIP.broken(event, &[], action()))?
+            (!seen.is_majority(responders)).then(|| CONFIRM_LEADERSHIP.broken(event, &[], action))?
         }
         _ => None,
     }
 }
+
+/// An action that breaks a rule for reads.
+#[derive(Debug, thiserror::Error)]
+enum ReadAction {
+    #[error("led term {term} for two rounds of messages without appending an entry")]
+    OmittedNoOp { term: u64 },
+    #[error("served a read in term {term} before committing an entry of that term")]
+    ReadBeforeCommit { term: u64 },
+    #[error(
+        "served a read that was invoked at {invoked}, although only {count} of {nodes} nodes had confirmed its \
+         leadership since then"
+    )]
+    ReadUnconfirmed { invoked: Seconds, count: usize, nodes: usize },
+}
+
+impl Finding for ReadAction {}

@@ -3,7 +3,7 @@
 use super::{Observations, Rule};
 use crate::raft::ClusterState;
 use crate::raft::current_term_commit::CURRENT_TERM_RULE;
-use crate::{CheckName, Violation};
+use crate::{CheckName, Finding, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
 
 const APPEND_ONLY: Rule = Rule(
@@ -55,28 +55,22 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
         EventKind::Vote { term, .. } if !node.has_reported => check_recovery(event, term, before, seen),
         _ if !node.has_reported => None,
         EventKind::Truncate { from } if node.leader_term.is_some() => {
-            APPEND_ONLY.broken(event, &[], format!("deleted its entries from index {from} as leader"))
+            APPEND_ONLY.broken(event, &[], ReplicationAction::TruncatedAsLeader { from })
         }
         EventKind::Append { at, .. } if node.leader_term.is_some() => {
-            let action = || format!("appended an entry of term {} as leader of term {}", at.term, node.term);
-            (at.term != node.term).then(|| APPEND_ONLY.broken(event, &[], action()))?
+            let action = ReplicationAction::AppendedOtherTerm { entry_term: at.term, term: node.term };
+            (at.term != node.term).then(|| APPEND_ONLY.broken(event, &[], action))?
         }
         EventKind::Truncate { from } => check_truncation(event, from, before, seen),
         EventKind::Append { at, .. } => check_append(event, at, before, seen),
         EventKind::Progress { follower, match_index, .. } => {
             let known = node.acknowledged.get(&follower).copied().unwrap_or(0);
-            let action = || {
-                format!(
-                    "set matchIndex for {follower} to {match_index}, although {follower} can have acknowledged at most \
-                     index {known} in term {}",
-                    node.term
-                )
-            };
-            (match_index > known).then(|| MATCH_INDEX.broken(event, &[follower], action()))?
+            let action = ReplicationAction::OverstatedMatchIndex { follower, match_index, known, term: node.term };
+            (match_index > known).then(|| MATCH_INDEX.broken(event, &[follower], action))?
         }
         // The formula in figure 2 lowers the commit index if a late request carries a higher one but few entries.
         EventKind::Commit { upto } if upto.index < node.commit_index && node.heard_commit <= node.commit_index => {
-            let action = format!("lowered its commit index from {} to {}", node.commit_index, upto.index);
+            let action = ReplicationAction::LoweredCommitIndex { from: node.commit_index, to: upto.index };
             COMMIT_INCREASES.broken(event, &[], action)
         }
         EventKind::Commit { upto } | EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
@@ -93,33 +87,28 @@ fn check_truncation(event: &Event, from: u64, before: &ClusterState, seen: &Obse
     {
         return None;
     }
-    let action = format!("deleted its entries from index {from}");
-    blame_follower(event, seen, &action, (DELETE_ONLY_CONFLICTS, "has the same entry there"))
+    let change = LogChange::Truncate { from };
+    blame_follower(event, seen, change, DELETE_ONLY_CONFLICTS)
 }
 
 fn check_append(event: &Event, at: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
-    let action = || format!("appended an entry of term {} at index {}", at.term, at.index);
+    let change = LogChange::Append { term: at.term, index: at.index };
     if !seen.leader_log(node.term, before).is_some_and(|log| before.holds(log, at)) {
-        return blame_follower(event, seen, &action(), (SAME_INDEX, "has no such entry"));
+        return blame_follower(event, seen, change, SAME_INDEX);
     }
-    node.is_candidate.then(|| CURRENT_LEADER.broken(event, &[], format!("{} as a candidate", action())))?
+    node.is_candidate.then(|| CURRENT_LEADER.broken(event, &[], ReplicationAction::ChangedLogAsCandidate { change }))?
 }
 
 /// Explains a change to a follower's log that the leader of its term cannot have requested. Unless the follower obeyed
-/// the leader of another term, it broke `rule`, because its own leader `differs`.
-fn blame_follower(
-    event: &Event,
-    seen: &Observations,
-    action: &str,
-    (rule, differs): (Rule, &str),
-) -> Option<Violation> {
+/// the leader of another term, it broke `rule`.
+fn blame_follower(event: &Event, seen: &Observations, change: LogChange, rule: Rule) -> Option<Violation> {
     let (term, heard) = (seen.node(event.host).term, seen.node(event.host).last_heard_term);
     match seen.leaders.get(&term) {
         Some(&leader) if heard == term => {
-            rule.broken(event, &[leader], format!("{action}, although its leader {leader} {differs}"))
+            rule.broken(event, &[leader], ReplicationAction::ContradictedLeader { change, leader })
         }
-        _ => CURRENT_LEADER.broken(event, &[], format!("{action} in term {term}, after a message from term {heard}")),
+        _ => CURRENT_LEADER.broken(event, &[], ReplicationAction::ObeyedOtherTerm { change, term, heard }),
     }
 }
 
@@ -137,8 +126,8 @@ fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
     if node.leader_term.is_none() {
         // With three nodes, a follower and its leader are a majority.
         let is_safe = upto.term == node.term && seen.is_majority(holders);
-        let action = || format!("committed index {index}, which no leader has committed");
-        return (!is_safe).then(|| FOLLOW_COMMIT.broken(event, &[], action()))?;
+        let action = ReplicationAction::CommittedAsFollower { index };
+        return (!is_safe).then(|| FOLLOW_COMMIT.broken(event, &[], action))?;
     }
     let supporters = |index: u64| -> HostSet {
         let followers = node.acknowledged.iter().filter(|(_, matched)| **matched >= index).map(|(node, _)| *node);
@@ -146,8 +135,7 @@ fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
     };
     let (known, nodes) = (supporters(index), seen.nodes.len());
     if !seen.is_majority(known) {
-        let action =
-            format!("committed index {index}, which it can know to be on {} of {nodes} nodes ({known})", known.len());
+        let action = ReplicationAction::CommittedOnMinority { index, nodes, known };
         return COMMIT_ON_MAJORITY.broken(event, &[], action);
     }
     let is_own_entry_on_majority = |&matched: &u64| {
@@ -155,16 +143,12 @@ fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
     };
     // Section 5.4.2 also allows committing an entry that is stored on every server.
     if upto.term != node.term && known != seen.nodes && !node.acknowledged.values().any(is_own_entry_on_majority) {
-        let action = format!(
-            "committed index {index} of term {} as leader of term {}, before a majority had acknowledged an entry of \
-             its own term",
-            upto.term, node.term
-        );
+        let action = ReplicationAction::CommittedEarlierTerm { index, entry_term: upto.term, term: node.term };
         return CURRENT_TERM.broken(event, &[], action);
     }
     let lost = known.difference(holders);
-    let action = || format!("committed index {index}, which {lost} had acknowledged but lost in a restart");
-    (!seen.is_majority(holders)).then(|| PERSIST_LOG.broken(event, &Vec::from_iter(lost.iter()), action()))?
+    let action = ReplicationAction::CommittedLostEntry { index, lost };
+    (!seen.is_majority(holders)).then(|| PERSIST_LOG.broken(event, &Vec::from_iter(lost.iter()), action))?
 }
 
 /// Checks that the committed entries are still on a majority after a node has restarted in `term`.
@@ -175,14 +159,72 @@ fn check_recovery(event: &Event, term: u64, before: &ClusterState, seen: &Observ
     if seen.is_majority(holders) || holders.contains(event.host) {
         return None;
     }
-    let action = format!(
-        "restarted in term {term} with a log that ends at index {}, so the committed entry {} of term {} is safe on \
-         only {} of {} nodes",
-        before.node(event.host).last_term_and_index().1,
-        entry.index,
-        entry.term,
-        holders.len(),
-        seen.nodes.len()
-    );
+    let action = ReplicationAction::LostCommittedEntry {
+        term,
+        last_index: before.node(event.host).last_term_and_index().1,
+        entry_index: entry.index,
+        entry_term: entry.term,
+        count: holders.len(),
+        nodes: seen.nodes.len(),
+    };
     PERSIST_LOG.broken(event, &[], action)
+}
+
+/// An action that breaks a rule for replicating or committing entries.
+#[derive(Debug, thiserror::Error)]
+enum ReplicationAction {
+    #[error("deleted its entries from index {from} as leader")]
+    TruncatedAsLeader { from: u64 },
+    #[error("appended an entry of term {entry_term} as leader of term {term}")]
+    AppendedOtherTerm { entry_term: u64, term: u64 },
+    #[error(
+        "set matchIndex for {follower} to {match_index}, although {follower} can have acknowledged at most index \
+         {known} in term {term}"
+    )]
+    OverstatedMatchIndex { follower: HostId, match_index: u64, known: u64, term: u64 },
+    #[error("lowered its commit index from {from} to {to}")]
+    LoweredCommitIndex { from: u64, to: u64 },
+    #[error("{change} as a candidate")]
+    ChangedLogAsCandidate { change: LogChange },
+    #[error("{change}, although its leader {leader} {}", .change.describe_leader_log())]
+    ContradictedLeader { change: LogChange, leader: HostId },
+    #[error("{change} in term {term}, after a message from term {heard}")]
+    ObeyedOtherTerm { change: LogChange, term: u64, heard: u64 },
+    #[error("committed index {index}, which no leader has committed")]
+    CommittedAsFollower { index: u64 },
+    #[error("committed index {index}, which it can know to be on {} of {nodes} nodes ({known})", .known.len())]
+    CommittedOnMinority { index: u64, nodes: usize, known: HostSet },
+    #[error(
+        "committed index {index} of term {entry_term} as leader of term {term}, before a majority had acknowledged an \
+         entry of its own term"
+    )]
+    CommittedEarlierTerm { index: u64, entry_term: u64, term: u64 },
+    #[error("committed index {index}, which {lost} had acknowledged but lost in a restart")]
+    CommittedLostEntry { index: u64, lost: HostSet },
+    #[error(
+        "restarted in term {term} with a log that ends at index {last_index}, so the committed entry {entry_index} of \
+         term {entry_term} is safe on only {count} of {nodes} nodes"
+    )]
+    LostCommittedEntry { term: u64, last_index: u64, entry_index: u64, entry_term: u64, count: usize, nodes: usize },
+}
+
+impl Finding for ReplicationAction {}
+
+/// A change to a follower's log.
+#[derive(Debug, thiserror::Error)]
+enum LogChange {
+    #[error("deleted its entries from index {from}")]
+    Truncate { from: u64 },
+    #[error("appended an entry of term {term} at index {index}")]
+    Append { term: u64, index: u64 },
+}
+
+impl LogChange {
+    /// Describes the log of a leader that cannot have requested this change.
+    fn describe_leader_log(&self) -> &'static str {
+        match self {
+            LogChange::Truncate { .. } => "has the same entry there",
+            LogChange::Append { .. } => "has no such entry",
+        }
+    }
 }

@@ -74,7 +74,7 @@ impl Run {
     fn breaks(self, rule: &str) {
         let trace = trace(&self.0);
         let certificate = check_reported(&trace, None, true).expect("no violation").certificate;
-        assert!(certificate.explanation.contains(rule), "{}", certificate.explanation);
+        assert!(certificate.to_string().contains(rule), "{}", certificate);
         let last = trace.events.last().unwrap();
         assert_eq!((certificate.at_ns, certificate.nodes[0]), (Some(last.t_ns), last.host));
     }
@@ -175,7 +175,7 @@ fn serve_read(start: &Run, run: impl Fn(Run) -> Run, node: u16) -> Option<String
     let response = EventKind::Acknowledge { request_id: read.request_id, key: Key(0), term: 1 };
     let (trace, history) = (trace(&run(start.clone()).then(node, response).0), History { operations: vec![read] });
     assert_eq!(check_reported(&trace, Some(&history), false), None);
-    check_reported(&trace, Some(&history), true).map(|violation| violation.certificate.explanation)
+    check_reported(&trace, Some(&history), true).map(|violation| violation.certificate.to_string())
 }
 
 #[test]

@@ -159,7 +159,7 @@ fn children_of_a_crashed_program_are_killed() {
         .iter()
         .find(|violation| violation.check == CheckName::Panic)
         .expect("the crash was not reported");
-    assert!(panic.certificate.explanation.contains("RuntimeError: enough"), "{}", panic.certificate.explanation);
+    assert!(panic.certificate.to_string().contains("RuntimeError: enough"), "{}", panic.certificate);
     let program = dir.path().join("program.py").display().to_string();
     assert!(eventually(|| find_processes(&program).is_empty()), "a child outlived its program");
 }

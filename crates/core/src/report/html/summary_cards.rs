@@ -67,7 +67,7 @@ fn render_card(run: &CompletedRun) -> String {
         format!(
             "<blockquote><b>Witness ({}).</b> {}.</blockquote>",
             violation.check.name().replace('_', " "),
-            escape_html(run.scenario.names.substitute(&violation.certificate.explanation).trim_end_matches('.'))
+            escape_html(run.scenario.names.substitute(&violation.certificate.to_string()).trim_end_matches('.'))
         )
     });
     format!(

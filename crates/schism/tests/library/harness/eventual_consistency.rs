@@ -159,7 +159,7 @@ fn scenario() -> Scenario {
 fn assert_fails(service: impl Service, check: &str, text: &str) {
     let outcome = run_service(service, &scenario(), 0).outcome;
     let first = outcome.violations.first().expect("the run should fail");
-    assert!(first.check.name() == check && first.certificate.explanation.contains(text), "{first:?}");
+    assert!(first.check.name() == check && first.certificate.to_string().contains(text), "{first:?}");
 }
 
 #[schism::test(scenario = "tests/library/harness/gossip.toml", seeds = 3)]

@@ -3,7 +3,6 @@
 use super::{env_assignment, failure_output, run, run_service};
 use schism::prelude::*;
 use schism::run::{RunOutcome, Verdict};
-use schism_core::check::CheckName;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -133,7 +132,7 @@ fn failed_invariant_and_final_state_are_violations() {
     ] {
         let outcome = outcome(Instrumented { bug, ..Default::default() }, 0);
         assert_eq!(outcome.failed_checks(), [CheckName::Assertion]);
-        let explanation = &outcome.violations[0].certificate.explanation;
+        let explanation = outcome.violations[0].certificate.to_string();
         assert!(explanation.starts_with(start) && explanation.ends_with(end), "{explanation}");
     }
 }
