@@ -35,7 +35,7 @@ use schism_core::host::{Host, lock};
 use schism_core::kv::{Key, Value};
 use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    SystemCapabilities, SystemProperties,
+    SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::HostId;
 use shard_layout::ShardLayout;
@@ -88,3 +88,5 @@ impl Cluster for DualPrimaryCluster {
         Some(lock(&self.disks[&node]).replica.values())
     }
 }
+
+impl SystemUnderTest for DualPrimaryCluster {}

@@ -43,7 +43,7 @@ use schism_core::systems::client_protocol;
 use schism_core::systems::row_database::JournalOptions;
 use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::HostId;
 use state_machine::StateMachineOptions;
@@ -146,12 +146,6 @@ impl Cluster for RaftCluster {
         }
     }
 
-    /// The safety of Raft does not depend on clocks (Raft paper, section 5.6), so generated faults may change the rate
-    /// of a clock by as much as 60 %.
-    fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
-        schism_core::systems::FaultAssumptions { max_drift_ppm: 600_000, ..Default::default() }
-    }
-
     fn node_process(&self, host: Host) -> ProcessFuture {
         let (config, shared) = (self.config.clone(), self.nodes[&host.id()].clone());
         Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
@@ -162,6 +156,14 @@ impl Cluster for RaftCluster {
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         let machine = lock(&self.nodes[&node].applied_state).clone();
         Some(machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone()))
+    }
+}
+
+impl SystemUnderTest for RaftCluster {
+    /// The safety of Raft does not depend on clocks (Raft paper, section 5.6), so generated faults may change the rate
+    /// of a clock by as much as 60 %.
+    fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
+        schism_core::systems::FaultAssumptions { max_drift_ppm: 600_000, ..Default::default() }
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {

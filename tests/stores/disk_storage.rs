@@ -10,7 +10,7 @@ use schism_core::host::Host;
 use schism_core::run::{RunOptions, RunTarget, Verdict, build_plan, create_target, run, run_target};
 use schism_core::scenario::{Scenario, load};
 use schism_core::sim::simulate;
-use schism_core::systems::{Cluster, SystemProperties};
+use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
 use schism_kv::RAFT;
 use schism_kv::raft::state_types::RaftStateChange;
 use schism_kv::raft::type_config::TypeConfig;
@@ -143,6 +143,8 @@ impl Cluster for TornRecordDetector {
         self.cluster.node_process(host)
     }
 }
+
+impl SystemUnderTest for TornRecordDetector {}
 
 #[test]
 #[expect(clippy::arc_with_non_send_sync, reason = "`RunTarget` holds its cluster in an `Arc`")]

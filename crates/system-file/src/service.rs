@@ -8,7 +8,7 @@ use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
 use schism::harness::{
-    CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, PlaceholderDefinitions, Service,
+    CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, PlaceholderDefinitions, Service, SystemUnderTest,
     run_target_for_service,
 };
 use schism::host::Host;
@@ -170,14 +170,6 @@ impl Service for SystemFile {
         self.spec.properties()
     }
 
-    fn assumptions(&self) -> FaultAssumptions {
-        self.spec.assumptions.clone()
-    }
-
-    fn known_failures(&self) -> Vec<KnownFailure> {
-        self.spec.known_failures.clone()
-    }
-
     /// Starts the programs of a node, and then monitors it.
     async fn run_node(self: Arc<Self>, host: Host) {
         let (RunState { monitor, members, .. }, sim_state) = (self.run_state(&host), host.sim_state());
@@ -224,12 +216,22 @@ impl Service for SystemFile {
         clients::is_idempotent(&self.spec.protocol, op)
     }
 
-    fn adapt_operation(&self, op: Op) -> Op {
-        clients::adapt_operation(&self.spec.protocol, self.run.get().map(|run| &*run.clients.store), op)
-    }
-
     fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {
         clients::describe_operation(&self.spec.protocol, op, outcome)
+    }
+}
+
+impl SystemUnderTest for SystemFile {
+    fn assumptions(&self) -> FaultAssumptions {
+        self.spec.assumptions.clone()
+    }
+
+    fn known_failures(&self) -> Vec<KnownFailure> {
+        self.spec.known_failures.clone()
+    }
+
+    fn adapt_operation(&self, op: Op) -> Op {
+        clients::adapt_operation(&self.spec.protocol, self.run.get().map(|run| &*run.clients.store), op)
     }
 
     fn describe_unready(&self, node: &str) -> Option<String> {

@@ -1,6 +1,6 @@
 //! A store whose nodes are already running, as its clients and the checks see it.
 
-use schism::harness::{CallRequest, CallResult, Consistency, KeyValue, Service};
+use schism::harness::{CallRequest, CallResult, Consistency, KeyValue, Service, SystemUnderTest};
 use schism::host::Host;
 use schism::kv::{Op, RequestId, Response};
 use schism::systems::{OperationText, SystemProperties};
@@ -37,6 +37,16 @@ impl Service for RunningStore {
         self.clients.as_ref().expect("the run should not be over").call(client, call).await
     }
 
+    fn is_idempotent(&self, op: &Op) -> bool {
+        clients::is_idempotent(&self.spec.protocol, op)
+    }
+
+    fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {
+        clients::describe_operation(&self.spec.protocol, op, outcome)
+    }
+}
+
+impl SystemUnderTest for RunningStore {
     fn describe_unserved(&self) -> Option<String> {
         self.clients.as_ref()?.store.describe_unserved()
     }
@@ -45,15 +55,7 @@ impl Service for RunningStore {
         self.clients.iter().flat_map(|clients| clients.warm_up_exchanges.borrow().clone()).collect()
     }
 
-    fn is_idempotent(&self, op: &Op) -> bool {
-        clients::is_idempotent(&self.spec.protocol, op)
-    }
-
     fn adapt_operation(&self, op: Op) -> Op {
         clients::adapt_operation(&self.spec.protocol, self.clients.as_ref().map(|clients| &*clients.store), op)
-    }
-
-    fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {
-        clients::describe_operation(&self.spec.protocol, op, outcome)
     }
 }

@@ -66,6 +66,8 @@ impl Service for Journal {
     }
 }
 
+impl SystemUnderTest for Journal {}
+
 #[schism::test]
 fn every_record_is_kept() -> Journal {
     Journal::default()

@@ -10,7 +10,7 @@ use lock::proposer::Proposer;
 use lock::service::routes;
 use lock::wire::locks::locks_client::LocksClient;
 use schism::check::linearizability::sequential_model::Model;
-use schism::harness::{CallRequest, CallResult, Service, WorkloadModel};
+use schism::harness::{CallRequest, CallResult, Service, SystemUnderTest, WorkloadModel};
 use schism::host::stream_listener::StreamListener;
 use schism::host::{Host, grpc};
 use schism::kv::{self, Response};
@@ -197,6 +197,8 @@ impl Service for LockService {
         true
     }
 }
+
+impl SystemUnderTest for LockService {}
 
 #[schism::test(scenario = "sims/locks.toml", seeds = 5, isolation = "thread")]
 fn lock_has_one_holder() -> LockService {

@@ -201,6 +201,8 @@ impl Service for RaftCluster {
     }
 }
 
+impl SystemUnderTest for RaftCluster {}
+
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5)]
 fn every_invariant_holds() -> RaftCluster {
     RaftCluster::default()

@@ -100,3 +100,5 @@ impl Service for Store {
         true
     }
 }
+
+impl SystemUnderTest for Store {}

@@ -7,7 +7,7 @@ use schism::kv::{Command, Key, Op, RequestId, Response, Value};
 use schism::run::{RunTarget, create_target};
 use schism::scenario::Scenario;
 use schism::systems::client_protocol::ClientReply;
-use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties};
+use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties, SystemUnderTest};
 use schism::trace::HostId;
 use schism_kv::RAFT;
 use std::cell::RefCell;
@@ -91,3 +91,5 @@ impl Cluster for Canary {
         })
     }
 }
+
+impl SystemUnderTest for Canary {}

@@ -156,6 +156,8 @@ where
     }
 }
 
+impl<M: Model> SystemUnderTest for Canary<M> {}
+
 async fn read_line(stream: &mut Stream) -> Option<String> {
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line).await.ok()?;

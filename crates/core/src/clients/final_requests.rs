@@ -24,7 +24,7 @@ impl Client {
     /// Waits until every node is ready, and a read and a write have succeeded.
     pub(super) async fn warm_up(&mut self) {
         let shared = self.shared.clone();
-        while self.nodes.iter().any(|node| shared.cluster.describe_unready(*node).is_some()) {
+        while self.nodes.iter().any(|node| shared.cluster.describe_unready(&node.to_string()).is_some()) {
             self.host.sleep(RETRY_DELAY).await;
         }
         let key = self.probe_key();

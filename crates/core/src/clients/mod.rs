@@ -68,7 +68,7 @@ pub struct ClientReport {
     pub absent_nodes: HostSet,
     /// The nodes that have a new disk, and that the admin client did not add again.
     pub replaced_nodes: HostSet,
-    /// See [`Cluster::warm_up_exchanges`].
+    /// See [`crate::systems::SystemUnderTest::warm_up_exchanges`].
     pub warm_up_exchanges: Vec<(RequestId, String)>,
     /// The first response that no correct system gives.
     pub invalid_response: Option<NodePanic>,
@@ -218,9 +218,11 @@ impl ClusterSimulation {
                 is_warmed_up.set(true);
                 return Ok(());
             }
-            let unready = nodes.iter().find_map(|node| Some(format!("{node}: {}", cluster.describe_unready(*node)?)));
+            let unready =
+                nodes.iter().find_map(|node| Some(format!("{node}: {}", cluster.describe_unready(&node.to_string())?)));
             let problem = unready.unwrap_or_else(|| "no write and read succeeded".to_owned());
-            let (seconds, diagnosis) = (timeout.as_secs(), cluster.diagnose_warm_up());
+            let seconds = timeout.as_secs();
+            let diagnosis = cluster.describe_unserved().map(|text| text + "\n").unwrap_or_default();
             let timeout_ms = shared.attempt_timeout.as_millis();
             Err(format!(
                 "the cluster did not become ready within {seconds} s: {problem}\n{diagnosis}if it is only slow, raise \

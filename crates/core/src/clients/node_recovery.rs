@@ -94,12 +94,14 @@ impl NodeRecovery {
         });
         let (earlier, now) = (traffic[node.index() - 1], client.sim_state().network().client_traffic(node));
         let is_silent = earlier.responses > 0 && now.responses == earlier.responses && now.contacts > earlier.contacts;
-        cluster.describe_unready(node).or_else(|| match (has_succeeded, is_silent, do_all_nodes_acknowledge) {
-            (false, true, _) => Some("it no longer responds to clients".to_owned()),
-            (false, _, true) => {
-                Some("it acknowledges no read, although every node acknowledged requests before".to_owned())
+        cluster.describe_unready(&node.to_string()).or_else(|| {
+            match (has_succeeded, is_silent, do_all_nodes_acknowledge) {
+                (false, true, _) => Some("it no longer responds to clients".to_owned()),
+                (false, _, true) => {
+                    Some("it acknowledges no read, although every node acknowledged requests before".to_owned())
+                }
+                _ => None,
             }
-            _ => None,
         })
     }
 

@@ -10,6 +10,7 @@ pub mod client_protocol;
 mod properties;
 pub mod registry;
 pub mod row_database;
+mod system_under_test;
 pub(crate) mod target_and_checker;
 pub mod typed_rows;
 pub mod wire_codec;
@@ -17,7 +18,7 @@ pub mod wire_codec;
 use crate::executor::process_table::NodePanic;
 use crate::history::Operation;
 use crate::host::Host;
-use crate::kv::{Command, Key, Op, RequestId, Response, Value};
+use crate::kv::{Command, Key, Op, Response, Value};
 use crate::network::rpc_transport::RpcError;
 use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
@@ -34,23 +35,15 @@ pub use properties::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
 pub use schism_scenario::{BootstrapPolicy, FaultAssumptions, KnownFailure};
+pub use schism_trace::FaultAssumptions;
+pub use system_under_test::SystemUnderTest;
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
 ///
 /// The methods are behaviour. Whatever selects a check belongs in [`SystemProperties`].
-pub trait Cluster {
+pub trait Cluster: SystemUnderTest {
     /// Returns the properties of the system, which do not change during a run.
     fn properties(&self) -> SystemProperties;
-
-    /// Returns the conditions under which the system keeps its promises.
-    fn assumptions(&self) -> FaultAssumptions {
-        FaultAssumptions::default()
-    }
-
-    /// Returns the failures that a sweep or test of the system counts without failing.
-    fn known_failures(&self) -> Vec<KnownFailure> {
-        Vec::new()
-    }
 
     /// Returns the process of one node. Called again after each restart.
     fn node_process(&self, host: Host) -> ProcessFuture;
@@ -63,11 +56,6 @@ pub trait Cluster {
     /// Makes one attempt at a client operation. By default, sends a [`ClientRequest`] over the host's transport.
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(attempt.call())
-    }
-
-    /// Returns the operation that a client performs and records in place of `op`, which the system may not support.
-    fn adapt_operation(&self, op: Op) -> Op {
-        op
     }
 
     /// Describes a scripted operation in the terms of the system's own workload, if they differ from `op`. `outcome`
@@ -85,23 +73,6 @@ pub trait Cluster {
     /// Returns an error message if the run cannot continue for a reason that does not depend on the seed.
     fn external_failure(&self) -> Option<String> {
         None
-    }
-
-    /// Explains why `node` is not ready to take part in the cluster, if the system can tell. The warm-up and the end of
-    /// the run wait for every node.
-    fn describe_unready(&self, _node: HostId) -> Option<String> {
-        None
-    }
-
-    /// Returns what may explain why no request succeeds, such as the output of the nodes. Each line ends with a newline.
-    fn diagnose_warm_up(&self) -> String {
-        String::new()
-    }
-
-    /// Returns the requests of the warm-up and their responses as they were sent, in order, if a user has described how to
-    /// form and interpret them. Reports then show them with any violation in the warm-up.
-    fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
-        Vec::new()
     }
 
     /// Returns the first response that no correct system gives.
@@ -133,11 +104,6 @@ pub trait Cluster {
 
     /// Returns the first of the system's own assertions that failed. Called after the run.
     fn failed_assertion(&self) -> Option<NodePanic> {
-        None
-    }
-
-    /// Makes one attempt to change the members. Returns `None` if the system does not support the change.
-    fn reconfigure<'a>(&'a self, _request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         None
     }
 }
@@ -184,7 +150,7 @@ pub struct ReconfigureRequest<'a> {
     pub timeout: Duration,
 }
 
-/// The future returned by [`Cluster::reconfigure`].
+/// The future returned by [`SystemUnderTest::reconfigure`].
 pub type ReconfigureFuture<'a> = Pin<Box<dyn Future<Output = ReconfigureResult> + 'a>>;
 
 /// The result of an attempt to change the members.

@@ -1,13 +1,12 @@
 //! Checks of processes that ended without a fault crashing them: panics, exits, and nodes that cannot start.
 
-use crate::check::{Certificate, CheckName, Finding, Violation, format_seconds};
+use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
+use crate::check::{Certificate, CheckName, Finding, Violation};
 use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
 use crate::fault::effect::{FaultEffect, TargetResolver};
-use crate::fault::kinds::{FaultKind};
-use crate::history::{History};
-use crate::host::program_output::{wording};
-use crate::metrics::fault_spans::{fault_spans};
-use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
+use crate::fault::kinds::FaultKind;
+use crate::history::History;
+use crate::metrics::fault_spans::fault_spans;
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;

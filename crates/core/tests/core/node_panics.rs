@@ -7,7 +7,7 @@ use schism_core::kv::{Key, Value};
 use schism_core::run::{RunOptions, RunTarget, Verdict};
 use schism_core::run::{build_deployment, build_plan, run_target};
 use schism_core::scenario::Scenario;
-use schism_core::systems::{Cluster, ProcessFuture, SystemProperties};
+use schism_core::systems::{Cluster, ProcessFuture, SystemProperties, SystemUnderTest};
 use schism_core::trace::HostId;
 use schism_kv::RAFT;
 use std::collections::BTreeMap;
@@ -40,6 +40,8 @@ impl Cluster for PanickingCluster {
         self.cluster.node_state(node)
     }
 }
+
+impl SystemUnderTest for PanickingCluster {}
 
 /// The node restarts before its absence has any effect, so no other check fails.
 #[test]

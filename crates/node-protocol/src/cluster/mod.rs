@@ -49,7 +49,7 @@ use schism::host::{Host, lock};
 use schism::kv::{Op, Response};
 use schism::systems::{
     AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
-    ProcessFuture, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
+    ProcessFuture, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism::trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -242,10 +242,6 @@ impl Cluster for NodesCluster {
         Box::pin(self.shared.requests.attempt(&self.shared, attempt))
     }
 
-    fn adapt_operation(&self, op: Op) -> Op {
-        self.shared.program.adapt_operation(op)
-    }
-
     fn describe_operation(&self, operation: u32, op: Op, _: Option<Response>) -> Option<OperationText> {
         let op = self.adapt_operation(op);
         let request = self.shared.requests.workload().request(ClientInvocation { client: 0, operation, op });
@@ -298,5 +294,11 @@ impl Cluster for NodesCluster {
             }));
         }
         untested
+    }
+}
+
+impl SystemUnderTest for NodesCluster {
+    fn adapt_operation(&self, op: Op) -> Op {
+        self.shared.program.adapt_operation(op)
     }
 }

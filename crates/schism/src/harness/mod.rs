@@ -1,6 +1,6 @@
 //! A harness for testing your own service with `cargo test`.
 //!
-//! Implement [`Service`], and then define a test with the attribute:
+//! Implement [`Service`] and [`SystemUnderTest`], and then define a test with the attribute:
 //!
 //! ```ignore
 //! #[schism::test(scenario = "sims/cut.toml", seeds = 50)]
@@ -44,6 +44,8 @@ mod test_entry;
 mod test_failure;
 mod test_settings;
 
+#[doc(inline)]
+pub use crate::systems::SystemUnderTest;
 pub use cluster_layout::{ClusterLayout, InitialLeader, NodeGroup, NodeSelection};
 pub use consistency::{Consistency, ConvergentModel, Update};
 pub use models::KeyValue;

@@ -14,7 +14,7 @@ use crate::scenario::{Scenario, SweepTolerance};
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{
     AttemptFuture, AttemptResult, Cluster, FaultAssumptions, KnownFailure, OperationAttempt, OperationText,
-    ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties,
+    ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
 use crate::trace::HostId;
 use schism_core::compare::find_tolerance;
@@ -191,14 +191,6 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         self.service.properties()
     }
 
-    fn assumptions(&self) -> FaultAssumptions {
-        self.service.assumptions()
-    }
-
-    fn known_failures(&self) -> Vec<KnownFailure> {
-        self.service.known_failures()
-    }
-
     fn node_process(&self, host: Host) -> ProcessFuture {
         self.context.install(&host);
         Box::pin(self.service.clone().run_node(host))
@@ -225,34 +217,8 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         Some(OperationText { key: self.model.key(op), request: format!("{op:?}"), response })
     }
 
-    fn describe_unready(&self, node: HostId) -> Option<String> {
-        self.service.describe_unready(&node.to_string())
-    }
-
-    fn diagnose_warm_up(&self) -> String {
-        let outputs = self.context.outputs.borrow();
-        let outputs = outputs.iter().map(|((node, program), read)| match read() {
-            output if output.is_empty() => format!("`{program}` on {node} printed nothing"),
-            output => format!("the last output of `{program}` on {node}:\n{output}"),
-        });
-        self.service.describe_unserved().into_iter().chain(outputs).map(|text| text + "\n").collect()
-    }
-
-    fn warm_up_exchanges(&self) -> Vec<(kv::RequestId, String)> {
-        self.service.warm_up_exchanges()
-    }
-
-    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
-        self.context.install(request.client);
-        self.service.reconfigure(request)
-    }
-
     fn invalid_response(&self) -> Option<NodePanic> {
         self.invalid_response.get().cloned()
-    }
-
-    fn adapt_operation(&self, op: kv::Op) -> kv::Op {
-        self.service.adapt_operation(op)
     }
 
     fn is_idempotent(&self, operation: u32) -> bool {
@@ -280,6 +246,46 @@ impl<S: Service> Cluster for ServiceCluster<S> {
 
     fn failed_assertion(&self) -> Option<NodePanic> {
         self.first_failure.get().cloned().or_else(|| lock(&self.final_failure).clone())
+    }
+}
+
+// A method that is not forwarded would silently ignore the implementation of the service.
+#[deny(clippy::missing_trait_methods)]
+impl<S: Service> SystemUnderTest for ServiceCluster<S> {
+    fn assumptions(&self) -> FaultAssumptions {
+        self.service.assumptions()
+    }
+
+    fn known_failures(&self) -> Vec<KnownFailure> {
+        self.service.known_failures()
+    }
+
+    fn describe_unready(&self, node: &str) -> Option<String> {
+        self.service.describe_unready(node)
+    }
+
+    fn describe_unserved(&self) -> Option<String> {
+        let outputs = self.context.outputs.borrow();
+        let outputs = outputs.iter().map(|((node, program), read)| match read() {
+            output if output.is_empty() => format!("`{program}` on {node} printed nothing"),
+            output => format!("the last output of `{program}` on {node}:\n{output}"),
+        });
+
+        let parts: Vec<String> = self.service.describe_unserved().into_iter().chain(outputs).collect();
+        if parts.is_empty() { None } else { Some(parts.join("\n")) }
+    }
+
+    fn warm_up_exchanges(&self) -> Vec<(kv::RequestId, String)> {
+        self.service.warm_up_exchanges()
+    }
+
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        self.context.install(request.client);
+        self.service.reconfigure(request)
+    }
+
+    fn adapt_operation(&self, op: kv::Op) -> kv::Op {
+        self.service.adapt_operation(op)
     }
 }
 

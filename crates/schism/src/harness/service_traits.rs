@@ -5,8 +5,8 @@ use crate::check::linearizability::sequential_model::Model;
 use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
 use crate::systems::{
-    ExecutorRequirement, FaultAssumptions, KnownFailure, Observability, OperationText, PromisedAvailability,
-    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
+    ExecutorRequirement, Observability, OperationText, PromisedAvailability, SystemCapabilities, SystemProperties,
+    SystemUnderTest,
 };
 use std::fmt::Debug;
 use std::future::Future;
@@ -18,7 +18,9 @@ use std::time::Duration;
 ///
 /// Each run creates one instance. The instance outlives node processes, so a node can store its durable state in it.
 /// All other state is lost in a crash.
-pub trait Service: 'static {
+///
+/// A service must also implement [`SystemUnderTest`], all of whose methods are optional.
+pub trait Service: SystemUnderTest + 'static {
     /// The sequential model that the service should implement.
     type Model: WorkloadModel;
 
@@ -44,12 +46,6 @@ pub trait Service: 'static {
         client: &Host,
         call: CallRequest<'_, <Self::Model as Model>::Op>,
     ) -> impl Future<Output = CallResult<<Self::Model as Model>::Ret>>;
-
-    /// Returns the operation that a client performs in place of the scenario's `op`. For example, a store that has no
-    /// compare-and-set can replace it with a put. The default is `op` itself.
-    fn adapt_operation(&self, op: kv::Op) -> kv::Op {
-        op
-    }
 
     /// Describes `op` and its `outcome` for reports, if the service encodes other operations, such as those of a lock,
     /// in the key-value model and checks them with [`Consistency::with_checker`].
@@ -92,44 +88,10 @@ pub trait Service: 'static {
         }
     }
 
-    /// Returns the conditions under which the service keeps its promises, such as its number of nodes or its bound on
-    /// clock drift. The default scenario generates no others.
-    fn assumptions(&self) -> FaultAssumptions {
-        FaultAssumptions::default()
-    }
-
-    /// Returns the failures that a test counts without failing, so that it goes on to find others.
-    fn known_failures(&self) -> Vec<KnownFailure> {
-        Vec::new()
-    }
-
     /// Returns `true` if the scenario should begin only once a write and a read have succeeded. Return `true` if the nodes
     /// have their own start-up time or election timeout, as most unmodified programs do.
     fn needs_warm_up(&self) -> bool {
         false
-    }
-
-    /// Explains why the node with this name is not ready to take part in the cluster, if the service can tell. The
-    /// warm-up waits for every node, and every node must be ready again after the faults.
-    fn describe_unready(&self, _node: &str) -> Option<String> {
-        None
-    }
-
-    /// Returns what the client knows about why no request succeeds. It is shown if the warm-up fails.
-    fn describe_unserved(&self) -> Option<String> {
-        None
-    }
-
-    /// Returns the requests of the warm-up and their responses as text, in order, if the client follows a description
-    /// that may be wrong. A violation in the warm-up then shows them, and replaces the violations that may follow from it.
-    fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
-        Vec::new()
-    }
-
-    /// Makes one attempt to change the members of the cluster, for a `membership` fault or after a `wipe`. Returns `None`
-    /// if they are fixed, or if the request has learners and the service does not support them.
-    fn reconfigure<'a>(&'a self, _request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
-        None
     }
 
     /// Asserts invariants that span nodes, such as "at most one node owns each shard". Called after every tick of the

@@ -10,7 +10,9 @@ mod scripted_api;
 mod third_party_services;
 mod unsupported_code;
 
-use schism::harness::{CallRequest, CallResult, KeyValue, Service, TestLocation, TestSettings, run_target_for_service};
+use schism::harness::{
+    CallRequest, CallResult, KeyValue, Service, SystemUnderTest, TestLocation, TestSettings, run_target_for_service,
+};
 use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::kv::{Command, Op, Response};
@@ -152,6 +154,8 @@ impl Service for SingleServer {
         true
     }
 }
+
+impl SystemUnderTest for SingleServer {}
 
 /// A guard that records an event when dropped, which exposes the order in which a crash drops tasks.
 pub(crate) struct DropRecorder(pub Host, pub u32);

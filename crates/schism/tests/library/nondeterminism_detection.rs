@@ -9,7 +9,7 @@ use schism::scenario::Scenario;
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
 use schism::systems::{
     Cluster, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    SystemCapabilities, SystemProperties,
+    SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism::trace::digest::{Digest, DigestHasher};
 use schism::trace::{EventKind, HostId, MessageKind, Trace};
@@ -127,6 +127,8 @@ impl Cluster for LeakyCluster {
         Some(self.store.lock().unwrap().values().clone())
     }
 }
+
+impl SystemUnderTest for LeakyCluster {}
 
 impl LeakyCluster {
     async fn handle(&self, host: &Host, command: Command) -> ClientReply {

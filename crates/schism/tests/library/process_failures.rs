@@ -67,6 +67,8 @@ impl Service for SyncLoop {
     }
 }
 
+impl SystemUnderTest for SyncLoop {}
+
 /// Runs the service with one fault of `n1`, which lasts from 1 s to 3.5 s.
 fn run(reaction: Reaction, fault: &str) -> CompletedRun {
     let text = format!(

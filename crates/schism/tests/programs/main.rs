@@ -45,6 +45,8 @@ impl Service for Server {
     }
 }
 
+impl SystemUnderTest for Server {}
+
 fn server(program: Program) -> Server {
     Server(Mutex::new(Some(program)))
 }

@@ -111,6 +111,8 @@ impl<D: Database> Service for DatabaseLog<D> {
     }
 }
 
+impl<D: Database> SystemUnderTest for DatabaseLog<D> {}
+
 /// Causes fifty power losses with torn writes, each during a randomly chosen write or sync. The database must recover
 /// all acknowledged records every time. `SCHISM_SEEDS=20` gives a thousand power losses in total.
 async fn fifty_power_losses<D: Database>(cluster: Cluster<DatabaseLog<D>>) -> Result<(), ClientError> {

@@ -93,6 +93,8 @@ impl Service for Logs {
     }
 }
 
+impl SystemUnderTest for Logs {}
+
 #[schism::test(seeds = 100)]
 fn synced_before_it_is_acknowledged() -> Logs {
     Logs { syncs: true, recovers: true }

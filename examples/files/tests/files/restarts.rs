@@ -63,6 +63,8 @@ impl Service for Node {
     }
 }
 
+impl SystemUnderTest for Node {}
+
 fn lengths(cluster: &Cluster<Node>) -> Vec<usize> {
     cluster.service().lengths.lock().unwrap().clone()
 }

@@ -78,6 +78,8 @@ impl<const SYNCS_DIR: bool> Service for Voter<SYNCS_DIR> {
     }
 }
 
+impl<const SYNCS_DIR: bool> SystemUnderTest for Voter<SYNCS_DIR> {}
+
 /// Cuts the power between the requests of two candidates in each term.
 async fn elections(cluster: Cluster<impl Service<Model = Votes>>) -> Result<(), ClientError> {
     for term in 1..=10 {

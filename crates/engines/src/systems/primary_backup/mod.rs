@@ -45,7 +45,7 @@ use schism_core::host::Host;
 use schism_core::kv::{Key, Value};
 use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    SystemCapabilities, SystemProperties,
+    SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::HostId;
 use std::collections::BTreeMap;
@@ -124,11 +124,6 @@ impl Cluster for PrimaryBackupCluster {
         }
     }
 
-    /// A lease has no margin for drift.
-    fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
-        schism_core::systems::FaultAssumptions { max_drift_ppm: 0, ..Default::default() }
-    }
-
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         self.states.process(host, STORAGE_FORMAT, move |host, database, replica| {
@@ -138,5 +133,12 @@ impl Cluster for PrimaryBackupCluster {
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(self.states.values(node))
+    }
+}
+
+impl SystemUnderTest for PrimaryBackupCluster {
+    /// A lease has no margin for drift.
+    fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
+        schism_core::systems::FaultAssumptions { max_drift_ppm: 0, ..Default::default() }
     }
 }

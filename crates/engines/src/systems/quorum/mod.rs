@@ -31,7 +31,7 @@ use schism_core::host::Host;
 use schism_core::kv::{Key, Value};
 use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    SystemCapabilities, SystemProperties,
+    SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::HostId;
 use std::collections::BTreeMap;
@@ -109,3 +109,5 @@ impl Cluster for QuorumCluster {
         Some(self.states.values(node))
     }
 }
+
+impl SystemUnderTest for QuorumCluster {}

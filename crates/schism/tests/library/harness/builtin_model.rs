@@ -52,6 +52,8 @@ impl Service for LogService {
     }
 }
 
+impl SystemUnderTest for LogService {}
+
 fn apply(log: &mut Vec<u64>, op: LogOp) -> LogResponse {
     match op {
         LogOp::Append(record) => {

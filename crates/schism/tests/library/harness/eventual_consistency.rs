@@ -124,6 +124,8 @@ where
     }
 }
 
+impl<M: WorkloadModel> SystemUnderTest for Gossip<M> {}
+
 fn set(bug: Bug) -> Gossip<Set> {
     let respond = |set: &BTreeSet<u64>, op: &SetOp| match op {
         SetOp::Add(_) => SetResponse::Added,

@@ -98,6 +98,8 @@ impl Service for Instrumented {
     }
 }
 
+impl SystemUnderTest for Instrumented {}
+
 fn outcome(service: Instrumented, seed: u64) -> RunOutcome {
     let scenario = schism::scenario::load("tests/library/harness/no-faults.toml").unwrap();
     run_service(service, &scenario, seed).outcome

@@ -455,7 +455,9 @@ impl Service for ReplicatedStore {
     fn is_idempotent(&self, _op: &Op) -> bool {
         true
     }
+}
 
+impl SystemUnderTest for ReplicatedStore {
     fn known_failures(&self) -> Vec<KnownFailure> {
         self.known_failures.clone()
     }

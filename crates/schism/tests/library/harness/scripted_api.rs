@@ -113,6 +113,8 @@ impl Service for Log {
     }
 }
 
+impl SystemUnderTest for Log {}
+
 async fn assert_isolated_leader_does_not_acknowledge(cluster: Cluster<Log>) -> Result<(), Box<dyn Error>> {
     assert_eq!(cluster.leader().as_deref(), Some("n1"));
     assert_eq!(cluster.call("n1", LogRequest::Append(1)).await?, [1]);
@@ -241,6 +243,8 @@ impl Service for DiskAppender {
         CallResult::refused()
     }
 }
+
+impl SystemUnderTest for DiskAppender {}
 
 #[schism::test(nodes = 1, seeds = 2)]
 async fn unsynced_data_survives_crash_but_not_power_loss(cluster: Cluster<DiskAppender>) {

@@ -94,6 +94,8 @@ impl Service for Counter {
     }
 }
 
+impl SystemUnderTest for Counter {}
+
 #[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 3)]
 fn non_idempotent_counter_passes_without_retries() -> Counter {
     Counter::default()
@@ -196,6 +198,8 @@ impl Service for FailoverCounter {
     }
 }
 
+impl SystemUnderTest for FailoverCounter {}
+
 #[schism::test(scenario = "tests/library/harness/one-fault.toml", seeds = 8, inconclusive = 0.9)]
 fn coverage_point_may_be_missed_by_the_allowed_share() -> FailoverCounter {
     FailoverCounter::default()
@@ -269,6 +273,8 @@ impl Service for Locks {
     }
 }
 
+impl SystemUnderTest for Locks {}
+
 #[test]
 fn client_releases_lock_with_its_token() {
     let scenario = schism::scenario::load("tests/library/harness/locks.toml").unwrap();
@@ -301,6 +307,8 @@ fn host_provides_seeded_random_numbers() {
             CallResult::refused()
         }
     }
+
+    impl SystemUnderTest for Sampler {}
     let samples = |seed| {
         let scenario = schism::scenario::load("tests/library/harness/locks.toml").unwrap();
         let sampler = Sampler::default();

@@ -36,6 +36,8 @@ impl Service for Mistaken {
     }
 }
 
+impl SystemUnderTest for Mistaken {}
+
 #[schism::test(nodes = 2, seeds = 2, service = Mistaken(std::env::var(MISTAKE_VAR).unwrap_or_default()))]
 #[ignore = "expected to fail; run as a subprocess by another test"]
 async fn mistaken(cluster: Cluster<Mistaken>) {

@@ -23,7 +23,7 @@ use schism_core::host::Host;
 use schism_core::kv::{Key, Value};
 use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    SystemCapabilities, SystemProperties,
+    SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::HostId;
 use std::collections::BTreeMap;
@@ -100,3 +100,5 @@ impl Cluster for OmniPaxosCluster {
         Some(self.nodes.values(node))
     }
 }
+
+impl SystemUnderTest for OmniPaxosCluster {}

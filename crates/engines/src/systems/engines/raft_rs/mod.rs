@@ -39,7 +39,7 @@ use schism_core::kv::{Key, Value};
 use schism_core::systems::client_protocol;
 use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::HostId;
 use schism_kv::storage::bootstrap::BootstrapFlag;
@@ -201,7 +201,9 @@ impl Cluster for RaftRsCluster {
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(self.nodes.values(node))
     }
+}
 
+impl SystemUnderTest for RaftRsCluster {
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         Some(client_protocol::send_reconfigure(request))
     }

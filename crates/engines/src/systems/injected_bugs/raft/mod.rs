@@ -27,7 +27,7 @@ use schism_core::host::{Host, lock};
 use schism_core::kv::{Key, Value};
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::systems::{
-    Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties,
+    Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::{HostId, MessageKind};
 use schism_kv::raft::client_requests::RaftClientService;
@@ -75,7 +75,9 @@ impl Cluster for BuggyRaftCluster {
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         self.cluster.node_state(node)
     }
+}
 
+impl SystemUnderTest for BuggyRaftCluster {
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         self.cluster.reconfigure(request)
     }
