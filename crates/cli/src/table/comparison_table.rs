@@ -6,6 +6,7 @@
 use super::metrics::{Metric, RunMetrics, TableCell};
 use schism::run::{System, SystemError, create_target};
 use schism::scenario::{self, Scenario, ScenarioError, is_system_file};
+use schism_core::fault::kinds::FaultKindId;
 use schism_core::fault::topology::TargetRole;
 use serde::Deserialize;
 use std::path::Path;
@@ -95,7 +96,7 @@ impl ScenarioColumn {
 
     /// Returns the label shown in the table.
     pub(super) fn label(&self) -> &str {
-        let name = self.only.as_deref().unwrap_or(&self.name);
+        let name = self.only.map_or(self.name.as_str(), |kind| kind.name());
         name.strip_suffix(".toml").unwrap_or(name)
     }
 }
