@@ -77,6 +77,19 @@ fn every_kind_of_write_must_succeed_again() {
 }
 
 #[test]
+fn node_that_served_only_reads_or_writes_must_have_a_role_again() {
+    let dir = write_store("{ fault = 'crash', target = 'n3', at_ms = 1000, for_ms = 100 }");
+    std::fs::write(dir.path().join("verdicts.py"), include_str!("split_roles.py")).unwrap();
+    edit(&dir, "short.toml", "get = 1,", "get = 30,");
+    edit(&dir, "store.toml", "[503]", "[307, 503]");
+
+    for mode in ["same", "redirects", "PUT"] {
+        assert_run(&dir, mode, 0, "held");
+    }
+    assert_run(&dir, "nothing", 1, "it acknowledged reads before");
+}
+
+#[test]
 fn stop_lets_a_program_shut_down_until_the_fault_ends() {
     let dir = write_store("{ fault = 'stop', target = 'n1', at_ms = 1000, for_ms = 500 }");
     edit(&dir, "short.toml", "get = 1, put = 30", "get = 30, put = 5");

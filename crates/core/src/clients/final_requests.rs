@@ -107,27 +107,22 @@ impl Client {
         self.read(self.probe_key(), None, deadline_ns).await;
         if shared.all_faults_end && self.host.scenario_ns() < deadline_ns {
             self.repeat_earlier_writes().await;
+            for node in self.final_read_nodes.clone() {
+                self.wait_for_role(node).await;
+            }
         }
     }
 
     /// Checks that each kind of write that succeeded before the faults succeeds again, through each node.
     async fn repeat_earlier_writes(&mut self) {
-        let (shared, key) = (self.shared.clone(), self.probe_key());
+        let shared = self.shared.clone();
         for node in self.final_read_nodes.clone() {
             for EarlierWrite { example, do_all_nodes_acknowledge } in shared.recovery.earlier_writes() {
                 shared.record_progress(self.host.scenario_ns());
                 let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
                 loop {
-                    let (value, is_last_attempt) = (self.next_value(), self.host.scenario_ns() >= deadline_ns);
-                    let op = match example {
-                        Op::Delete { .. } => Op::Delete { key },
-                        Op::Cas { .. } => Op::Cas { key, expected: self.last_seen(key), new: value },
-                        _ => Op::Put { key, value },
-                    };
-                    self.prefer(node);
-                    let write = self.probe(op, None).await;
-                    // This verifies the write, finds the value that a cas must expect, or releases the lock.
-                    self.read(key, None, deadline_ns).await;
+                    let is_last_attempt = self.host.scenario_ns() >= deadline_ns;
+                    let write = self.repeat_write(*example, node, deadline_ns).await;
                     let is_rejected = matches!(write.outcome(), Some(Response::Mismatch { .. } | Response::Unmatched));
                     let acknowledger = write.acknowledger().filter(|_| !is_rejected);
                     if acknowledger.is_some_and(|by| by.node == node || !do_all_nodes_acknowledge) {
@@ -139,6 +134,52 @@ impl Client {
                     }
                     self.back_off().await;
                 }
+            }
+        }
+    }
+
+    /// Sends `node` a write of the same kind as `example`, and returns it.
+    async fn repeat_write(&mut self, example: Op, node: HostId, deadline_ns: u64) -> Operation {
+        let key = self.probe_key();
+        let value = self.next_value();
+        let op = match example {
+            Op::Delete { .. } => Op::Delete { key },
+            Op::Cas { .. } => Op::Cas { key, expected: self.last_seen(key), new: value },
+            _ => Op::Put { key, value },
+        };
+
+        self.prefer(node);
+        let write = self.probe(op, None).await;
+
+        // This verifies the write, finds the value that a cas must expect, or releases the lock.
+        self.read(key, None, deadline_ns).await;
+        write
+    }
+
+    /// If the nodes had different roles, sends `node` each kind of request until it has one again or its time has passed.
+    async fn wait_for_role(&mut self, node: HostId) {
+        let shared = self.shared.clone();
+        let recovery = &shared.recovery;
+        if recovery.failed_nodes().contains(node) {
+            return;
+        }
+
+        let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
+        loop {
+            let Some(problem) = recovery.describe_lost_role(node, &shared.history(), &shared.attempts) else { return };
+            if self.host.scenario_ns() >= deadline_ns {
+                return recovery.record_failure(node, problem);
+            }
+            self.back_off().await;
+
+            // The node may serve only some of the keys.
+            for key in (0..shared.keys).map(Key) {
+                shared.record_progress(self.host.scenario_ns());
+                self.try_on(node, Op::Get { key }).await;
+            }
+            for write in recovery.earlier_writes() {
+                shared.record_progress(self.host.scenario_ns());
+                self.repeat_write(write.example, node, deadline_ns).await;
             }
         }
     }

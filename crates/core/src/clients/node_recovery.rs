@@ -1,11 +1,14 @@
 //! Decides whether each node serves again after the faults, for systems that do not expose their state.
 //!
-//! What a node must do follows from what it did before. If every node acknowledged requests before the first fault, each
+//! What a node must do follows from what it did before. If every node acknowledged reads before the first fault, each
 //! must do so again. Otherwise, a node that has ever responded to a client must respond again, even if only to refuse.
 //! The same holds for each kind of write, which the cluster must acknowledge again in any case.
+//!
+//! If every node acknowledged requests, but some only writes, the nodes have different roles. Each must then resume its
+//! role, redirect those requests to a node that serves them, or take over the other role.
 
 use super::attempt_log::AttemptLog;
-use crate::history::History;
+use crate::history::{History, Operation};
 use crate::host::Host;
 use crate::kv::Op;
 use crate::network::sim_network::ClientTraffic;
@@ -25,10 +28,18 @@ pub(crate) struct NodeRecovery {
 /// The behaviour of the nodes before the final reads.
 struct Baseline {
     until_ns: u64,
-    do_all_nodes_acknowledge: bool,
+    do_all_nodes_read: bool,
+    roles: Option<Roles>,
     /// The traffic of each node, starting with `n1`.
     traffic: Vec<ClientTraffic>,
     writes: Vec<EarlierWrite>,
+}
+
+/// The nodes that acknowledged reads and writes before the first fault, if every node did either and not all read.
+#[derive(Clone, Copy)]
+struct Roles {
+    readers: HostSet,
+    writers: HostSet,
 }
 
 /// A kind of write that was acknowledged before the first fault.
@@ -71,8 +82,14 @@ impl NodeRecovery {
             let is_command = |event: &Event| event.kind == EventKind::CommandStart;
             let may_be_empty =
                 is_sharded && sim_state.recorder().with_events_since(0, |events| events.iter().any(is_command));
-            let do_all_nodes_acknowledge = !may_be_empty && do_all_acknowledge(&|_| true);
-            Baseline { until_ns: host.scenario_ns(), do_all_nodes_acknowledge, traffic, writes }
+            let do_all_nodes_serve = !may_be_empty && do_all_acknowledge(&|_| true);
+            let do_all_nodes_read = do_all_nodes_serve && do_all_acknowledge(&|op| !op.is_write());
+
+            let readers = early.iter().filter(|(op, _)| !op.is_write()).map(|(_, node)| *node).collect();
+            let writers = early.iter().filter(|(op, _)| op.is_write()).map(|(_, node)| *node).collect();
+            let roles = (do_all_nodes_serve && !do_all_nodes_read).then_some(Roles { readers, writers });
+
+            Baseline { until_ns: host.scenario_ns(), do_all_nodes_read, roles, traffic, writes }
         });
     }
 
@@ -84,25 +101,47 @@ impl NodeRecovery {
         cluster: &dyn Cluster,
         attempts: &AttemptLog,
     ) -> Option<String> {
-        let Baseline { until_ns, do_all_nodes_acknowledge, traffic, .. } = self.baseline.get()?;
+        let Baseline { until_ns, do_all_nodes_read, traffic, .. } = self.baseline.get()?;
         // A client library may send a request to another node than the one that it was given.
         let has_succeeded = attempts.any_since(*until_ns, |attempt| match attempt.reply {
             Some((ClientReply::Ok { acknowledged_by, .. }, _)) => {
-                acknowledged_by == node || attempt.node == node && !do_all_nodes_acknowledge
+                acknowledged_by == node || attempt.node == node && !do_all_nodes_read
             }
             _ => false,
         });
         let (earlier, now) = (traffic[node.index() - 1], client.sim_state().network().client_traffic(node));
         let is_silent = earlier.responses > 0 && now.responses == earlier.responses && now.contacts > earlier.contacts;
-        cluster.describe_unready(&node.to_string()).or_else(|| {
-            match (has_succeeded, is_silent, do_all_nodes_acknowledge) {
-                (false, true, _) => Some("it no longer responds to clients".to_owned()),
-                (false, _, true) => {
-                    Some("it acknowledges no read, although every node acknowledged requests before".to_owned())
-                }
-                _ => None,
+        cluster.describe_unready(&node.to_string()).or_else(|| match (has_succeeded, is_silent, do_all_nodes_read) {
+            (false, true, _) => Some("it no longer responds to clients".to_owned()),
+            (false, _, true) => {
+                Some("it acknowledges no read, although every node acknowledged reads before".to_owned())
             }
+            _ => None,
         })
+    }
+
+    /// Explains why `node` has not resumed its role yet. Returns `None` if it has, or if the nodes had no roles.
+    pub(super) fn describe_lost_role(&self, node: HostId, history: &History, attempts: &AttemptLog) -> Option<String> {
+        let baseline = self.baseline.get()?;
+        let Roles { readers, writers } = baseline.roles?;
+        let was_reader = readers.contains(node);
+        let had_both_roles = was_reader && writers.contains(node);
+
+        for operation in history.operations.iter().filter(|operation| operation.start_ns >= baseline.until_ns) {
+            let is_acknowledger = operation.acknowledger().is_some_and(|by| by.node == node);
+            let is_read = !operation.op.is_write();
+            let has_role = if is_read == was_reader {
+                is_acknowledger || has_redirected(node, operation, attempts)
+            } else {
+                is_acknowledger && !had_both_roles
+            };
+            if has_role {
+                return None;
+            }
+        }
+
+        let kind = if was_reader { "reads" } else { "writes" };
+        Some(format!("it acknowledged {kind} before, but now neither does so nor redirects them to a node that does"))
     }
 
     /// Returns `true` if any node has acknowledged a final read.
@@ -127,4 +166,19 @@ impl NodeRecovery {
     pub(super) fn take_failures(&self) -> Vec<(HostId, String)> {
         self.failures.take()
     }
+}
+
+/// Returns whether `node` has referred the client to the node that acknowledged `operation`.
+fn has_redirected(node: HostId, operation: &Operation, attempts: &AttemptLog) -> bool {
+    let Some(acknowledger) = operation.acknowledger() else { return false };
+
+    attempts.any_since(operation.start_ns, |attempt| {
+        let target = match attempt.reply {
+            Some((ClientReply::Refused { hint }, _)) => hint,
+            // A client library may follow a redirect by itself.
+            Some((ClientReply::Ok { acknowledged_by, .. }, _)) => Some(acknowledged_by),
+            _ => None,
+        };
+        attempt.operation == operation.id && attempt.node == node && target == Some(acknowledger.node)
+    })
 }
