@@ -26,6 +26,10 @@ if mode == "flush-on-stop":
     signal.signal(signal.SIGTERM, lambda *_: (time.sleep(0.1), log.flush(), os._exit(0)))
 if mode == "abort-on-stop":
     signal.signal(signal.SIGTERM, lambda *_: os.abort())
+if mode.startswith("exit-after-") and address == "10.0.0.3":
+    signal.signal(signal.SIGALRM, lambda *_: os._exit(3))
+    if not is_restart:
+        signal.setitimer(signal.ITIMER_REAL, float(mode.removeprefix("exit-after-")))
 if mode == "dead" and is_restart:
     time.sleep(1000)
 

@@ -58,6 +58,24 @@ fn exit_and_crash_of_a_child_fail_the_run_unless_they_are_expected() {
 }
 
 #[test]
+fn removal_explains_an_exit_only_until_the_node_has_joined_again() {
+    let dir = write_store("{ fault = 'membership', voters = ['n1', 'n2'], at_ms = 100, for_ms = 400 }");
+    let commands = "[commands]\nremove_member.command = ['true']\nadd_member.command = ['sleep', '0']\n[protocol]";
+    edit(&dir, "store.toml", "[protocol]", commands);
+    edit(&dir, "short.toml", "get = 1,", "get = 30,");
+    assert_run(&dir, "exit-after-2", 1, "no fault explains it");
+
+    edit(&dir, "store.toml", "'0'", "'2'");
+    assert_run(&dir, "exit-after-2", 0, "exit n3 at");
+}
+
+#[test]
+fn ignored_sync_explains_no_exit_without_a_power_loss() {
+    let dir = write_store("{ fault = 'lost_sync', target = 'n3', at_ms = 100, for_ms = 400 }");
+    assert_run(&dir, "exit-after-2", 1, "no fault explains it");
+}
+
+#[test]
 fn every_node_must_respond_after_the_faults() {
     let dir = write_store("{ fault = 'crash', target = 'n2', at_ms = 1000, for_ms = 100 }");
     edit(&dir, "short.toml", "get = 1,", "get = 30,");

@@ -10,6 +10,7 @@ use crate::fault::schedule::IneffectiveFault;
 use crate::host::Host;
 use crate::systems::{Members, MembershipChange, ReconfigureRequest, ReconfigureResult};
 use crate::trace::{HostId, HostSet};
+use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
@@ -18,6 +19,17 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest timeout of a request.
 const MAX_REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// A period in which a node may not have been a member of the cluster, in nanoseconds of scenario time.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct MemberAbsence {
+    /// The node.
+    pub node: HostId,
+    /// The time of the first request to remove or replace it.
+    pub from_ns: u64,
+    /// The time at which its addition was confirmed, or `u64::MAX` until then.
+    pub until_ns: u64,
+}
 
 /// The order in which requests go to the nodes. A hint only interrupts the rotation, because a deposed leader and its
 /// followers could otherwise keep the client from reaching any other node.
@@ -87,12 +99,14 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
 
         let removed = all.difference(members.nodes());
         shared.absent_nodes.update(|absent| absent.union(removed));
+        begin_absences(&shared, removed.union(replaced), host.scenario_ns());
 
         match response.await {
             ReconfigureResult::Done => {
                 confirmed = Some(members);
                 shared.replaced_nodes.set(HostSet::EMPTY);
                 shared.reconfigured_ns.set(host.scenario_ns());
+                end_absences(&shared, members.nodes(), host.scenario_ns());
                 // A node whose time to recover has passed while it was absent is not tested again.
                 let failed = shared.recovery.failed_nodes();
                 shared.absent_nodes.update(|absent| removed.union(absent.intersection(failed)));
@@ -105,6 +119,26 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         // The membership is unknown until a node reports success.
         confirmed = None;
         host.sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Records that `nodes` may not be members from now on.
+fn begin_absences(shared: &SharedClientState, nodes: HostSet, now_ns: u64) {
+    let mut absences = shared.absences.borrow_mut();
+    for node in nodes.iter() {
+        let is_absent = absences.iter().any(|absence| absence.node == node && absence.until_ns > now_ns);
+        if !is_absent {
+            absences.push(MemberAbsence { node, from_ns: now_ns, until_ns: u64::MAX });
+        }
+    }
+}
+
+/// Records that the cluster has confirmed `members`.
+fn end_absences(shared: &SharedClientState, members: HostSet, now_ns: u64) {
+    for absence in shared.absences.borrow_mut().iter_mut() {
+        if members.contains(absence.node) {
+            absence.until_ns = absence.until_ns.min(now_ns);
+        }
     }
 }
 

@@ -21,6 +21,7 @@ mod stale_read_probe;
 pub mod ticket_sale;
 pub mod workload_config;
 
+pub use membership_admin::MemberAbsence;
 pub use ticket_sale::InteractiveCustomers;
 pub use workload_config::ClientLoadConfig;
 
@@ -66,6 +67,8 @@ pub struct ClientReport {
     pub unserving_nodes: Vec<(HostId, String)>,
     /// The nodes that a membership change may have removed, and that were not added again.
     pub absent_nodes: HostSet,
+    /// The periods in which nodes may not have been members, in the order in which they began.
+    pub absences: Vec<MemberAbsence>,
     /// The nodes that have a new disk, and that the admin client did not add again.
     pub replaced_nodes: HostSet,
     /// See [`crate::systems::SystemUnderTest::warm_up_exchanges`].
@@ -82,8 +85,16 @@ pub struct ClientReport {
     pub recovery_ns: u64,
 }
 
-/// A condition that ends a run. It gets the simulation and the history so far, and [`ClientReport::recovery_ns`].
-pub type EndCondition = Box<dyn Fn(&SimProgress<'_>, &History, u64) -> bool>;
+/// The part of a [`ClientReport`] that an [`EndCondition`] needs during the run.
+pub struct InterimReport {
+    /// See [`ClientReport::recovery_ns`].
+    pub recovery_ns: u64,
+    /// See [`ClientReport::absences`].
+    pub absences: Vec<MemberAbsence>,
+}
+
+/// A condition that ends a run, given the run so far.
+pub type EndCondition = Box<dyn Fn(&SimProgress<'_>, &History, InterimReport) -> bool>;
 
 /// A point at which a run stops so that its nodes can be inspected.
 pub struct Breakpoint {
@@ -238,6 +249,7 @@ impl ClusterSimulation {
         ClientReport {
             unserving_nodes,
             absent_nodes: self.shared.absent_nodes.get(),
+            absences: self.shared.absences.take(),
             replaced_nodes: self.shared.replaced_nodes.get(),
             warm_up_exchanges: self.shared.cluster.warm_up_exchanges(),
             invalid_response,
@@ -382,7 +394,9 @@ impl SimWorkload for ClusterSimulation {
         if self.next_evaluation.get().is_some_and(|(next, next_ns)| count >= next || now_ns >= next_ns) {
             // Each evaluation reads the whole run, so growing intervals keep the total time linear.
             let next = (count + step.max(count / 4), now_ns + step_ns.max(now_ns / 8));
-            let is_met = condition(progress, &self.shared.history(), self.shared.recovery_ns.get());
+            let absences = self.shared.absences.borrow().clone();
+            let clients = InterimReport { recovery_ns: self.shared.recovery_ns.get(), absences };
+            let is_met = condition(progress, &self.shared.history(), clients);
             self.next_evaluation.set((!is_met).then_some(next));
         }
         self.next_evaluation.get().is_none()

@@ -1,6 +1,7 @@
 //! The state shared by the clients of a run: the cluster, the history, and their progress.
 
 use super::attempt_log::AttemptLog;
+use super::membership_admin::MemberAbsence;
 use super::node_recovery::NodeRecovery;
 use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use super::workload_config::ClientLoadConfig;
@@ -27,6 +28,8 @@ pub(crate) struct SharedClientState {
     pub recovery: NodeRecovery,
     /// The nodes that may not be members, because their removal was requested and no later addition has succeeded.
     pub absent_nodes: Cell<HostSet>,
+    /// The periods in which nodes may not have been members.
+    pub absences: RefCell<Vec<MemberAbsence>>,
     /// The nodes that have a new disk, and that the admin client has not yet added again.
     pub replaced_nodes: Cell<HostSet>,
     /// The time at which the last membership change completed.
@@ -94,6 +97,7 @@ impl SharedClientState {
             attempts: AttemptLog::default(),
             recovery: NodeRecovery::default(),
             absent_nodes: Cell::default(),
+            absences: RefCell::default(),
             replaced_nodes: Cell::default(),
             reconfigured_ns: Cell::default(),
             first_free_id: load.first_free_id(),

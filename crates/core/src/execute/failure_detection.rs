@@ -2,7 +2,8 @@
 //! otherwise take most of the time of a search.
 
 use crate::check::{OperationNames, SearchBudget, linearizability, lost_write};
-use crate::clients::EndCondition;
+use crate::clients::{EndCondition, InterimReport, MemberAbsence};
+use crate::verdict::exit_causes::{ExitCauses};
 use crate::history::History;
 use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
 use crate::sim::{SimOutput, SimProgress, SimulationSpec};
@@ -19,7 +20,7 @@ const RECOVERY_DIVISOR: u64 = 4;
 pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
     let (spec, cluster, is_key_value) = (plan.spec.clone(), target.cluster.clone(), target.checker.is_none());
     let quiet_from_ns = spec.quiet_period_start_ns();
-    Box::new(move |progress, history, recovery_ns| {
+    Box::new(move |progress, history, InterimReport { recovery_ns, absences }| {
         let reads_until_ns = quiet_from_ns + recovery_ns / RECOVERY_DIVISOR;
         let settle_ns = recovery_ns / RECOVERY_ELECTION_TIMEOUTS;
         let is_history_final = || {
@@ -29,12 +30,17 @@ pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
         cluster.invalid_response().is_some()
             // An assertion on the final state may still come to hold.
             || progress.now_ns < quiet_from_ns && cluster.failed_assertion().is_some()
-            || has_failed_process(progress, &spec)
+            || has_failed_process(progress, &spec, history, &absences)
             || is_key_value && !is_linearizable(history) && is_history_final()
     })
 }
 
-fn has_failed_process(progress: &SimProgress<'_>, spec: &SimulationSpec) -> bool {
+fn has_failed_process(
+    progress: &SimProgress<'_>,
+    spec: &SimulationSpec,
+    history: &History,
+    absences: &[MemberAbsence],
+) -> bool {
     let output = progress.process_output();
     if output.panics.is_empty() && output.exits.is_empty() {
         return output.assertions.failure.is_some();
@@ -43,7 +49,7 @@ fn has_failed_process(progress: &SimProgress<'_>, spec: &SimulationSpec) -> bool
     let output = SimOutput { trace: progress.trace(), ..output };
     output.assertions.failure.is_some()
         || process_failures::check_panics(&output, &output.panics).is_some()
-        || process_failures::check_exits(&output, &spec).is_some()
+        || process_failures::check_exits(&ExitCauses { output: &output, spec: &spec, history, absences }).is_some()
 }
 
 fn is_linearizable(history: &History) -> bool {

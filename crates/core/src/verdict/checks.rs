@@ -3,6 +3,7 @@
 use super::connected_majorities::SearchLimitReached;
 use super::data_loss::DataLoss;
 use super::findings::{ExplainedOutage, FailedAssertion, InvalidResponse, NonLinearizable, UnservingNode};
+use super::exit_causes::{ExitCauses};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, LivenessResult, RunOutcome};
 use super::promised_properties::{self, RecoveryEvidence};
@@ -149,7 +150,7 @@ impl CheckInput<'_> {
         let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) =
             self.output.panics.iter().cloned().partition(|panic| all_nodes.contains(panic.host));
         violations.extend(process_failures::check_panics(self.output, &node_panics));
-        violations.extend(process_failures::check_exits(self.output, &self.plan.spec));
+        violations.extend(process_failures::check_exits(&self.exit_causes()));
         violations.splice(0..0, self.check_valid_response());
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
@@ -236,6 +237,15 @@ impl CheckInput<'_> {
             coverage.retain(|point, hits| *hits > 0 || !coverage_counts::LOG_POINTS.contains(point));
         }
         coverage
+    }
+
+    fn exit_causes(&self) -> ExitCauses<'_> {
+        ExitCauses {
+            output: self.output,
+            spec: &self.plan.spec,
+            history: self.history,
+            absences: &self.clients.absences,
+        }
     }
 
     /// Returns the start time of the first clock fault, or `u64::MAX` if there is none.
@@ -483,7 +493,7 @@ impl CheckInput<'_> {
 
     /// Returns the exits that were intended or that a fault explains.
     fn explained_exits(&self) -> impl Iterator<Item = &NodeExit> {
-        self.output.exits.iter().filter(|exit| process_failures::is_explained(self.output, &self.plan.spec, exit))
+        self.output.exits.iter().filter(|exit| self.exit_causes().is_explained(exit))
     }
 
     /// Returns the history of scripted operations only.

@@ -3,6 +3,8 @@
 //! * [`checks`]: runs all checks.
 //! * `warm_up_trial`: finds violations that point to a wrong description of the system.
 //! * `process_failures`: checks of panics and of nodes that cannot start.
+//! * `exit_causes`: the faults that explain an exit.
+//! * `findings`: the wording of the violations that this crate detects.
 //! * `data_loss`: the nodes whose disks were damaged or wiped, and whether a quorum remains.
 //! * `connected_majorities`: the majorities that stayed connected despite faults.
 //! * [`inconclusive`]: the requirements that a run did not meet.
@@ -12,6 +14,7 @@
 pub mod checks;
 mod connected_majorities;
 mod data_loss;
+pub(crate) mod exit_causes;
 mod findings;
 pub mod inconclusive;
 pub(crate) mod outcome;

@@ -1,9 +1,10 @@
 //! Checks of processes that ended without a fault crashing them: panics, exits, and nodes that cannot start.
 
 use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
-use crate::check::{Certificate, CheckName, Finding, Violation};
+use crate::check::{Certificate, CheckName, Finding, Violation, format_seconds};
 use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
 use crate::fault::effect::{FaultEffect, TargetResolver};
+use super::exit_causes::{ExitCauses};
 use crate::fault::kinds::FaultKind;
 use crate::history::History;
 use crate::metrics::fault_spans::fault_spans;
@@ -17,7 +18,7 @@ use std::collections::BTreeSet;
 /// "Can Applications Recover from fsync Failures?", USENIX ATC 2020). PostgreSQL does the same.
 const FAIL_STOP_WINDOW_NS: u64 = 100_000_000;
 /// The time after its start within which a process that ends has failed to start.
-const STARTUP_WINDOW_NS: u64 = 1_000_000_000;
+pub(super) const STARTUP_WINDOW_NS: u64 = 1_000_000_000;
 
 /// Returns the times at which the processes of `node` started, latest first.
 pub(super) fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = u64> {
@@ -26,7 +27,7 @@ pub(super) fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Ite
 }
 
 /// Returns whether the disk of `node` returned an injected error between `from_ns` and the end of its process at `end_ns`.
-fn follows_disk_error(output: &SimOutput, node: HostId, from_ns: u64, end_ns: u64) -> bool {
+pub(super) fn follows_disk_error(output: &SimOutput, node: HostId, from_ns: u64, end_ns: u64) -> bool {
     // The errors of a data directory are recorded after the step in which they occur, which precedes any restart.
     let restart_ns = start_times(output, node).take_while(|start_ns| *start_ns > end_ns).last();
     let until_ns = restart_ns.unwrap_or(u64::MAX);
@@ -72,28 +73,6 @@ fn process_violation(node: HostId, t_ns: u64, finding: impl Finding) -> Violatio
     Violation { check: CheckName::Panic, certificate }
 }
 
-/// Returns `true` if the system intended `exit`, or if a fault explains it: the process had an injected disk error,
-/// the disk has been wiped or damaged or has ignored a sync, or the node has been removed from the cluster.
-pub(super) fn is_explained(output: &SimOutput, spec: &SimulationSpec, exit: &NodeExit) -> bool {
-    let start_ns = start_times(output, exit.host).find(|start_ns| *start_ns <= exit.t_ns).unwrap_or(0);
-    let mut earlier = output.trace.events.iter().take_while(|event| event.t_ns <= exit.t_ns);
-    let is_harmful = |kind: &FaultKind| matches!(kind, FaultKind::LostSync(_) | FaultKind::CorruptFile(_));
-    let resolver = TargetResolver { topology: &spec.topology, role_holders: Default::default() };
-    let is_removal = |event: &Event| {
-        let EventKind::FaultStart { fault, .. } = event.kind else { return false };
-        let effect = spec.schedule.faults[fault as usize].kind.effect(&resolver);
-        matches!(effect, FaultEffect::Members(members) if !members.nodes().contains(exit.host))
-    };
-
-    exit.is_intended
-        || follows_disk_error(output, exit.host, start_ns, exit.t_ns)
-        || earlier.any(|event| {
-            event.kind == EventKind::Wipe && event.host == exit.host
-                || is_removal(event)
-                || targets(spec, event, is_harmful).contains(exit.host)
-        })
-}
-
 /// Returns the nodes of the fault that `event` starts, if `is_selected` holds for it.
 pub(super) fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn(&FaultKind) -> bool) -> HostSet {
     let EventKind::FaultStart { fault, resolved } = event.kind else { return HostSet::EMPTY };
@@ -105,8 +84,8 @@ pub(super) fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn
 }
 
 /// Returns a violation for the first exit that nothing explains.
-pub(crate) fn check_exits(output: &SimOutput, spec: &SimulationSpec) -> Option<Violation> {
-    let exits: Vec<&NodeExit> = output.exits.iter().filter(|exit| !is_explained(output, spec, exit)).collect();
+pub(crate) fn check_exits(causes: &ExitCauses<'_>) -> Option<Violation> {
+    let exits: Vec<&NodeExit> = causes.output.exits.iter().filter(|exit| !causes.is_explained(exit)).collect();
     let first = *exits.first()?;
 
     let finding = UnexplainedExit { first: first.clone(), total: exits.len() };
