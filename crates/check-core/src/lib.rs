@@ -229,9 +229,9 @@ impl CheckName {
         !self.is_liveness() && self != CheckName::ConnectedMajority
     }
 
-    /// Returns `true` if this is a check that the system recovers after all faults have ended.
+    /// Returns `true` if this is a check that the system makes progress while no fault disturbs it.
     pub fn is_liveness(self) -> bool {
-        matches!(self, CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp)
+        matches!(self, CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp | CheckName::Reconfiguration)
     }
 }
 

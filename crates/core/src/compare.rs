@@ -290,6 +290,12 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
     if let (Some(violation), ExpectedSafety::Holds) = (lagging, expected.safety) {
         unmet.push(format!("{system} was expected to keep its replicas up to date, but: {}", violation.certificate));
     }
+    if let Some(violation) = outcome.violations.iter().find(|violation| violation.check == CheckName::Reconfiguration) {
+        unmet.push(format!(
+            "{system} was expected to stay available while its members change, but: {}",
+            violation.certificate.explanation
+        ));
+    }
     match (expected.live, outcome.liveness) {
         (Some(true) | None, LivenessResult::Failed) => {
             unmet.push(format!("{system} was expected to recover after the last fault, but did not do so in time"));

@@ -239,6 +239,7 @@ mod tests {
         for (checks, expected) in [
             (&[CheckName::LostWrite][..], "safety violation,"),
             (&[CheckName::CatchUp], "liveness violation,"),
+            (&[CheckName::Reconfiguration], "liveness violation,"),
             (&[CheckName::ConnectedMajority], "unavailable,"),
             (&[CheckName::Liveness, CheckName::SplitBrain], "split-brain and liveness violation,"),
         ] {

@@ -1,7 +1,7 @@
 //! An 80-column text timeline of a run, with faults at the top, one row per node, and violations marked.
 
-use schism_core::check::Certificate;
 use schism_core::check::leader_tenures::{LeaderTenure, tenures};
+use schism_core::check::{Certificate, CheckName};
 use schism_core::run::CompletedRun;
 use schism_core::trace::{EventKind, HostId, KeyScope, Role};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle};
@@ -230,7 +230,8 @@ fn mark_priority(mark: char) -> u8 {
 /// Returns a row that marks violations. A safety violation is marked at the end of each operation involved. An
 /// availability violation is marked over the period in which the system should have been available.
 fn violation_row(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Option<String> {
-    let violations = || run.outcome.violations.iter().filter(|violation| violation.check.is_safety());
+    let has_instant = |check: CheckName| check.is_safety() || check == CheckName::Reconfiguration;
+    let violations = || run.outcome.violations.iter().filter(|violation| has_instant(violation.check));
     let ids: BTreeSet<u32> =
         violations().flat_map(|violation| violation.certificate.operations.iter().copied()).collect();
     let operations = run.history.operations.iter().filter(|operation| ids.contains(&operation.id));

@@ -110,6 +110,15 @@ fn tolerance_applies_to_systems_that_inherit_expectations() {
 }
 
 #[test]
+fn unavailable_reconfiguration_is_unexpected_but_safe() {
+    let mut outcome = passing_run().outcome;
+    outcome.violations.push(Violation { check: CheckName::Reconfiguration, certificate: Certificate::default() });
+
+    assert_eq!(outcome.safety_violations().count(), 0);
+    assert!(unmet_expectations(&scenario(), &outcome).concat().contains("while its members change"));
+}
+
+#[test]
 fn inconclusive_run_is_not_as_expected() {
     let (scenario, mut runs) = (scenario(), SPLIT_BRAIN.runs.clone());
     runs[0].outcome.verdict = Verdict::Inconclusive;

@@ -160,9 +160,10 @@ impl Diagnosis {
 /// Returns the earliest violation inside the nodes, such as a broken Raft rule or a panic, and the first violation that
 /// clients observed. Later violations inside the nodes are usually consequences of the earliest.
 fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Option<&Violation>) {
-    use CheckName::{Linearizability, LostWrite, Service, SplitBrain};
+    use CheckName::{Linearizability, LostWrite, Reconfiguration, Service, SplitBrain};
     let is_symptom = |Violation { check, .. }: &&Violation| {
-        !check.is_safety() || matches!(check, Linearizability | LostWrite | SplitBrain | Service)
+        let is_outage = !check.is_safety() && *check != Reconfiguration;
+        is_outage || matches!(check, Linearizability | LostWrite | SplitBrain | Service)
     };
     let internal = violations.iter().filter(|violation| !is_symptom(violation));
     let cause = internal.min_by_key(|cause| cause.certificate.at_ns.unwrap_or(u64::MAX));
