@@ -107,6 +107,8 @@ impl RunOutputArgs {
         (command, is_recorded): (&str, bool),
         terminal: &mut Terminal,
     ) -> Result<OutputStatus, CliError> {
+        self.selected_node(run.trace.nodes)?;
+
         // A write error is reported in addition to the verdict, never instead of it.
         let mut write_errors = DeferredWriteErrors::default();
         let is_deterministic = !self.check_determinism || determinism.check(run, terminal)?;

@@ -51,7 +51,7 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
     ];
     let positions = expected.map(|text| log.find(text).unwrap_or_else(|| panic!("no `{text}` in {log}")));
     assert!(positions.is_sorted(), "{log}");
-    assert_prints(&dir, "run listed.toml --system store.toml --log --node n2", 64, "unknown node `n2`");
+    assert_prints(&dir, "run listed.toml --system store.toml --node n2", 64, "unknown node `n2`");
 }
 
 #[test]
