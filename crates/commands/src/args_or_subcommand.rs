@@ -1,5 +1,6 @@
 //! The arguments of a command that also has subcommands.
 
+use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 
 /// Either the arguments of a command itself, or one of its subcommands.
@@ -36,4 +37,19 @@ impl<A: Args, S: Subcommand> FromArgMatches for ArgsOrSubcommand<A, S> {
         *self = Self::from_arg_matches(matches)?;
         Ok(())
     }
+}
+
+/// Corrects the error for a surplus argument, which clap calls a subcommand if the command has any.
+pub(crate) fn correct_surplus_argument(error: clap::Error, parser: &Command) -> clap::Error {
+    if error.kind() != ErrorKind::ArgumentConflict {
+        return error;
+    }
+    let Some(argument) = error.get(ContextKind::InvalidSubcommand) else { return error };
+
+    let mut corrected = clap::Error::new(ErrorKind::UnknownArgument).with_cmd(parser);
+    corrected.insert(ContextKind::InvalidArg, argument.clone());
+    if let Some(usage) = error.get(ContextKind::Usage) {
+        corrected.insert(ContextKind::Usage, usage.clone());
+    }
+    corrected
 }

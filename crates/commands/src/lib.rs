@@ -356,6 +356,7 @@ pub fn main<M: CliExtension>() -> ExitCode {
 
 fn run_command_line<M: CliExtension>(mut parser: clap::Command) -> ExitCode {
     let matches = parser.try_get_matches_from_mut(std::env::args_os());
+    let matches = matches.map_err(|error| args_or_subcommand::correct_surplus_argument(error, &parser));
     let parsed =
         matches.and_then(|matches| Cli::<M>::from_arg_matches(&matches).map_err(|error| error.format(&mut parser)));
     let cli = match parsed {

@@ -236,6 +236,12 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
 }
 
 #[test]
+fn surplus_argument_is_not_called_a_subcommand() {
+    let output = TestDir::new().run_expecting(64, "sweep chaos --random-sequences 2");
+    assert_mentions(&output.err, "unexpected argument '2'");
+}
+
+#[test]
 fn unbounded_sweep_stops_on_time_or_failure_limit() {
     let dir = TestDir::new();
     // Add enough operations that every seed also exercises the short pause.
