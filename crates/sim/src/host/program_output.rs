@@ -15,6 +15,11 @@ const MAX_LINE_BYTES: usize = 2000;
 const MAX_SHAPES: usize = 1000;
 /// The number of words that determine a shape.
 const SHAPE_WORDS: usize = 16;
+/// The words in the timestamps of common log formats.
+const DATE_WORDS: [&str; 23] = [
+    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon", "Tue", "Wed", "Thu",
+    "Fri", "Sat", "Sun", "AM", "PM", "UTC", "GMT",
+];
 
 /// A line of output.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +55,8 @@ fn constant_words(line: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the words that `line` has in common with other instances of the same message.
 pub fn wording(line: &str) -> String {
-    Vec::from_iter(constant_words(line)).join(" ")
+    let words: Vec<&str> = constant_words(line).filter(|word| !DATE_WORDS.contains(word)).collect();
+    words.join(" ")
 }
 
 fn line_shape(line: &str) -> u64 {
@@ -88,6 +94,12 @@ mod tests {
         assert!(output.add_shape("12:00:01 8e9e05c5 became leader at term 2").is_some());
         assert!(output.add_shape("12:07:44 91bc3c39 became leader at term 17").is_none());
         assert!(output.add_shape("12:07:45 91bc3c39 became follower at term 18").is_some());
+    }
+
+    #[test]
+    fn wording_omits_the_date() {
+        assert_eq!(wording("7:M 14 Nov 2023 22:13:20.100 # Bad file format"), "Bad file format");
+        assert_eq!(wording("Fri Dec  1 10:13:20 PM UTC 2023: Bad file format"), "Bad file format");
     }
 
     #[test]
