@@ -104,7 +104,7 @@ pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
     fail(match error.kind() {
         ErrorKind::NotFound => format!(
             "program `{name}` not found in the sandbox, which contains only system-wide software, the \
-             directories on PATH and the submission"
+             submission, and the directories on PATH that are not below /tmp"
         ),
         _ => format!("cannot start `{name}`: {error}"),
     })
