@@ -96,12 +96,12 @@ fn membership_change_that_never_completes_is_inconclusive() {
 
 #[test]
 fn fault_of_one_process_leaves_the_others_running() {
-    for kind in ["crash_process", "pause_process"] {
+    for (kind, count) in [("crash_process", "1 crash"), ("pause_process", "1 pause")] {
         let dir = write_store(&format!(
             "{{ fault = '{kind}', target = 'n1', process = 'agent', at_ms = 500, for_ms = 2000 }}"
         ));
         let refusals = |options| {
-            let log = assert_prints(&dir, &format!("{RUN} --log {options}"), 0, "");
+            let log = assert_prints(&dir, &format!("{RUN} --log {options}"), 0, count);
             log.matches("<- n1: refused: 200 OK").count()
         };
         assert!(refusals("") > 10 && refusals("--set bug=ignore-lease") == 0, "{kind}");

@@ -45,6 +45,8 @@ pub(crate) fn count_events(trace: &Trace, schedule: &FaultSchedule) -> RunCounte
             EventKind::Pause => counters.pauses += 1,
             EventKind::FaultStart { fault, .. } => {
                 let kind = schedule.faults.get(fault as usize).map(|fault| &fault.kind);
+                counters.crashes += u64::from(matches!(kind, Some(FaultKind::CrashProcess(_))));
+                counters.pauses += u64::from(matches!(kind, Some(FaultKind::PauseProcess(_))));
                 counters.partitions += u64::from(kind.is_some_and(FaultKind::is_partition));
                 counters.one_way_partitions += u64::from(kind.is_some_and(FaultKind::is_one_way_partition));
             }
