@@ -125,4 +125,7 @@ fn program_that_cannot_start_gets_the_refused_calls() {
     let dir = write_store("");
     edit(&dir, "operator.py", "program, *arguments", "import ctypes; sys.exit(-ctypes.CDLL(None).inotify_init())\n_");
     assert_prints(&dir, RUN, 70, "refused these system calls, which it does not implement: inotify_init");
+
+    edit(&dir, "operator.py", "import ctypes", "socket.socket().setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 9)");
+    assert_prints(&dir, RUN, 70, "setsockopt of option 18 at level 1");
 }

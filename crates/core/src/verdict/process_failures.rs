@@ -118,11 +118,11 @@ pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<Refuse
             })
     };
     let calls = &output.limits.refused_calls;
-    let tolerated: BTreeSet<&str> = calls.iter().filter(is_tolerated).map(|call| call.name).collect();
+    let tolerated: BTreeSet<&str> = calls.iter().filter(is_tolerated).map(|call| call.name.as_str()).collect();
     calls
         .iter()
-        .filter(|call| call.host.index() <= output.trace.nodes && !tolerated.contains(call.name))
-        .copied()
+        .filter(|call| call.host.index() <= output.trace.nodes && !tolerated.contains(call.name.as_str()))
+        .cloned()
         .collect()
 }
 
@@ -132,7 +132,7 @@ pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall
         let is_concerned = |call: &RefusedCall| certificate.nodes.is_empty() || certificate.nodes.contains(&call.host);
         (*check == CheckName::Panic || !check.is_safety()) && suspect_calls.iter().any(is_concerned)
     };
-    let names: BTreeSet<&str> = suspect_calls.iter().map(|call| call.name).collect();
+    let names: BTreeSet<&str> = suspect_calls.iter().map(|call| call.name.as_str()).collect();
     match violations.first().filter(|_| violations.iter().all(may_be_caused)) {
         Some(first) => Err(format!(
             "no verdict: the simulator refused system calls that it does not implement ({}), which may be why {}",

@@ -78,14 +78,14 @@ impl fmt::Display for ExitReason {
 }
 
 /// A system call that the simulator does not implement, and that it answered with an error.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedCall {
     /// The host of the calling process.
     pub host: HostId,
     /// The time of the call, in nanoseconds of scenario time.
     pub t_ns: u64,
-    /// The name of the call.
-    pub name: &'static str,
+    /// The name of the call, with the option if only that is not implemented.
+    pub name: String,
     /// Whether the C library and the common runtimes use another call instead, so that no program sees the error.
     pub has_fallback: bool,
 }
@@ -102,13 +102,13 @@ pub struct SimulatorLimits {
 impl SimulatorLimits {
     /// Returns the names of the refused calls that programs may depend on.
     pub fn refused_names(&self) -> BTreeSet<String> {
-        self.refused_calls.iter().filter(|call| !call.has_fallback).map(|call| call.name.to_owned()).collect()
+        self.refused_calls.iter().filter(|call| !call.has_fallback).map(|call| call.name.clone()).collect()
     }
 
     /// Records a refused call.
     pub fn add_refused_call(&mut self, call: RefusedCall) {
         let mut recent = self.refused_calls.iter().rev().take_while(|known| known.t_ns + 1_000_000_000 > call.t_ns);
-        if !recent.any(|known| (known.host, known.name) == (call.host, call.name)) {
+        if !recent.any(|known| known.host == call.host && known.name == call.name) {
             self.refused_calls.push(call);
         }
     }

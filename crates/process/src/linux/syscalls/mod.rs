@@ -191,9 +191,9 @@ impl Thread {
     }
 
     /// Fails a call that the simulator does not implement, and records this for the report.
-    fn refuse(&self, name: &'static str, errno: Errno, has_fallback: bool) -> SyscallResult {
+    fn refuse(&self, name: &str, errno: Errno, has_fallback: bool) -> SyscallResult {
         let host = &self.machine.host;
-        let call = RefusedCall { host: host.id(), t_ns: host.scenario_ns(), name, has_fallback };
+        let call = RefusedCall { host: host.id(), t_ns: host.scenario_ns(), name: name.to_owned(), has_fallback };
         host.sim_state().with_limits(|limits| limits.add_refused_call(call));
         Err(errno.into())
     }

@@ -137,7 +137,11 @@ impl Thread {
             ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
             ((libc::SOL_TCP | libc::SOL_IP, _), Object::Unix(_)) => return Err(Errno::EOPNOTSUPP.into()),
             _ if !socket_options::set(&mut options, key, integers)? => {
-                return self.refuse("setsockopt", Errno::ENOPROTOOPT, false);
+                return self.refuse(
+                    &format!("setsockopt of option {name} at level {level}"),
+                    Errno::ENOPROTOOPT,
+                    false,
+                );
             }
             ((libc::SOL_TCP, libc::TCP_QUICKACK), Object::Tcp(socket)) if integers[0] != 0 => {
                 // There is nothing to acknowledge before the socket is connected.
