@@ -122,3 +122,11 @@ fn order_of_a_directory_does_not_depend_on_its_history() {
     // The listing takes several calls.
     assert_eq!(list("$(seq 3000)").lines().collect::<BTreeSet<_>>().len(), 3000);
 }
+
+#[test]
+fn path_of_the_executable_has_a_fixed_length() {
+    let script = "import os
+path = os.readlink('/proc/self/exe', dir_fd=os.open('/', os.O_RDONLY))
+print(len(path), os.path.realpath(path) == os.path.realpath('/proc/self/exe'))";
+    assert_eq!(Run::new(&["python3", "-ISc", script]).output(), "127 True\n");
+}

@@ -12,6 +12,9 @@ use schism_trace::rng;
 use std::path::PathBuf;
 use syscalls::Sysno;
 
+/// The length to which the path of an executable is padded. It is the most that fits into Go's first buffer.
+const EXECUTABLE_PATH_BYTES: usize = 127;
+
 impl Thread {
     /// Returns `true` if the number of such calls depends on the machine, as when a loader searches for a library. They
     /// must therefore take no time and no random number.
@@ -45,6 +48,23 @@ impl Thread {
             fd => format!("fd/{fd}"),
         };
         Some(self.tracee.proc_path(&dir).read_link().ok()?.join(path))
+    }
+
+    /// Handles `readlinkat`, with which Go finds its executable. The length of that path affects the heap, and with it the
+    /// runtime's later calls, so it is padded with leading slashes. A fixed path would break the programs that derive their
+    /// installation directory from it.
+    pub(super) fn read_link(&self, call: Call) -> SyscallResult {
+        decode!(call, _dir_fd: Fd, link: Ptr, buffer: Ptr, capacity: i32);
+        if capacity < EXECUTABLE_PATH_BYTES as i32 || self.tracee.read_path(link).as_deref() != Ok("/proc/self/exe") {
+            return Ok(Outcome::Passthrough);
+        }
+
+        let length = self.execute_call(call)? as usize;
+        let mut path = vec![b'/'; EXECUTABLE_PATH_BYTES.saturating_sub(length)];
+        path.extend(self.tracee.read_slice::<u8>(buffer, length)?);
+
+        self.tracee.write_slice(buffer, &path)?;
+        Ok(Outcome::Return(path.len() as u64))
     }
 
     /// Handles `getdents64`. The order of a real file system depends on its type and history, so the entries of each

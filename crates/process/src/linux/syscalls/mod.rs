@@ -124,9 +124,10 @@ impl Thread {
     async fn handle_syscall(&mut self) -> Result<bool, SyscallError> {
         let registers = *self.registers.insert(self.tracee.registers()?);
         let (syscall, args) = (Sysno::new(registers.orig_rax as usize), syscall_args(&registers));
-        // Whether `mmap` stops a thread depends on the processor, and libraries differ in how often they ask for IDs.
-        use Sysno::{getegid, geteuid, getgid, getuid, mmap};
-        if !matches!(syscall, Some(mmap | getuid | geteuid | getgid | getegid)) {
+        // Whether `mmap` stops a thread depends on the processor, and libraries differ in how often they ask for IDs
+        // or read links.
+        use Sysno::{getegid, geteuid, getgid, getuid, mmap, readlinkat};
+        if !matches!(syscall, Some(mmap | getuid | geteuid | getgid | getegid | readlinkat)) {
             self.schedule_call(syscall.is_some_and(|number| self.is_lookup(Call { number, registers: args }))).await;
         }
         let started_ns = self.machine.host.now_ns();
@@ -213,6 +214,7 @@ impl Thread {
 
             open() | creat() | openat() => self.open(call),
             stat() | lstat() | fstat() | newfstatat() => self.stat(call),
+            readlinkat() => self.read_link(call),
             getdents64() => self.list_directory(call),
             fsync() | fdatasync() | msync() | sync() | syncfs() => self.sync(call).await,
             ftruncate() | fallocate() => self.resize(call),
