@@ -150,3 +150,15 @@ fn operations_that_the_adapter_lacks_are_replaced() {
     edit(&dir, "store/fake_store.py", "def cas(", "def unused(");
     assert_eq!(operations(), [false, true]);
 }
+
+#[test]
+fn read_without_a_value_is_an_error_of_the_adapter() {
+    let dir = write_store("none", "", SCENARIO);
+    let omit_values = "import schism_adapter
+    handle = schism_adapter._Server.handle
+    schism_adapter._Server.handle = lambda self, request: {} if request['f'] == 'get' else handle(self, request)
+    serve(Client, Client)";
+    edit(&dir, "store/fake_store.py", "serve(Client, Client)", omit_values);
+
+    assert_prints(&dir, &format!("run calm.toml {SYSTEM}"), 70, "responded `ok` without a valid `value`");
+}
