@@ -207,7 +207,7 @@ impl<Ret> CallResult<Ret> {
 /// The error returned when a call is refused or its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
-    /// The operation did not and will not take effect.
+    /// The operation did not and will not take effect. Over UDP, this must also hold for any duplicate of the request.
     #[error("request refused{}", .leader_hint.as_ref().map_or(String::new(), |node| format!(" (try {node})")))]
     Refused {
         /// The node to try instead, if known.
