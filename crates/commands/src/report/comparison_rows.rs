@@ -93,7 +93,7 @@ impl Table<'_> {
         self.add_row("", |run| Cell(run.outcome.system.clone(), Some(Highlight::Strong)));
         self.add_row("verdict", verdict_cell);
         if self.runs.iter().any(|run| run.outcome.ended_early) {
-            self.add_row("ended early, having failed", |run| match run.outcome.to_recorded_verdict().ended_early_ms {
+            self.add_row("ended early, having failed", |run| match run.outcome.ended_early_ms() {
                 Some(ms) => Cell::plain(format!("at {}", format_short_seconds(ms))),
                 None => Cell::plain("no"),
             });

@@ -122,8 +122,7 @@ fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec
     let tenures = tenures(&run.trace);
     let shards: BTreeSet<KeyScope> = tenures.iter().map(|tenure| tenure.scope).collect();
     let (mut rows, mut used) = (Vec::new(), BTreeSet::new());
-    let early_end = run.trace.events.last().filter(|_| run.outcome.ended_early);
-    let last_column = scale.column(early_end.map_or(scale.end_ns, |event| event.t_ns));
+    let last_column = scale.column(run.outcome.ended_early_ms().map_or(scale.end_ns, |end_ms| end_ms * 1_000_000));
     for node in run.trace.node_ids() {
         let cells = &node_cells(run, node, &tenures, &shards, scale)[..=last_column];
         used.extend(cells.iter().copied());

@@ -359,6 +359,11 @@ impl RunOutcome {
         self.violations.first().map(|violation| violation.check)
     }
 
+    /// Returns the time at which the run ended, if it ended early.
+    pub fn ended_early_ms(&self) -> Option<u64> {
+        self.ended_early.then(|| (self.simulated_s * 1000.0).round() as u64)
+    }
+
     /// Returns the safety violations.
     pub fn safety_violations(&self) -> impl Iterator<Item = &Violation> {
         self.violations.iter().filter(|violation| violation.check.is_safety())
@@ -395,7 +400,7 @@ impl RunOutcome {
 
     /// Returns the result as a recording stores it.
     pub fn to_recorded_verdict(&self) -> RecordedVerdict {
-        let ended_early_ms = self.ended_early.then(|| (self.simulated_s * 1000.0).round() as u64);
+        let ended_early_ms = self.ended_early_ms();
         RecordedVerdict { verdict: self.verdict, checks: self.failed_checks(), ended_early_ms, digest: self.digest }
     }
 

@@ -129,7 +129,7 @@ fn summarize(outcome: &RunOutcome) -> String {
 
 /// Returns a sentence, after a space, if the run ended early.
 fn describe_early_end(outcome: &RunOutcome) -> String {
-    let ended = outcome.to_recorded_verdict().ended_early_ms.map(availability::format_short_seconds);
+    let ended = outcome.ended_early_ms().map(availability::format_short_seconds);
     ended.map_or(String::new(), |time| format!(" The run ended early, at {time}."))
 }
 
