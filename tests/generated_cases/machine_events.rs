@@ -189,7 +189,7 @@ fn lose_leader(isolated: &Target, isolation_ms: Range<u64>, campaigns: u64) -> V
     }
 
     let crash = Crash { target: "@leader".into() };
-    faults.push(Fault { at_ms: isolation_ms.end, for_ms: None, when: None, kind: crash.into() });
+    faults.push(Fault::new(isolation_ms.end, None, crash));
     faults
 }
 

@@ -17,7 +17,7 @@ pub(crate) const STALL_MS: Range<u64> = LATE_RESPONSES_MS.end..800;
 
 /// Returns a fault that is active during `period_ms`.
 pub(crate) fn timed_fault(period_ms: Range<u64>, kind: impl Into<FaultKind>) -> Fault {
-    Fault { at_ms: period_ms.start, for_ms: Some(period_ms.end - period_ms.start), when: None, kind: kind.into() }
+    Fault::new(period_ms.start, Some(period_ms.end - period_ms.start), kind)
 }
 
 /// Makes a node that has missed a few entries need a snapshot.

@@ -4,14 +4,14 @@ use super::history_input::{HistoryInputArgs, history_error, input_path};
 use clap::{Args, ValueEnum};
 use schism::history::ColumnarHistory;
 use schism::history::formats::{self, FormatError, HistoryFileContents};
-use schism::run::System;
-use schism::run::{RunOptions, create_target, run};
+use schism::run::RunOptions;
+use schism::run::{System, execute, generate};
 use schism_commands::Terminal;
 use schism_commands::help::with_system_names;
 use schism_commands::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use schism_commands::report::perfetto_export::to_perfetto;
 use schism_commands::{CliError, CommandStatus};
-use schism_commands::{ParameterArgs, SeedArg, SimArg, SystemArg, load_scenario, parse_system};
+use schism_commands::{ParameterArgs, SeedArg, SimArg, SystemArg, load_input, parse_system};
 use schism_core::report::atomic_file::write_atomic;
 use std::path::PathBuf;
 
@@ -64,9 +64,9 @@ impl ExportArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let system_arg = SystemArg { system: self.system, parameters: self.parameters.clone() };
         let scenario = match system_arg.selected()? {
-            Some(_) => Some(load_scenario(&self.source)?),
+            Some(_) => Some(load_input(&self.source)?),
             None if self.source.ends_with(".toml") => {
-                Some(load_scenario(&self.source)?).filter(|scenario| scenario.explicit.is_some())
+                Some(load_input(&self.source)?).filter(|input| input.recording().is_some())
             }
             None => None,
         };
@@ -78,13 +78,13 @@ impl ExportArgs {
             let scenario = self.sim.apply(scenario, &[system])?;
             // For systems other than key-value stores, the recorded reads and writes are only placeholders for the
             // actual operations.
-            if self.to.is_history() && create_target(&scenario, system, seed).checker.is_some() {
+            if self.to.is_history() && system.instantiate(scenario.settings()).checker.is_some() {
                 return Err(CliError::Usage(format!(
                     "{system} is not a key-value store, so its history cannot be exported; use `run` to check \
                      it, or --to perfetto to export the entire run"
                 )));
             }
-            Ok::<_, CliError>(run(&scenario, system, seed, &RunOptions::default())?)
+            Ok::<_, CliError>(execute(&generate(scenario, system, seed)?, system, &RunOptions::default())?)
         });
         let simulated = simulated.transpose()?;
         let columns = || match &simulated {

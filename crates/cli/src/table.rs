@@ -87,14 +87,14 @@ impl TableArgs {
         let inputs =
             spec.scenarios.iter().flat_map(|column| [self.file.with_file_name(&column.name), (&column.name).into()]);
         ensure_no_overwrite(
-            inputs.chain(scenario_inputs(&self.file.display().to_string(), &scenarios[0], &systems)),
+            inputs.chain(scenario_inputs(&self.file.display().to_string(), &scenarios[0].clone().into(), &systems)),
             &[("--markdown", &self.markdown)],
         )?;
         let seeds = self.seeds(&spec)?;
         for scenario in &scenarios {
-            systems.iter().for_each(|system| warn_about_latency(scenario, *system));
+            systems.iter().for_each(|system| warn_about_latency(&scenario.settings, *system));
         }
-        let names: Vec<String> = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
+        let names: Vec<String> = scenarios.iter().map(|scenario| scenario.settings.name.clone()).collect();
         let mut table = ComparisonTable::new(spec, &systems, &scenarios, seeds.count());
         // Runs are numbered by system, scenario and seed; the seed changes fastest.
         let (first, seeds_per_cell, columns) = (seeds.iter().start, seeds.count(), scenarios.len());

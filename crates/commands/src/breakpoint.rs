@@ -8,8 +8,8 @@ use schism_core::clients::Breakpoint;
 use schism_core::host::Host;
 use schism_core::host::inspection::{HostPrograms, ProcessInfo};
 use schism_core::report::event_log::{LogEntry, LogKind};
-use schism_core::run::{RunHooks, RunOptions, System, run_with_hooks};
-use schism_core::scenario::Scenario;
+use schism_core::run::{RunHooks, RunOptions, System, execute_with_hooks};
+use schism_core::scenario::RunSpec;
 use schism_core::trace::HostId;
 use schism_viewer::terminal_style::{TerminalStyle, format_seconds, pluralize};
 use std::cell::RefCell;
@@ -44,11 +44,12 @@ pub(crate) struct BreakpointArgs {
 }
 
 impl BreakpointArgs {
-    /// Runs `scenario` until `at`, and inspects `node` or all nodes.
+    /// Runs `spec` until `at`, and inspects `node` or all nodes.
     pub(crate) fn run(
         &self,
         at: Duration,
-        (scenario, system, seed): (&Scenario, System, u64),
+        spec: &RunSpec,
+        system: System,
         node: Option<HostId>,
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
@@ -67,7 +68,7 @@ impl BreakpointArgs {
             (is_ok && args.signal.is_some()).then_some(at + SIGNAL_RESPONSE_TIME)
         };
         let hooks = RunHooks { breakpoint: Some(Breakpoint { at, inspect: Box::new(inspect) }), ..RunHooks::default() };
-        let run = run_with_hooks(scenario, system, seed, &RunOptions::default(), hooks);
+        let run = execute_with_hooks(spec, system, &RunOptions::default(), hooks);
         match result.take() {
             Some(text) => {
                 terminal.print_note(text?.trim_end());

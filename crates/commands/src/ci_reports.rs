@@ -173,7 +173,7 @@ fn format_annotation(summary: &SweepSummary, failure: &SeedFailure) -> String {
 mod tests {
     use super::*;
     use crate::seed_results::ExpectedVerdict;
-    use crate::sweep_results::log::{AbortReason, AbortedSeed, ParsedLog, SeedEntry, test_header};
+    use crate::sweep_results::log::{AbortedSeed, ParsedLog, SeedEntry, test_header};
     use crate::test_fixtures::passing_outcome;
     use schism_core::check::{CheckName, Violation};
     use schism_core::run::RunOutcome;
@@ -187,7 +187,7 @@ mod tests {
             results.add(&SeedEntry::Outcome(Box::new(outcome)), || None);
         }
         let reason = "harness: <a|b> 100 %\nat \u{1b}[1m".into();
-        results.add(&SeedEntry::NoOutcome(AbortedSeed { seed: 4, cause: AbortReason::HarnessError, reason }), || None);
+        results.add(&SeedEntry::NoOutcome(AbortedSeed { seed: 4, cause: ErrorClass::Panicked, reason }), || None);
         results
     }
 

@@ -16,7 +16,7 @@ use schism_core::report::recording_file::{recording_file_name, save_run};
 use schism_core::run::System;
 use schism_core::run::SystemKind;
 use schism_core::run::{SimulatorKind, SystemComparison, compare};
-use schism_core::scenario::Scenario;
+use schism_core::scenario::RunSettings;
 use schism_viewer::{command_name, shell_quote};
 use std::path::PathBuf;
 
@@ -31,11 +31,11 @@ pub(crate) struct SystemsArg {
 }
 
 impl SystemsArg {
-    /// Returns the selected systems, or else the default ones for `scenario`.
-    pub(crate) fn resolve(&self, scenario: &Scenario) -> Result<Vec<System>, CliError> {
+    /// Returns the selected systems, or else the default ones for `settings`.
+    pub(crate) fn resolve(&self, settings: &RunSettings) -> Result<Vec<System>, CliError> {
         let selected = self.parameters.apply(&self.systems)?;
         if selected.is_empty() {
-            Ok(default_systems(scenario))
+            Ok(default_systems(settings))
         } else {
             selected.into_iter().map(ensure_program_starts).collect()
         }
@@ -67,14 +67,14 @@ pub(crate) struct CompareArgs {
 impl CompareArgs {
     /// Runs every system and prints the comparison.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let scenario = self.scenario_args.load()?;
-        let systems = self.systems.resolve(&scenario)?;
-        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &systems);
+        let input = self.scenario_args.load()?;
+        let systems = self.systems.resolve(input.settings())?;
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &input, &systems);
         ensure_no_overwrite(&inputs, &[("--html", &self.html)])?;
-        let seed = self.seed.resolve(&scenario);
-        let scenario = self.sim.apply(scenario, &systems)?;
+        let seed = self.seed.resolve(&input);
+        let input = self.sim.apply(input, &systems)?;
         let options = self.scenario_args.run_options().with_message_descriptions(self.html.is_some());
-        let comparison = compare(&scenario, &systems, seed, &options)?;
+        let comparison = compare(input.clone(), &systems, seed, &options)?;
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(dir) = &self.out {
             // The name of a recording is known only after its run.
@@ -87,7 +87,8 @@ impl CompareArgs {
         }
         terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose });
         if let Some(path) = &self.html {
-            let command = format!("{} {}", command_name(), self.reproduce_args(&systems, seed, scenario.simulator()));
+            let command =
+                format!("{} {}", command_name(), self.reproduce_args(&systems, seed, input.settings().simulator()));
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.write_html(&page, path, terminal)?;
         }
@@ -116,11 +117,11 @@ fn write_recordings(comparison: &SystemComparison, paths: &[PathBuf]) -> Result<
 
 /// Returns the systems to compare by default: the stores and designs for which the scenario states an expected result. If
 /// there are no such systems, they are the stores.
-fn default_systems(scenario: &Scenario) -> Vec<System> {
-    hand_over::require_designs(scenario);
+fn default_systems(settings: &RunSettings) -> Vec<System> {
+    hand_over::require_designs(settings);
     let mut systems = System::all();
     systems.retain(|system| matches!(system.kind(), SystemKind::Store | SystemKind::Design));
-    systems.retain(|system| scenario.expect.contains_key(system.name()));
+    systems.retain(|system| settings.expect.contains_key(system.name()));
     if systems.is_empty() { default_stores() } else { systems }
 }
 

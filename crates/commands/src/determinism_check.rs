@@ -3,14 +3,15 @@
 use super::exit_status::CliError;
 use super::recording_files::build_id;
 use super::terminal::Terminal;
-use super::worker_process::{self, SeedError, SeedRequest, SeedResponse, WorkerSetup};
+use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
 use schism_core::report::atomic_file::add_path_to_error;
 use schism_core::report::json_lines;
 use schism_core::report::recording_file;
-use schism_core::run::System;
-use schism_core::run::{CompletedRun, RunOptions, RunOutcome, run};
-use schism_core::runner::determinism;
-use schism_core::scenario::Scenario;
+use schism_core::run::{CompletedRun, RunOptions};
+use schism_core::run::{RunError, System, execute};
+use schism_core::runner::Capture;
+use schism_core::runner::determinism::{self, PROGRAM_NONDETERMINISM, RECORDING_DIVERGENCE};
+use schism_core::scenario::{Recording, RunSpec};
 use schism_core::trace::Trace;
 use schism_core::trace::digest::Digest;
 use schism_viewer::event_format;
@@ -21,23 +22,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// The diagnosis if programs that run as simulated processes are not deterministic.
-pub(crate) const PROGRAM_NONDETERMINISM: &str = "two runs differ, which is a limit of the simulator and not a verdict \
-    on the program: look for a program or file that changed between the runs, reads of /proc or of the machine's \
-    other state, or the `rdrand` instruction";
-
-/// The diagnosis if only the replay of a run's recording differs.
-pub(crate) const RECORDING_DIVERGENCE: &str =
-    "the seed gives the same run again, but its recording does not; please report this as a bug";
-
 /// The parameters needed to repeat a run.
 pub(crate) struct DeterminismCheck<'a> {
-    /// The scenario to run.
-    pub scenario: &'a Scenario,
+    /// The run.
+    pub spec: &'a RunSpec,
     /// The system under test.
     pub system: System,
-    /// The seed.
-    pub seed: u64,
     /// The run options.
     pub options: &'a RunOptions,
 }
@@ -113,12 +103,12 @@ impl DeterminismCheck<'_> {
     /// Repeats the run under each condition and prints one line for each. Returns `true` if all repetitions were
     /// identical.
     pub(crate) fn check(&self, first: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
-        let rerun = |seed| run(self.scenario, self.system, seed, self.options);
+        let rerun = |seed| execute(&self.spec.with_seed(seed), self.system, self.options);
         let mut same_process = true;
-        for (condition, run) in determinism::repeat_in_process(self.seed, rerun)? {
+        for (condition, run) in determinism::repeat_in_process(self.spec.seed, rerun)? {
             same_process &= report_repetition(first, condition, run.outcome.digest, &run.trace, terminal);
         }
-        let (digest, trace) = self.run_in_fresh_process(&[], None)?;
+        let (digest, trace) = self.run_in_fresh_process(&[], self.spec)?;
         let fresh = report_repetition(first, "in a fresh process", digest, &trace, terminal);
         let mut factors = ENV_FACTORS.to_vec();
         let mut description = CHANGED_ENV_DESCRIPTION;
@@ -127,18 +117,19 @@ impl DeterminismCheck<'_> {
             // Keep these factors unchanged. They determine which executable is started for the external program.
             factors.retain(|(varied, _)| !matches!(varied, EnvFactor::Home | EnvFactor::Path | EnvFactor::WorkingDir));
         }
-        let (digest, trace) = self.run_in_fresh_process(&factors, None)?;
+        let (digest, trace) = self.run_in_fresh_process(&factors, self.spec)?;
         let changed_env = report_repetition(first, description, digest, &trace, terminal);
         let mut culprits = Vec::new();
         for varied in factors.into_iter().filter(|_| fresh && !changed_env) {
-            let (digest, _) = self.run_in_fresh_process(&[varied], None)?;
+            let (digest, _) = self.run_in_fresh_process(&[varied], self.spec)?;
             culprits.extend((digest != first.outcome.digest).then_some(varied.1));
         }
         let conclusion = match diagnose(same_process, fresh, changed_env, &culprits) {
             Some(_) if first.inputs.has_processes() => PROGRAM_NONDETERMINISM.to_owned(),
             Some(conclusion) => conclusion,
             None => {
-                let (digest, trace) = self.run_in_fresh_process(&[], Some(first.to_recording().to_toml()))?;
+                let recording = Recording::parse("the recording", &first.to_recording().to_toml())?;
+                let (digest, trace) = self.run_in_fresh_process(&[], &recording.spec)?;
                 if report_repetition(first, "from its recording", digest, &trace, terminal) {
                     return Ok(true);
                 }
@@ -153,24 +144,19 @@ impl DeterminismCheck<'_> {
         Ok(false)
     }
 
-    /// Repeats the run in a new process with the given factors changed, from the recording `replay` if there is one.
-    fn run_in_fresh_process(
-        &self,
-        varied: &[(EnvFactor, &str)],
-        replay: Option<String>,
-    ) -> Result<(Digest, Trace), CliError> {
+    /// Executes `spec` in a new process with the given factors changed.
+    fn run_in_fresh_process(&self, varied: &[(EnvFactor, &str)], spec: &RunSpec) -> Result<(Digest, Trace), CliError> {
         let failed = |cause: &dyn Display| CliError::Harness(format!("the run in a fresh process failed: {cause}"));
         let dir = tempfile::tempdir().map_err(|error| add_path_to_error(&std::env::temp_dir(), &error))?;
-        let setup = WorkerSetup::new(self.scenario, self.system, self.options, None);
+        let setup = WorkerSetup::new(self.system, self.options, None);
         let reply = with_changed_env(varied, worker_process::command(), dir.path(), |command| {
             let mut worker = setup.spawn(command, |_| ())?;
-            worker.send(&SeedRequest { seed: self.seed, replay, trace: true, ..SeedRequest::default() });
-            worker.receive::<Result<SeedResponse, SeedError>>(Duration::MAX)
+            worker.send(&WorkerRequest::new(spec.into(), Capture { trace: true, ..Capture::default() }));
+            worker.receive::<Result<WorkerResponse, RunError>>(Duration::MAX)
         });
-        let reply = reply.map_err(|error| failed(&error))?.map_err(|cause| failed(&cause))?;
-        let outcome: RunOutcome = serde_json::from_str(&reply.outcome).map_err(|error| failed(&error))?;
+        let reply = reply.map_err(|error| failed(&error))?.map_err(|cause| failed(&cause))?.summary;
         let recorded = reply.trace.and_then(|bytes| recording_file::decode_trace(&bytes[..]));
-        Ok((outcome.digest, recorded.ok_or_else(|| failed(&"the trace is too long"))?.trace))
+        Ok((reply.outcome.digest, recorded.ok_or_else(|| failed(&"the trace is too long"))?.trace))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Exit codes and the errors that map to them.
 
 use super::warn::warn;
-use schism_core::run::{RunError, Verdict};
+use schism_core::run::{ErrorClass, RunError, Verdict};
 use schism_core::scenario::ScenarioError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::fmt;
@@ -117,8 +117,18 @@ impl From<std::io::Error> for CliError {
 
 impl From<RunError> for CliError {
     fn from(error: RunError) -> CliError {
-        // Other run errors are caused by the scenario; internal errors panic instead.
-        if error.is_external() { CliError::Harness(error.to_string()) } else { CliError::input(error) }
+        match error.class {
+            ErrorClass::InvalidInput | ErrorClass::TooManyEvents => CliError::Input(error.message),
+            ErrorClass::MissingRequirement
+            | ErrorClass::NoMountNamespace
+            | ErrorClass::SimulatorLimit
+            | ErrorClass::UnusableSystem
+            | ErrorClass::Panicked
+            | ErrorClass::Crashed
+            | ErrorClass::TimedOut
+            | ErrorClass::Cancelled
+            | ErrorClass::Internal => CliError::Harness(error.message),
+        }
     }
 }
 
@@ -128,6 +138,6 @@ mod tests {
 
     #[test]
     fn rejected_witness_is_an_internal_error() {
-        assert_eq!(CliError::from(RunError::InvalidWitness("k1".into())).status(), CommandStatus::Harness);
+        assert_eq!(CliError::from(RunError::invalid_witness("k1".into())).status(), CommandStatus::Harness);
     }
 }

@@ -3,7 +3,7 @@
 use super::exit_status::CliError;
 use clap::Args;
 use schism_core::fault::pattern::FaultPattern;
-use schism_core::scenario::{Nemesis, Scenario, ScheduleBound};
+use schism_core::scenario::{Nemesis, RunInput, ScheduleBound};
 
 /// The `--random-sequences` and `--enumerate` options.
 #[derive(Args, Clone)]
@@ -26,24 +26,26 @@ impl FaultArgs {
 
     /// Applies the options. Sequences use the scenario's own kinds of fault and ranges, because a system may not
     /// tolerate others.
-    pub(crate) fn apply(&self, mut scenario: Scenario) -> Result<Scenario, CliError> {
-        if scenario.explicit.is_some() && (self.random_sequences || self.enumerate.is_some()) {
-            let remedy = "use the scenario from which it was recorded";
-            return Err(CliError::Usage(format!(
-                "cannot add faults to {}: it is a recording; {remedy}",
-                scenario.name
-            )));
+    pub(crate) fn apply(&self, input: RunInput) -> Result<RunInput, CliError> {
+        if !self.random_sequences && self.enumerate.is_none() {
+            return Ok(input);
         }
+        let RunInput::Scenario(mut scenario) = input else {
+            let name = &input.settings().name;
+            let remedy = "use the scenario from which it was recorded";
+            return Err(CliError::Usage(format!("cannot add faults to {name}: it is a recording; {remedy}")));
+        };
+
         scenario.enumerate = self.enumerate.clone().or(scenario.enumerate);
         if !self.random_sequences {
-            return Ok(scenario);
+            return Ok(RunInput::Scenario(scenario));
         }
         if scenario.enumerate.is_some() {
             return Err(CliError::Usage("cannot add faults to an enumeration; omit --random-sequences".into()));
         }
-        let (start_ms, until_ms) = (scenario.workload.start_ms, scenario.timing.duration_ms);
+        let (start_ms, until_ms) = (scenario.workload.start_ms, scenario.settings.timing.duration_ms);
         let without_faults = Nemesis { faults: 0, start_ms, until_ms, min_ms: 1, max_ms: 1, ..Nemesis::default() };
         scenario.nemesis.get_or_insert(without_faults).patterns.push(FaultPattern::RandomSequence);
-        Ok(scenario)
+        Ok(RunInput::Scenario(scenario))
     }
 }

@@ -10,7 +10,7 @@ use super::{Cli, OutputFormat, run_command_line};
 use clap::{Command, CommandFactory, Subcommand, ValueEnum};
 use schism_core::run::System;
 use schism_core::scenario::stores::SYSTEM_FILES;
-use schism_core::scenario::{BUG_PREFIX, Scenario, is_injected_bug, is_program, is_system_file};
+use schism_core::scenario::{BUG_PREFIX, RunSettings, is_injected_bug, is_program, is_system_file};
 use std::path::Path;
 use std::process::{self, ExitCode};
 use std::sync::OnceLock;
@@ -86,10 +86,10 @@ pub(crate) fn require_systems(systems: impl IntoIterator<Item: AsRef<str>>) {
     }
 }
 
-/// Hands the command line over if this is the small executable and `scenario` states a result for a design that it lacks.
-pub(crate) fn require_designs(scenario: &Scenario) {
+/// Hands the command line over if this is the small executable and `settings` state a result for a design that it lacks.
+pub(crate) fn require_designs(settings: &RunSettings) {
     let mut designs = OTHER_SYSTEMS.get().into_iter().flat_map(|others| others.designs);
-    if designs.any(|name| scenario.expect.contains_key(*name)) {
+    if designs.any(|name| settings.expect.contains_key(*name)) {
         hand_over();
     }
 }

@@ -51,9 +51,9 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use help::{example, with_system_names};
-use schism_core::run::{RunOptions, SimulatorKind, System, SystemError, SystemKind, create_target};
+use schism_core::run::{RunOptions, SimulatorKind, System, SystemError, SystemKind};
 use schism_core::scenario::name_suggestions::similar_name;
-use schism_core::scenario::{Scenario, is_injected_bug, is_system_file};
+use schism_core::scenario::{Recording, RunInput, is_injected_bug, is_system_file};
 use schism_core::systems::ExecutorRequirement;
 use schism_viewer::terminal_style::wrap_with_prefix;
 use std::error::Error;
@@ -165,12 +165,12 @@ pub struct ScenarioArgs {
 }
 
 impl ScenarioArgs {
-    /// Loads the scenario.
+    /// Loads the scenario or recording.
     ///
     /// # Errors
     /// Returns an error if the scenario does not exist or is invalid.
-    pub fn load(&self) -> Result<Scenario, CliError> {
-        load_scenario(&self.scenario)
+    pub fn load(&self) -> Result<RunInput, CliError> {
+        load_input(&self.scenario)
     }
 
     /// Returns the run options for these arguments.
@@ -179,12 +179,17 @@ impl ScenarioArgs {
     }
 }
 
-/// Loads a scenario by name or path.
+/// Loads a scenario or a recording by name or path.
 ///
 /// # Errors
 /// Returns an error if the scenario does not exist, is invalid, or refers to an unknown system.
-pub fn load_scenario(name_or_path: &str) -> Result<Scenario, CliError> {
-    Ok(schism_core::scenario::load_for_systems(name_or_path, Some(&hand_over::system_names()))?)
+pub fn load_input(name_or_path: &str) -> Result<RunInput, CliError> {
+    Ok(schism_core::scenario::load_input(name_or_path, Some(&hand_over::system_names()))?)
+}
+
+/// Loads the recording in `file`.
+fn load_recording(file: &str) -> Result<Recording, CliError> {
+    Ok(load_input(file)?.into_recording(file)?)
 }
 
 /// Returns the default run options, with the search checker's step limit set to `check_steps` if given.
@@ -213,22 +218,29 @@ impl SimArg {
     ///
     /// # Errors
     /// Returns an error if turmoil is requested for a system that cannot run on it.
-    pub fn apply(self, mut scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
-        systems.iter().for_each(|system| system.add_expectation(&mut scenario));
-        systems.iter().for_each(|system| warn::warn_about_latency(&scenario, *system));
-        // Whether a cluster can use turmoil does not depend on the seed.
-        let needs_fast = |system: &&System| {
-            create_target(&scenario, **system, 0).cluster.properties().executor == ExecutorRequirement::Fast
-        };
+    pub fn apply(self, mut input: RunInput, systems: &[System]) -> Result<RunInput, CliError> {
+        let is_recording = input.recording().is_some();
+        let settings = input.settings_mut();
+        for system in systems {
+            // A recording already has the expectation that applied to its run.
+            if !is_recording {
+                system.add_expectation(settings);
+            }
+            warn::warn_about_latency(settings, *system);
+        }
+
+        let needs_fast =
+            |system: &&System| system.instantiate(settings).cluster.properties().executor == ExecutorRequirement::Fast;
         let simulator = match (self.sim, systems.iter().find(needs_fast)) {
             (Some(SimulatorKind::Turmoil), Some(system)) => {
                 return Err(CliError::Usage(format!("`{system}` cannot run on turmoil: omit --sim")));
             }
             (Some(simulator), _) => simulator,
             (None, Some(_)) => SimulatorKind::Fast,
-            (None, None) => scenario.simulator(),
+            (None, None) => settings.simulator(),
         };
-        Ok(scenario.with_simulator(simulator))
+        settings.sim = Some(simulator);
+        Ok(input)
     }
 }
 
@@ -258,10 +270,10 @@ impl SystemArg {
     ///
     /// # Errors
     /// Returns an error if the system is unknown or its program fails to start.
-    pub fn resolve(&self, scenario: &Scenario) -> Result<System, CliError> {
-        let system = match (self.selected()?, &scenario.explicit) {
+    pub fn resolve(&self, input: &RunInput) -> Result<System, CliError> {
+        let system = match (self.selected()?, input.recording()) {
             (Some(system), _) => system,
-            (None, Some(explicit)) => recorded_system(&explicit.system)?,
+            (None, Some(recording)) => recorded_system(&recording.system)?,
             (None, None) => default_store()?,
         };
         ensure_program_starts(system)

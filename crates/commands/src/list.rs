@@ -2,12 +2,12 @@
 
 use super::exit_status::{CliError, CommandStatus};
 use super::terminal::Terminal;
-use super::{default_stores, hand_over, load_scenario};
+use super::{default_stores, hand_over, load_input};
 use crate::report::{Report, TextBuilder};
 use clap::Args;
 use schism_core::fault::kinds::FaultKind;
 use schism_core::run::{System, SystemKind};
-use schism_core::scenario::{self, ExpectedSafety, Scenario, SiteConfig, SystemExpectation};
+use schism_core::scenario::{self, ExpectedSafety, RunInput, RunSettings, SiteConfig, SystemExpectation};
 use schism_viewer::command_name;
 use schism_viewer::terminal_style::Highlight;
 use serde::Serialize;
@@ -35,7 +35,7 @@ impl ListArgs {
             return Ok(CommandStatus::Expected);
         }
         if let Some(name) = &self.scenario {
-            terminal.print_report(&ScenarioEntry::new(&load_scenario(name)?, None));
+            terminal.print_report(&ScenarioEntry::new(&load_input(name)?, None));
             if terminal.json {
                 terminal.print_report(&ListFooter { scenarios: 1, systems: 0 });
             }
@@ -47,11 +47,11 @@ impl ListArgs {
         let (scenarios, mut systems) =
             (scenario::built_in_scenarios(), if self.all { System::all() } else { default_stores() });
         systems.sort_by_key(|system| system.kind());
-        let column = scenarios.iter().map(|scenario| column_after(&scenario.name)).max();
+        let column = scenarios.iter().map(|scenario| column_after(&scenario.settings.name)).max();
         for scenario in &scenarios {
             terminal.print_report(&ScenarioEntry {
-                is_first: scenario.name == scenarios[0].name,
-                ..ScenarioEntry::new(scenario, column)
+                is_first: scenario.settings.name == scenarios[0].settings.name,
+                ..ScenarioEntry::new(&scenario.clone().into(), column)
             });
         }
         for group in systems.chunk_by(|a, b| a.kind() == b.kind()) {
@@ -161,9 +161,13 @@ struct ScenarioEntry<'a> {
 }
 
 impl ScenarioEntry<'_> {
-    fn new(scenario: &Scenario, column: Option<usize>) -> ScenarioEntry<'_> {
-        let Scenario { name, title, description, sites, timing, workload, expect, .. } = scenario;
-        let (duration_ms, operations) = (timing.duration_ms, workload.operations);
+    fn new(input: &RunInput, column: Option<usize>) -> ScenarioEntry<'_> {
+        let RunSettings { name, title, description, sites, timing, expect, .. } = input.settings();
+        let duration_ms = timing.duration_ms;
+        let operations = match input {
+            RunInput::Scenario(scenario) => scenario.workload.operations,
+            RunInput::Recording(recording) => recording.spec.script.len() as u32,
+        };
         ScenarioEntry { name, title, description, sites, duration_ms, operations, expect, column, is_first: false }
     }
 }

@@ -5,7 +5,7 @@ use super::exit_status::CliError;
 use schism_core::report::recording_file::trace_path;
 use schism_core::run::System;
 use schism_core::scenario::system_names::split_parameters;
-use schism_core::scenario::{Scenario, built_in_sources, is_system_file};
+use schism_core::scenario::{RunInput, built_in_sources, is_system_file};
 use schism_viewer::split_command;
 use std::path::{Component, Path, PathBuf};
 
@@ -39,9 +39,9 @@ pub fn ensure_no_overwrite(
 
 /// Returns the files that may be read to run `scenario`, which was loaded from `argument`, with `systems`: the scenario
 /// file, the trace of a recording, system files, and the files that the commands of their programs name.
-pub fn scenario_inputs(argument: &str, scenario: &Scenario, systems: &[System]) -> Vec<PathBuf> {
+pub fn scenario_inputs(argument: &str, input: &RunInput, systems: &[System]) -> Vec<PathBuf> {
     let file = built_in_sources().iter().all(|(name, _)| *name != argument).then(|| PathBuf::from(argument));
-    let trace = scenario.explicit.as_ref().map(|_| trace_path(Path::new(argument)));
+    let trace = input.recording().map(|_| trace_path(Path::new(argument)));
     let commands = systems.iter().filter_map(|system| Some(system.name().split_once(':')?.1));
     let system_files = systems
         .iter()

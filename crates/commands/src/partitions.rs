@@ -7,7 +7,7 @@ use super::output_file_errors::DeferredWriteErrors;
 use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::recording_files::{format_run_command, portable_scenario_arg};
 use super::terminal::Terminal;
-use super::{SimArg, load_scenario};
+use super::{SimArg, load_input};
 use crate::report::partition_grid::{PartitionCell, PartitionGrid, PartitionRow};
 use clap::Args;
 use schism_core::run::{RunOptions, compare};
@@ -39,21 +39,21 @@ impl PartitionsArgs {
         let bound = format!("nodes={},phases=1,length=6,links=partitions", self.nodes);
         let bound: ScheduleBound = bound.parse().map_err(CliError::Usage)?;
         let faults = FaultArgs { random_sequences: false, enumerate: Some(bound.clone()) };
-        let scenario = faults.apply(load_scenario(&self.scenario)?)?;
-        let systems = self.systems.resolve(&scenario)?;
-        ensure_no_overwrite(scenario_inputs(&self.scenario, &scenario, &systems), &[("--html", &self.html)])?;
-        let scenario = self.sim.apply(scenario, &systems)?;
+        let input = faults.apply(load_input(&self.scenario)?)?;
+        let systems = self.systems.resolve(input.settings())?;
+        ensure_no_overwrite(scenario_inputs(&self.scenario, &input, &systems), &[("--html", &self.html)])?;
+        let input = self.sim.apply(input, &systems)?;
         let arguments = portable_scenario_arg(&self.scenario) + &faults.to_options();
-        let command = |system: &str, seed| format_run_command(&arguments, system, seed, scenario.simulator());
+        let command = |system: &str, seed| format_run_command(&arguments, system, seed, input.settings().simulator());
 
         let (mut rows, mut statuses) = (Vec::new(), Vec::new());
-        let bar = terminal.progress_bar(bound.count(), &scenario.name);
+        let bar = terminal.progress_bar(bound.count(), &input.settings().name);
         for seed in bar.wrap_iter(0..bound.count()) {
             let groups = bound.schedule(seed)[0].connectivity.groups(bound.nodes).expect("the links are partitions");
             let mut cells = Vec::new();
             // Each system runs on its own, so that the times are scaled to it as in the command that replays a cell.
             for system in &systems {
-                let comparison = compare(&scenario, &[*system], seed, &RunOptions::default())?;
+                let comparison = compare(input.clone(), &[*system], seed, &RunOptions::default())?;
                 statuses.push(comparison_status(&comparison));
                 cells.push(PartitionCell::new(&comparison.runs[0], command(system.name(), seed)));
             }

@@ -4,8 +4,8 @@ use super::exit_status::CliError;
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file::{self, RecordedTrace};
 use schism_core::run::{CompletedRun, SimulatorKind};
+use schism_core::scenario::is_system_file;
 use schism_core::scenario::recorded_inputs::hash_executable;
-use schism_core::scenario::{ExplicitRun, Scenario, is_system_file};
 use schism_viewer::{command_name, shell_quote};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -66,12 +66,6 @@ pub(crate) fn reject_in_ci(flag: &str, hint: &str) -> Result<(), CliError> {
         }
         None => Ok(()),
     }
-}
-
-/// Returns the recorded run in `scenario`, or an error that names `file` if the scenario is not a recording.
-pub(crate) fn recorded_run<'a>(scenario: &'a Scenario, file: &str) -> Result<&'a ExplicitRun, CliError> {
-    let help = "`run` saves a recording when a run fails or when --out is given";
-    scenario.explicit.as_ref().ok_or_else(|| CliError::input(format!("{file} is not a recording; {help}")))
 }
 
 /// Loads the trace stored next to the recording `file`. Returns `None` if there is no trace, and an error if the trace

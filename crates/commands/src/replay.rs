@@ -4,17 +4,17 @@ use super::breakpoint::BreakpointArgs;
 use super::determinism_check::DeterminismCheck;
 use super::exit_status::{CliError, CommandStatus};
 use super::overwrite_guard::scenario_inputs;
-use super::recording_files::{format_replay_command, load_trace_for, recorded_run, reject_in_ci};
+use super::recording_files::{format_replay_command, load_trace_for, reject_in_ci};
 use super::replay_batch;
 use super::replay_comparison::{Replay, is_recorded_system};
 use super::run_output::RunOutputArgs;
 use super::terminal::Terminal;
-use super::{SimArg, SystemArg, load_scenario, recorded_system, run_options};
+use super::{SimArg, SystemArg, load_recording, recorded_system, run_options};
 use crate::report::replay_result::{ReplayEntry, ReplayVerdict, summarize_verdict};
 use clap::Args;
 use schism_core::rng::seed_range::parse_seed;
-use schism_core::run::{RunOptions, Verdict, run};
-use schism_core::scenario::is_system_file;
+use schism_core::run::{RunOptions, System, Verdict, execute, generate};
+use schism_core::scenario::{Recording, RunSpec, is_system_file};
 use std::path::{Path, PathBuf};
 
 /// Arguments of `schism replay`.
@@ -52,6 +52,15 @@ pub(crate) struct ReplayOverrides {
     pub sim: SimArg,
 }
 
+impl ReplayOverrides {
+    /// Returns the run and the system with which `recording` is replayed.
+    fn apply(&self, recording: &Recording) -> Result<(RunSpec, System), CliError> {
+        let system = self.system_arg.selected()?.map_or_else(|| recorded_system(&recording.system), Ok)?;
+        let input = self.sim.apply(recording.clone().into(), &[system])?;
+        Ok((generate(input, system, self.seed.unwrap_or(recording.spec.seed))?, system))
+    }
+}
+
 impl ReplayArgs {
     /// Replays the recordings and compares the results.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
@@ -75,14 +84,10 @@ impl ReplayArgs {
     }
 
     fn stop_at_breakpoint(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let (file, overrides) = (self.files[0].display().to_string(), &self.overrides);
-        let recording = load_scenario(&file)?;
-        let explicit = recorded_run(&recording, &file)?;
-        let system = overrides.system_arg.selected()?.map_or_else(|| recorded_system(&explicit.system), Ok)?;
-        let run =
-            (&overrides.sim.apply(recording.clone(), &[system])?, system, overrides.seed.unwrap_or(explicit.seed));
-        let node = self.show.selected_node(recording.topology().node_count)?;
-        self.breakpoint.run(self.breakpoint.at.unwrap_or_default(), run, node, terminal)
+        let recording = load_recording(&self.files[0].display().to_string())?;
+        let (spec, system) = self.overrides.apply(&recording)?;
+        let node = self.show.selected_node(spec.settings.topology().node_count)?;
+        self.breakpoint.run(self.breakpoint.at.unwrap_or_default(), &spec, system, node, terminal)
     }
 }
 
@@ -94,36 +99,40 @@ pub(crate) fn replay(
     output: &RunOutputArgs,
     terminal: &mut Terminal,
 ) -> Result<CommandStatus, CliError> {
-    let recording = load_scenario(file)?;
-    let explicit = recorded_run(&recording, file)?;
-    let system = overrides.system_arg.selected()?.map_or_else(|| recorded_system(&explicit.system), Ok)?;
-    let (original_system, seed) = (explicit.system.as_str(), overrides.seed.unwrap_or(explicit.seed));
-    output.ensure_no_overwrite(scenario_inputs(file, &recording, &[system]))?;
-    let scenario = overrides.sim.apply(recording.clone(), &[system])?;
-    let is_same_schedule = (seed, scenario.simulator()) == (explicit.seed, recording.simulator());
-    let is_overridden = !is_same_schedule || !is_recorded_system(system, explicit);
+    let recording = load_recording(file)?;
+    let (spec, system) = overrides.apply(&recording)?;
+    output.ensure_no_overwrite(scenario_inputs(file, &recording.clone().into(), &[system]))?;
+
+    let is_same_schedule =
+        spec.seed == recording.spec.seed && spec.settings.simulator() == recording.spec.settings.simulator();
+    let is_overridden = !is_same_schedule || !is_recorded_system(system, &recording);
     // With overrides, the recorded trace is not comparable.
     let trace = if is_overridden { None } else { load_trace_for(Path::new(file))? };
     let described = &options.with_message_descriptions(output.writes_html());
     let (entry, replayed) = if is_same_schedule {
-        Replay { file, scenario: &scenario, recorded: explicit, trace, system, options: described }.run()?
+        Replay { file, recording: &recording, trace, system, options: described }.run()?
     } else {
-        let replayed = run(&scenario, system, seed, described)?;
-        (ReplayEntry::new(file, explicit, &replayed.outcome), replayed)
+        let replayed = execute(&spec, system, described)?;
+        (ReplayEntry::new(file, &recording, &replayed.outcome), replayed)
     };
     let mut command = format_replay_command(Path::new(file), system.name());
-    let mut recorded = summarize_verdict(&explicit.verdict);
+    let mut recorded = summarize_verdict(&recording.verdict);
     if is_overridden {
-        recorded += &format!(" with {original_system}, seed {}, on {}", explicit.seed, recording.simulator());
+        recorded += &format!(
+            " with {}, seed {}, on {}",
+            recording.system,
+            recording.spec.seed,
+            recording.spec.settings.simulator()
+        );
     }
     // The run may be one of another schedule.
     let seed = replayed.outcome.seed;
-    let is_recorded = !is_overridden && seed == explicit.seed;
+    let is_recorded = !is_overridden && seed == recording.spec.seed;
     if !is_recorded {
         let system = if is_system_file(system.name()) { String::new() } else { format!(" --system {system}") };
-        command += &format!("{system} --seed {seed} --sim {}", scenario.simulator());
+        command += &format!("{system} --seed {seed} --sim {}", spec.settings.simulator());
     }
-    let determinism = DeterminismCheck { scenario: &scenario, system, seed, options };
+    let determinism = DeterminismCheck { spec: &spec.with_seed(seed), system, options };
     let output_status = output.write_output(&replayed, &determinism, (&command, is_recorded), terminal)?;
     let status = match replayed.outcome.verdict {
         Verdict::Pass | Verdict::Inconclusive if entry.is_deterministic == Some(false) => CommandStatus::Harness,

@@ -2,10 +2,10 @@
 
 use super::exit_status::{CliError, CommandStatus};
 use super::overwrite_guard::ensure_no_overwrite;
-use super::recording_files::{self, load_trace_for, recorded_run};
+use super::recording_files::{self, load_trace_for};
 use super::replay_comparison::Replay;
 use super::terminal::Terminal;
-use super::{hand_over, load_scenario, recorded_system};
+use super::{hand_over, load_recording, recorded_system};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
 use schism_core::report::recording_file::trace_path;
 use schism_core::run::{CompletedRun, RunOptions, System};
@@ -26,7 +26,7 @@ pub(crate) fn replay_all(
     terminal: &mut Terminal,
 ) -> Result<CommandStatus, CliError> {
     if system.is_none() {
-        let recorded = |file: PathBuf| Some(load_scenario(file.to_str()?).ok()?.explicit?.system);
+        let recorded = |file: PathBuf| Some(load_recording(file.to_str()?).ok()?.system);
         hand_over::require_systems(paths.iter().flat_map(|path| list_recordings(path)).flatten().filter_map(recorded));
     }
     let (mut totals, mut has_harness_error) = (ReplayTotals::default(), false);
@@ -84,12 +84,11 @@ fn replay_file(
     options: &RunOptions,
 ) -> Result<(ReplayEntry, CompletedRun), CliError> {
     let name = file.display().to_string();
-    let scenario = load_scenario(&name)?;
-    let explicit = recorded_run(&scenario, "the file")?;
-    let system = system.map_or_else(|| recorded_system(&explicit.system), Ok)?;
+    let recording = load_recording(&name)?;
+    let system = system.map_or_else(|| recorded_system(&recording.system), Ok)?;
     // `--update` would otherwise replace the recording with one of another system.
-    if system.name() != explicit.system && !(is_system_file(&explicit.system) && is_system_file(system.name())) {
-        return Err(CliError::input(format!("the recording is of {}, not of {system}", explicit.system)));
+    if system.name() != recording.system && !(is_system_file(&recording.system) && is_system_file(system.name())) {
+        return Err(CliError::input(format!("the recording is of {}, not of {system}", recording.system)));
     }
     // The trace only helps to explain a divergence, so an invalid trace must not prevent the verdict from being
     // reported.
@@ -97,10 +96,10 @@ fn replay_file(
         Ok(trace) => (trace, None),
         Err(failure) => (None, Some(failure.into_message())),
     };
-    let replay = Replay { file: &name, scenario: &scenario, recorded: explicit, trace, system, options };
+    let replay = Replay { file: &name, recording: &recording, trace, system, options };
     let (mut entry, replayed) = replay.run()?;
     let (expected, actual) =
-        (summarize_verdict(&explicit.verdict), summarize_verdict(&replayed.outcome.to_recorded_verdict()));
+        (summarize_verdict(&recording.verdict), summarize_verdict(&replayed.outcome.to_recorded_verdict()));
     entry.reason = match entry.result {
         ReplayStatus::Identical => return Ok((entry, replayed)),
         ReplayStatus::Diverged => Some(format!("the verdict is as recorded ({expected}), but the digest differs")),

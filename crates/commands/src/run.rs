@@ -10,7 +10,7 @@ use super::run_output::RunOutputArgs;
 use super::terminal::Terminal;
 use super::{ScenarioArgs, SeedArg, SimArg, SystemArg};
 use clap::Args;
-use schism_core::run::run;
+use schism_core::run::{execute, generate};
 
 /// Arguments of `schism run`.
 #[derive(Args)]
@@ -34,19 +34,21 @@ impl RunArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (ScenarioArgs { scenario: argument, .. }, options) =
             (&self.scenario_args, self.scenario_args.run_options());
-        let scenario = self.faults.apply(self.scenario_args.load()?)?;
-        if scenario.explicit.is_some() {
+        let input = self.faults.apply(self.scenario_args.load()?)?;
+        if input.recording().is_some() {
             let overrides =
                 ReplayOverrides { system_arg: self.system_arg.clone(), seed: self.seed.explicit(), sim: self.sim };
             return replay(argument, &overrides, &options, &self.output, terminal);
         }
-        let (system, seed) = (self.system_arg.resolve(&scenario)?, self.seed.seed);
-        self.output.ensure_no_overwrite(scenario_inputs(argument, &scenario, &[system]))?;
-        let scenario = self.sim.apply(scenario, &[system])?;
-        let result = run(&scenario, system, seed, &options.with_message_descriptions(self.output.writes_html()))?;
-        let determinism = DeterminismCheck { scenario: &scenario, system, seed, options: &options };
+        let (system, seed) = (self.system_arg.resolve(&input)?, self.seed.seed);
+        self.output.ensure_no_overwrite(scenario_inputs(argument, &input, &[system]))?;
+
+        let spec = generate(self.sim.apply(input, &[system])?, system, seed)?;
+        let result = execute(&spec, system, &options.with_message_descriptions(self.output.writes_html()))?;
+
+        let determinism = DeterminismCheck { spec: &spec, system, options: &options };
         let arguments = portable_scenario_arg(argument) + &self.faults.to_options();
-        let command = format_run_command(&arguments, system.name(), seed, scenario.simulator());
+        let command = format_run_command(&arguments, system.name(), seed, spec.settings.simulator());
         let output_status = self.output.write_output(&result, &determinism, (&command, false), terminal)?;
         Ok(output_status.status(result.outcome.verdict.into()))
     }

@@ -3,7 +3,7 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use schism_core::rng::seed_range::{SEED_ENV_VAR, parse_seed};
-use schism_core::scenario::Scenario;
+use schism_core::scenario::RunInput;
 
 /// The name of the argument.
 const NAME: &str = "seed";
@@ -25,8 +25,8 @@ impl SeedArg {
     /// Returns the seed to use. In order of precedence, this is the seed given on the command line, the seed recorded
     /// in the scenario, the seed in the environment variable, or 0. The environment variable applies to all commands,
     /// so it must not override a recording.
-    pub fn resolve(self, scenario: &Scenario) -> u64 {
-        self.explicit().or(scenario.explicit.as_ref().map(|explicit| explicit.seed)).unwrap_or(self.seed)
+    pub fn resolve(self, input: &RunInput) -> u64 {
+        self.explicit().or(input.recording().map(|recording| recording.spec.seed)).unwrap_or(self.seed)
     }
 }
 

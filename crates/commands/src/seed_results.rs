@@ -161,10 +161,12 @@ impl SeedResults {
     }
 
     /// Returns the exit status of the sweep. A harness error takes precedence, because it makes all other results
-    /// unreliable. A sweep that was stopped before its last seed does not pass.
+    /// unreliable. A seed without a verdict does not, but prevents a pass. A sweep that
+    /// was stopped before its last seed does not pass.
     pub(crate) fn status(&self) -> CommandStatus {
         match self.summary.tally.verdict() {
             _ if self.summary.harness_errors() > 0 => CommandStatus::Harness,
+            Verdict::Inconclusive if self.summary.tally.no_verdict > 0 => CommandStatus::Harness,
             Verdict::Pass if self.summary.not_run > 0 => CommandStatus::Inconclusive,
             verdict => verdict.into(),
         }

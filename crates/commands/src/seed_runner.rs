@@ -4,13 +4,12 @@
 //! memory is freed when a worker exits. A sample of the seeds is also replayed from its recording in a fresh process.
 //! If any state persists between runs, the two runs of a sampled seed produce different digests.
 
-use super::determinism_check::{PROGRAM_NONDETERMINISM, RECORDING_DIVERGENCE};
 use super::warn::warn;
-use super::worker_process::{self, SeedError, SeedRequest, SeedResponse, WorkerSetup};
+use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{RunOptions, RunOutcome, System};
-use schism_core::scenario::Scenario;
-use schism_core::scenario::recorded_inputs::RecordedInputs;
+use schism_core::run::{ErrorClass, RunError, RunOptions, System};
+use schism_core::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism, watchdog};
+use schism_core::scenario::{Generator, RunSpec, is_system_file};
 use schism_core::sweep::worker_pool::WorkerPool;
 use schism_core::sweep::worker_process::WorkerError;
 use std::time::Duration;
@@ -18,30 +17,43 @@ use std::time::Duration;
 /// The number of seeds that a worker runs before it is replaced.
 const SEEDS_PER_WORKER: u64 = 50;
 
+/// The advice if a seed gives another run in a fresh process.
+const SHARED_STATE_REMEDY: &str =
+    "state persists between runs: look for a static, a thread-local or a process-wide counter";
+
 /// The result of one seed.
 pub(crate) struct CompletedSeed {
-    /// The outcome of the run.
-    pub outcome: RunOutcome,
-    /// The outcome serialized as a log line.
-    pub line: String,
-    /// The recording of the run, if it may be needed.
-    pub recording: Option<String>,
-    /// The files that its programs read, if the sweep has a log.
-    pub inputs: RecordedInputs,
-    /// Whether any program ran as a simulated process.
-    has_programs: bool,
+    pub summary: RunSummary,
+    /// The recording of an unexpected violation, as TOML.
+    pub violation_file: Option<String>,
     /// The result of the determinism check, or `None` if the seed was not sampled. An error describes how the two runs
     /// differed.
     pub determinism: Option<Result<(), String>>,
 }
 
+/// The limits of a worker process.
+#[derive(Clone, Copy)]
+pub(crate) struct WorkerLimits {
+    /// The time for which a run may make no progress.
+    pub timeout: Duration,
+    /// The address space, in MiB.
+    pub memory_mb: u64,
+}
+
+/// The worker processes for one system. As a [`Runner`], it starts a fresh one for each run.
+pub(crate) struct Workers {
+    pool: WorkerPool,
+    system: System,
+    limits: WorkerLimits,
+}
+
 /// A runner for the seeds of one sweep.
 pub(crate) struct SeedRunner {
-    /// The request for every seed.
-    request: SeedRequest,
+    pub workers: Workers,
+    pub generator: Generator,
     /// The seeds that are run twice.
-    sample: DeterminismSample,
-    workers: WorkerPool,
+    pub sample: DeterminismSample,
+    pub records_violations: bool,
 }
 
 /// The seeds that are run twice to check determinism. The sample is spread evenly.
@@ -76,67 +88,57 @@ impl DeterminismSample {
     }
 }
 
-impl SeedRunner {
-    /// Creates a runner whose workers have a memory limit and a timeout per seed.
-    pub(crate) fn new(
-        scenario: &Scenario,
-        (system, options): (System, RunOptions),
-        sample: DeterminismSample,
-        request: SeedRequest,
-        (seed_timeout, memory_mb): (Duration, u64),
-    ) -> SeedRunner {
-        let setup = WorkerSetup::new(scenario, system, &options, Some(memory_mb));
+impl Workers {
+    pub(crate) fn new(system: System, options: &RunOptions, limits: WorkerLimits) -> Workers {
+        let setup = WorkerSetup::new(system, options, Some(limits.memory_mb));
         let spawn = move || setup.spawn(worker_process::command(), |line| warn(line.trim_end()));
-        let workers = WorkerPool::new(spawn, SEEDS_PER_WORKER, seed_timeout);
-        SeedRunner { request, sample, workers }
+        Workers { pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout), system, limits }
     }
 
-    /// Runs a seed, and replays its recording if it is in the determinism sample.
-    pub(crate) fn run(&self, seed: u64) -> Result<CompletedSeed, SeedError> {
-        let request = |seed| SeedRequest { seed, ..SeedRequest::default() };
-        let is_sampled = self.sample.contains(seed);
-        let first = SeedRequest { seed, record: is_sampled, ..self.request.clone() };
-        let mut completed = parse_reply(self.workers.call(&first))?;
-        if is_sampled {
-            let rerun = |request| parse_reply(self.workers.call_in_new_worker(&request));
-            let replayed = rerun(SeedRequest { replay: completed.recording.clone(), ..request(seed) });
-            completed.determinism = Some(self.compare_digests(&completed, replayed).or_else(|_| {
-                self.compare_digests(&completed, rerun(request(seed)))?;
-                Err(RECORDING_DIVERGENCE.into())
-            }));
-            completed.recording.take_if(|_| !self.request.wants_recording(completed.outcome.verdict));
-        }
-        Ok(completed)
-    }
-
-    /// Checks that the second run of a seed reproduces the digest of the first. If it does not, returns an error that
-    /// describes the difference.
-    fn compare_digests(&self, first: &CompletedSeed, other: Result<CompletedSeed, SeedError>) -> Result<(), String> {
-        let digest = first.outcome.digest;
-        let other = match other {
-            Ok(other) if other.outcome.digest == digest => return Ok(()),
-            Ok(other) => format!("digest {}", other.outcome.digest),
-            Err(error) => error.to_string(),
-        };
-        if first.has_programs {
-            return Err(format!("{PROGRAM_NONDETERMINISM} (first run: digest {digest}; second run: {other})"));
-        }
-        Err(format!(
-            "the run is not deterministic (in a fresh process: {other}; after other seeds: digest {digest}). State \
-             persists between runs: look for a static, a thread-local or a process-wide counter"
-        ))
+    /// Converts the failure of a worker into the error of its run.
+    fn to_response(
+        &self,
+        reply: Result<Result<WorkerResponse, RunError>, WorkerError>,
+    ) -> Result<WorkerResponse, RunError> {
+        reply.map_err(|error| match error {
+            WorkerError::TimedOut => watchdog::hang_error(self.limits.timeout, is_system_file(self.system.name())),
+            // The memory of external programs is not limited.
+            WorkerError::Exited { .. } if self.system.program().is_some() => RunError::new(ErrorClass::Crashed, error),
+            WorkerError::Exited { .. } => {
+                RunError::new(ErrorClass::Crashed, format!("{error} (--memory allows {} MiB)", self.limits.memory_mb))
+            }
+            _ => RunError::new(ErrorClass::Internal, error),
+        })?
     }
 }
 
-fn parse_reply(reply: Result<Result<SeedResponse, SeedError>, WorkerError>) -> Result<CompletedSeed, SeedError> {
-    let seed_error = |error| match error {
-        WorkerError::TimedOut => SeedError::TimedOut,
-        WorkerError::Exited { .. } => SeedError::Crashed(error.to_string()),
-        _ => SeedError::Harness(error.to_string()),
-    };
-    let SeedResponse { outcome: line, recording, inputs, has_programs, .. } = reply.map_err(seed_error)??;
-    let outcome = serde_json::from_str(&line).map_err(|error| seed_error(error.into()))?;
-    Ok(CompletedSeed { outcome, line, recording, inputs, has_programs, determinism: None })
+impl Runner for Workers {
+    fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
+        let reply = self.pool.call_in_new_worker(&WorkerRequest::new(spec.into(), capture));
+        Ok(self.to_response(reply)?.summary)
+    }
+}
+
+impl SeedRunner {
+    /// Runs a seed, and replays its recording if it is in the determinism sample.
+    pub(crate) fn run(&self, seed: u64) -> Result<CompletedSeed, RunError> {
+        let is_sampled = self.sample.contains(seed);
+        let recording = if is_sampled { RecordingPolicy::Always } else { RecordingPolicy::Never };
+        let request = WorkerRequest {
+            run: RunRequest::Seed(Box::new(self.generator.clone()), seed),
+            capture: Capture { recording, ..Capture::default() },
+            formats_violation: self.records_violations,
+        };
+        let WorkerResponse { summary, violation_file } = self.workers.to_response(self.workers.pool.call(&request))?;
+
+        let mut determinism = None;
+        if is_sampled {
+            let spec = self.generator.generate(seed)?;
+            let result = determinism::check(&self.workers, &spec, &summary, SHARED_STATE_REMEDY);
+            determinism = Some(result.map_err(|difference| format!("the run is {difference}")));
+        }
+        Ok(CompletedSeed { summary, violation_file, determinism })
+    }
 }
 
 #[cfg(test)]

@@ -9,21 +9,21 @@ use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::recording_files;
 use super::stop_signals::InterruptFlag;
 use super::terminal::Terminal;
+use super::warn::warn;
 use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg, recorded_system};
-use crate::report::shrink_result::{ShrinkReport, explicit_run};
+use crate::report::shrink_result::ShrinkReport;
 use clap::Args;
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file;
-use schism_core::run::{CompletedRun, RunError, System, run};
-use schism_core::scenario::{Scenario, is_system_file};
+use schism_core::run::{CompletedRun, System, generate};
+use schism_core::runner::InProcessRunner;
+use schism_core::scenario::shrink::Failure;
+use schism_core::scenario::{RunInput, is_system_file};
 use schism_core::shrink::{
-    FailedCheck, InProcessOracle, PANIC_CHECK, SLOW_BUDGET_RUNS, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult,
-    join_check_names, shrink,
+    FailedCheck, ShrinkLimits, ShrinkOracle, ShrinkResult, Shrinker, TrialResult, join_check_names,
 };
-use schism_core::sim::SimulationError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::time::Instant;
 
 /// The suffix in the file name of a shrunk recording.
@@ -69,54 +69,44 @@ impl ShrinkArgs {
             recording_files::reject_in_ci("--save", "; use --out FILE")?;
         }
         let (started, interrupt) = (Instant::now(), InterruptFlag::install()?);
-        let scenario = self.scenario_args.load()?;
+        let input = self.scenario_args.load()?;
         let options = self.scenario_args.run_options();
-        let (system, seed) = self.system_and_seed(&scenario)?;
+        let (system, seed) = self.system_and_seed(&input)?;
         let trace = self.out.as_deref().map(recording_file::trace_path);
-        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &input, &[system]);
         ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace)])?;
-        let scenario = self.sim.apply(scenario, &[system])?;
-        let oracle = InProcessOracle { system, options };
-        let has_patterns = scenario.nemesis.as_ref().is_some_and(|nemesis| !nemesis.patterns.is_empty());
-        let recorded = match scenario.explicit {
-            Some(_) => scenario,
-            // Only a run shows which faults the patterns inject.
-            None if has_patterns => run(&scenario, system, seed, &options)?.to_recording(),
-            None => scenario.to_explicit(system.name(), seed),
-        };
-        // The first trial determines which check to preserve, and is reused as the starting point.
-        let first = match oracle.try_run(&recorded) {
-            Err(error) if error.is_external() => return Err(error.into()),
-            result => result.unwrap_or_else(TrialResult::from),
-        };
-        let Some(check) = self.check_to_preserve(&first)? else {
-            let was_violation = explicit_run(&recorded).verdict.is_violation();
+
+        let was_violation = input.recording().is_some_and(|recording| recording.verdict.is_violation());
+        let spec = generate(self.sim.apply(input, &[system])?, system, seed)?;
+        let runner = InProcessRunner { system, options };
+        let is_cancelled = || interrupt.is_set();
+        let mut shrinker = Shrinker::new(&runner, system.name(), &spec)?;
+        shrinker.is_cancelled = &is_cancelled;
+
+        let Some(check) = self.check_to_preserve(&shrinker.first_trial)? else {
             let help = if was_violation { "; `replay` names what has changed, and tries other schedules" } else { "" };
-            let note = format!("nothing to shrink: the run {}{help}", first.verdict);
+            let note = format!("nothing to shrink: the run {}{help}", shrinker.first_trial.verdict);
             terminal.print_note(&wrap_text(&note, LINE_WIDTH, 2));
             return Ok(CommandStatus::Inconclusive);
         };
-        let first =
-            CachedOracle { oracle, recorded: &recorded, trial: first, interrupt: &interrupt, limit: OnceLock::new() };
-        let default_ms =
-            if first.is_slow() { SLOW_BUDGET_RUNS * first.trial.simulated_ms } else { DEFAULT_BUDGET_S * 1000 };
-        let limits =
-            ShrinkLimits { jobs: self.jobs.count(), simulated_ms: self.budget.map_or(default_ms, |s| s * 1000) };
+
+        let simulated_ms = self.budget.map_or(shrinker.default_budget_ms(DEFAULT_BUDGET_S * 1000), |s| s * 1000);
         let shrunk =
-            shrink(&recorded, &check, &first, &limits).map_err(|error| CliError::Harness(error.to_string()))?;
-        if let Some(message) = first.limit.get() {
-            return Err(CliError::Harness(message.clone()));
-        }
+            shrinker.minimize(check, &ShrinkLimits { jobs: self.jobs.count(), simulated_ms }).map_err(|error| {
+                CliError::Harness(format!(
+                    "the run aborts before the faults of its patterns are recorded; without them, {error}"
+                ))
+            })?;
         let is_interrupted = interrupt.is_set();
 
         let mut write_errors = DeferredWriteErrors::default();
         let path = self.out.clone().unwrap_or_else(|| {
-            recording_files::default_path(&recording_file::recording_file_name(&shrunk.scenario, SHRUNK_SUFFIX))
+            recording_files::default_path(&recording_file::recording_file_name(&shrunk.recording, SHRUNK_SUFFIX))
         });
-        let (path, rerun) = self.write_result(&shrunk, &check, &oracle, path, &mut write_errors, terminal)?;
+        let (path, rerun) = self.write_result(&shrunk, check, &runner, path, &mut write_errors, terminal)?;
         let elapsed_s = started.elapsed().as_secs_f64();
         terminal.print_report(&ShrinkReport {
-            check: &check,
+            check,
             shrunk: &shrunk,
             is_interrupted,
             elapsed_s,
@@ -132,20 +122,23 @@ impl ShrinkArgs {
     fn write_result(
         &self,
         shrunk: &ShrinkResult,
-        check: &str,
-        oracle: &InProcessOracle,
+        check: Failure,
+        runner: &InProcessRunner,
         path: PathBuf,
         write_errors: &mut DeferredWriteErrors,
         terminal: &mut Terminal,
     ) -> Result<(PathBuf, Option<(CompletedRun, f64)>), CliError> {
-        if check == PANIC_CHECK {
-            let write = |path: &Path| Ok(write_atomic(path, shrunk.scenario.to_toml())?);
+        if check == Failure::Aborted {
+            let write = |path: &Path| Ok(write_atomic(path, shrunk.recording.to_toml())?);
+            if self.save {
+                warn("warning: not saved as a regression, because a run that aborts has no verdict to compare");
+            }
             return Ok((write_with_fallback(path, write, write_errors)?, None));
         }
         let started = Instant::now();
-        let rerun = run(&shrunk.scenario, oracle.system, explicit_run(&shrunk.scenario).seed, &oracle.options)?;
+        let rerun = runner.execute(&shrunk.recording.spec)?;
         let replay_s = started.elapsed().as_secs_f64();
-        if rerun.to_recording() != shrunk.scenario {
+        if rerun.to_recording() != shrunk.recording {
             return Err(CliError::Harness(
                 "the shrunk run is not deterministic: repeating it gave a different result".into(),
             ));
@@ -164,8 +157,8 @@ impl ShrinkArgs {
     }
 
     /// Returns the system and seed, preferring those of a recording.
-    fn system_and_seed(&self, scenario: &Scenario) -> Result<(System, u64), CliError> {
-        let Some(explicit) = &scenario.explicit else {
+    fn system_and_seed(&self, input: &RunInput) -> Result<(System, u64), CliError> {
+        let Some(recording) = input.recording() else {
             return match self.system_arg.selected()? {
                 Some(system) => Ok((system, self.seed.seed)),
                 None => Err(CliError::Usage(format!(
@@ -174,24 +167,26 @@ impl ShrinkArgs {
                 ))),
             };
         };
-        let recorded = explicit.system.as_str();
+        let recorded = recording.system.as_str();
         match self.system_arg.selected()? {
-            Some(system) if system.name() == recorded => Ok((system, explicit.seed)),
+            Some(system) if system.name() == recorded => Ok((system, recording.spec.seed)),
             // A system file may have moved.
-            Some(system) if is_system_file(system.name()) && is_system_file(recorded) => Ok((system, explicit.seed)),
+            Some(system) if is_system_file(system.name()) && is_system_file(recorded) => {
+                Ok((system, recording.spec.seed))
+            }
             Some(_) => Err(CliError::Usage(format!(
                 "{} is a recording of {recorded}; omit --system, or shrink the original scenario",
                 self.scenario_args.scenario
             ))),
-            None => Ok((recorded_system(recorded)?, explicit.seed)),
+            None => Ok((recorded_system(recorded)?, recording.spec.seed)),
         }
     }
 
-    /// Returns the name of the check to preserve, or `None` if no check fails.
-    fn check_to_preserve(&self, first: &TrialResult) -> Result<Option<String>, CliError> {
+    /// Returns the failure to preserve, or `None` if no check fails.
+    fn check_to_preserve(&self, first: &TrialResult) -> Result<Option<Failure>, CliError> {
         let is_selected =
-            |failed: &&FailedCheck| self.check.as_ref().is_none_or(|requested| failed.check == *requested);
-        let selected = first.failed.iter().find(is_selected).map(|failed| failed.check.clone());
+            |failed: &&FailedCheck| self.check.as_ref().is_none_or(|requested| failed.check.name() == requested);
+        let selected = first.failed.iter().find(is_selected).map(|failed| failed.check);
         match &self.check {
             Some(requested) if selected.is_none() && !first.failed.is_empty() => {
                 let failing_checks = join_check_names(&first.failed);
@@ -201,39 +196,6 @@ impl ShrinkArgs {
             }
             _ => Ok(selected),
         }
-    }
-}
-
-/// An oracle that caches the result of the recorded run, and cancels the search on a stop signal or at a limit of
-/// the simulator.
-struct CachedOracle<'a> {
-    oracle: InProcessOracle,
-    recorded: &'a Scenario,
-    trial: TrialResult,
-    interrupt: &'a InterruptFlag,
-    /// The message of the first candidate that could not be simulated.
-    limit: OnceLock<String>,
-}
-
-impl ShrinkOracle for CachedOracle<'_> {
-    fn run(&self, candidate: &Scenario) -> TrialResult {
-        if candidate == self.recorded {
-            return self.trial.clone();
-        }
-        self.oracle.try_run(candidate).unwrap_or_else(|error| {
-            if let RunError::Simulation(SimulationError::Aborted(message)) = &error {
-                self.limit.get_or_init(|| message.clone());
-            }
-            error.into()
-        })
-    }
-
-    fn is_cancelled(&self) -> bool {
-        self.interrupt.is_set() || self.limit.get().is_some()
-    }
-
-    fn is_slow(&self) -> bool {
-        self.trial.explicit.as_ref().is_some_and(|recording| explicit_run(recording).inputs.has_processes())
     }
 }
 

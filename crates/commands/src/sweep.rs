@@ -9,24 +9,24 @@ use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{self, build_id};
 use super::seed_results::{ExpectedVerdict, SeedResults};
-use super::seed_runner::{CompletedSeed, DeterminismSample, SeedRunner};
+use super::seed_runner::{CompletedSeed, DeterminismSample, SeedRunner, WorkerLimits, Workers};
 use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;
 use super::sweep_log_writer::LogWriter;
 use super::terminal::Terminal;
-use super::worker_process::{SeedError, SeedRequest};
 use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SimArg, SystemArg};
-use crate::sweep_results::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog, SeedEntry};
+use crate::sweep_results::log::{AbortedSeed, LogHeader, ParsedLog, SeedEntry};
 use clap::Args;
 use indicatif::ProgressBar;
 use schism_core::compare::find_tolerance;
-use schism_core::environment;
+use schism_core::plan::create_generator;
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file;
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{RunOptions, System, adapt_scenario, create_target, run};
-use schism_core::scenario::Scenario;
+use schism_core::run::{ErrorClass, RunError, RunOptions, System, execute};
+use schism_core::runner::watchdog;
 use schism_core::scenario::recorded_inputs::hash_file;
+use schism_core::scenario::{Generator, RunInput};
 use schism_core::sweep::{SweepControl, sweep};
 use schism_core::trace::digest;
 use schism_viewer::terminal_style::pluralize;
@@ -67,7 +67,7 @@ pub(crate) struct SweepArgs {
     #[arg(long, value_name = "COUNT")]
     determinism_samples: Option<u64>,
     /// Wall-clock time for which a seed may make no progress, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+    #[arg(long, value_name = "SECONDS", default_value_t = watchdog::DEFAULT_LIMIT.as_secs())]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
     seed_timeout: u64,
     /// Address space limit per worker process, in MiB (Linux only). A worker that exceeds the limit crashes.
@@ -81,7 +81,6 @@ pub(crate) struct SweepArgs {
 /// The results of a running sweep and the outputs that they are written to.
 struct SweepState<'a> {
     sweep: &'a SweepArgs,
-    scenario: &'a Scenario,
     terminal: &'a mut Terminal,
     bar: ProgressBar,
     log: Option<LogWriter>,
@@ -100,22 +99,30 @@ impl SweepArgs {
 
     /// Runs every seed and prints the summary.
     pub(crate) fn run(mut self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let (scenario, system) = self.prepare()?;
-        if let Some(bound) = scenario.schedule_bound() {
+        let (input, system) = self.prepare()?;
+        let limits = WorkerLimits { timeout: Duration::from_secs(self.seed_timeout), memory_mb: self.memory };
+        let workers = Workers::new(system, &self.scenario_args.run_options(), limits);
+        let generator = create_generator(input.clone(), &*system.instantiate(input.settings()).cluster, &workers)?;
+
+        if let Some(bound) = generator.schedule_bound() {
             self.limits.set_default_count(bound.count());
         }
         let seeds = self.limits.seeds()?;
-        let runner = self.seed_runner(&scenario, system, seeds)?;
+        let sample = self.determinism_sample(seeds)?;
+
         let interrupt = InterruptFlag::install()?;
-        let header = self.header(&scenario, system, seeds);
-        let (log, previous) = self.open_log(&header, (&scenario, system))?.unzip();
+        let header = self.header(&input, &generator, system, seeds);
+        let (log, previous) = self.open_log(&header, &generator, system)?.unzip();
         let previous = previous.unwrap_or_default();
-        if let Some(profile) = scenario.profile() {
+        if let Some(profile) = generator.profile() {
             terminal.print_report(profile);
         }
+
+        // Expected violations are not recorded.
+        let runner =
+            SeedRunner { workers, generator, sample, records_violations: self.expect == ExpectedVerdict::Pass };
         let mut state = SweepState {
             sweep: &self,
-            scenario: &scenario,
             bar: terminal.progress_bar(self.limits.progress_length(seeds), ""),
             terminal,
             log,
@@ -137,7 +144,7 @@ impl SweepArgs {
             move |seed| runner.run(seed),
             &poll_control,
             |seed, result| {
-                let result = result.unwrap_or_else(|panic| Err(SeedError::Harness(panic)));
+                let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
                 let control = state.add_result(seed, result).map_err(|failure| error = Some(failure));
                 match control.unwrap_or(SweepControl::Stop) {
                     SweepControl::Continue => self.limits.sweep_control(started, state.results.failure_count),
@@ -152,63 +159,55 @@ impl SweepArgs {
         state.finish(started, seeds, stop_reason)
     }
 
-    /// Loads the scenario and selects the system. If the scenario is adaptive, measures the system for all workers.
-    fn prepare(&self) -> Result<(Scenario, System), CliError> {
-        let scenario = self.faults.apply(self.scenario_args.load()?)?;
-        let system = self.system_arg.resolve(&scenario)?;
-        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
-        self.reports.ensure_no_overwrite(&inputs, &self.out)?;
-        let scenario = self.sim.apply(if self.prefers_fast { scenario.prefer_fast() } else { scenario }, &[system])?;
-        Ok((adapt_scenario(&scenario, system, None)?, system))
+    /// Loads the scenario, and selects the system and the simulator.
+    fn prepare(&self) -> Result<(RunInput, System), CliError> {
+        let mut input = self.faults.apply(self.scenario_args.load()?)?;
+        let system = self.system_arg.resolve(&input)?;
+        self.reports
+            .ensure_no_overwrite(&scenario_inputs(&self.scenario_args.scenario, &input, &[system]), &self.out)?;
+
+        if self.prefers_fast {
+            input.settings_mut().prefer_fast();
+        }
+        Ok((self.sim.apply(input, &[system])?, system))
     }
 
     /// Opens the log, if one was requested, and returns it with the entries of an earlier sweep.
     fn open_log(
         &self,
         header: &LogHeader,
-        (scenario, system): (&Scenario, System),
+        generator: &Generator,
+        system: System,
     ) -> Result<Option<(LogWriter, ParsedLog)>, CliError> {
         let Some(path) = &self.out else { return Ok(None) };
         if self.resume {
             let options = self.scenario_args.run_options();
-            return LogWriter::resume(path, header, |log| find_change(log, scenario, system, &options)).map(Some);
+            return LogWriter::resume(path, header, |log| find_change(log, generator, system, &options)).map(Some);
         }
         Ok(Some((LogWriter::create(path, header)?, ParsedLog::default())))
     }
 
-    fn seed_runner(&self, scenario: &Scenario, system: System, seeds: SeedRange) -> Result<SeedRunner, CliError> {
-        let sample = match (self.limits.is_unbounded(), self.determinism_samples) {
-            (false, count) => DeterminismSample::new(seeds, count),
-            (true, None) => DeterminismSample::EveryFiftieth,
-            (true, Some(_)) => return Err(CliError::Usage("--determinism-samples requires --seeds".into())),
-        };
-        Ok(SeedRunner::new(
-            scenario,
-            (system, self.scenario_args.run_options()),
-            sample,
-            // Expected violations are not recorded.
-            SeedRequest {
-                record_violation: self.expect == ExpectedVerdict::Pass,
-                inputs: self.out.is_some(),
-                ..SeedRequest::default()
-            },
-            (Duration::from_secs(self.seed_timeout), self.memory),
-        ))
+    fn determinism_sample(&self, seeds: SeedRange) -> Result<DeterminismSample, CliError> {
+        match (self.limits.is_unbounded(), self.determinism_samples) {
+            (false, count) => Ok(DeterminismSample::new(seeds, count)),
+            (true, None) => Ok(DeterminismSample::EveryFiftieth),
+            (true, Some(_)) => Err(CliError::Usage("--determinism-samples requires --seeds".into())),
+        }
     }
 
-    fn header(&self, scenario: &Scenario, system: System, seeds: SeedRange) -> LogHeader {
+    fn header(&self, input: &RunInput, generator: &Generator, system: System, seeds: SeedRange) -> LogHeader {
         LogHeader {
-            scenario: scenario.name.clone(),
-            scenario_digest: digest::compute(&scenario.to_toml()),
+            scenario: input.settings().name.clone(),
+            scenario_digest: digest::compute(&input.to_toml()),
             argument: self.scenario_args.scenario.clone(),
             system: system.name().into(),
-            sim: scenario.simulator(),
-            tolerate: find_tolerance(scenario, system).cloned(),
-            known_failures: create_target(scenario, system, 0).cluster.known_failures(),
-            profile: scenario.profile().cloned(),
-            is_generated: scenario.is_generated(),
+            sim: input.settings().simulator(),
+            tolerate: find_tolerance(input.settings(), system).cloned(),
+            known_failures: system.instantiate(input.settings()).cluster.known_failures(),
+            profile: generator.profile().cloned(),
+            is_generated: generator.is_random(),
             random_sequences: self.faults.random_sequences,
-            enumerate: scenario.schedule_bound().cloned(),
+            enumerate: generator.schedule_bound().cloned(),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
             check_steps: self.scenario_args.run_options().budget.steps,
@@ -263,14 +262,21 @@ impl SweepState<'_> {
     }
 
     /// Logs and counts a finished seed, and reports any failure immediately.
-    fn add_result(&mut self, seed: u64, result: Result<CompletedSeed, SeedError>) -> Result<SweepControl, CliError> {
-        let result = self.explain_abort(seed, result)?;
+    fn add_result(&mut self, seed: u64, result: Result<CompletedSeed, RunError>) -> Result<SweepControl, CliError> {
+        if let Err(error) = &result
+            && self.results.summary.tally.should_give_up(error)
+        {
+            let command = self.results.reproduce_command(seed);
+            return Err(RunError::new(error.class, format!("seed {seed}: {error}\nreproduce: {command}")).into());
+        }
+
+        let result = result.map_err(|error| AbortedSeed { seed, cause: error.class, reason: error.message });
         if let Some(log) = &mut self.log {
             log.append(seed, &result);
         }
         let (entry, recording, determinism) = match result {
-            Ok(CompletedSeed { outcome, recording, determinism, .. }) => {
-                (SeedEntry::Outcome(Box::new(outcome)), recording, determinism)
+            Ok(CompletedSeed { summary, violation_file, determinism }) => {
+                (SeedEntry::Outcome(Box::new(summary.outcome)), violation_file, determinism)
             }
             Err(aborted) => (SeedEntry::NoOutcome(aborted), None, None),
         };
@@ -278,9 +284,10 @@ impl SweepState<'_> {
             self.bar.suspend(|| self.terminal.print_report(failure));
         }
         let (system, mut control, mut error) = (self.results.summary.system.clone(), SweepControl::Continue, None);
+        let scenario = self.results.summary.scenario.clone();
         let record = || {
             let text = recording.filter(|_| !self.has_recording_failed)?;
-            let name = recording_file::file_name_from_parts((&self.scenario.name, &system, seed), "", &text);
+            let name = recording_file::file_name_from_parts((&scenario, &system, seed), "", &text);
             let path = recording_files::default_path(&name);
             error = write_atomic(&path, text).err();
             error.is_none().then(|| recording_files::format_replay_command(&path, &system))
@@ -297,40 +304,10 @@ impl SweepState<'_> {
         // Stop if stdout cannot be written and there is no log file, because further results would be lost.
         Ok(if self.terminal.has_write_error() && self.log.is_none() { SweepControl::Stop } else { control })
     }
-
-    /// Returns the completed seed, or the reason why it has no outcome. Returns an error if the sweep must end.
-    fn explain_abort(
-        &self,
-        seed: u64,
-        result: Result<CompletedSeed, SeedError>,
-    ) -> Result<Result<CompletedSeed, AbortedSeed>, CliError> {
-        let (cause, reason) = match result {
-            Ok(completed) => return Ok(Ok(completed)),
-            // Other seeds would probably fail too, if the machine lacks something or no measurement has succeeded.
-            Err(SeedError::External(reason))
-                if self.scenario.profile().is_none() || reason.contains(environment::HEADING) =>
-            {
-                let command = self.results.reproduce_command(seed);
-                return Err(CliError::Harness(format!("seed {seed}: {reason}\nreproduce: {command}")));
-            }
-            Err(SeedError::Harness(reason) | SeedError::External(reason)) => {
-                (AbortReason::HarnessError, format!("harness: {reason}"))
-            }
-            Err(SeedError::Crashed(reason)) => {
-                let memory_hint = format!(" (--memory allows {} MiB)", self.sweep.memory);
-                let hint = if reason.contains("memory allocation of") { memory_hint.as_str() } else { "" };
-                (AbortReason::Crashed, format!("harness: {reason}{hint}"))
-            }
-            Err(SeedError::TimedOut) => {
-                (AbortReason::TimedOut, format!("timed out after {} s without progress", self.sweep.seed_timeout))
-            }
-        };
-        Ok(Err(AbortedSeed { seed, cause, reason }))
-    }
 }
 
 /// Describes a change of the system's programs since `log` was written, if there is one.
-fn find_change(log: &ParsedLog, scenario: &Scenario, system: System, options: &RunOptions) -> Option<String> {
+fn find_change(log: &ParsedLog, generator: &Generator, system: System, options: &RunOptions) -> Option<String> {
     system.program()?;
     if let Some((path, _)) = log.inputs.all_files().find(|(path, hash)| hash_file(Path::new(path)) != Some(**hash)) {
         return Some(format!("{path} has changed"));
@@ -340,7 +317,9 @@ fn find_change(log: &ParsedLog, scenario: &Scenario, system: System, options: &R
         SeedEntry::Outcome(outcome) => Some(outcome),
         SeedEntry::NoOutcome(_) => None,
     })?;
-    let rerun = run(scenario, system, logged.seed, options).ok().filter(|run| run.outcome.digest == logged.digest);
+    let spec = generator.generate(logged.seed).ok();
+    let rerun =
+        spec.and_then(|spec| execute(&spec, system, options).ok()).filter(|run| run.outcome.digest == logged.digest);
     let Some(rerun) = rerun else { return Some(format!("seed {} no longer gives the same run", logged.seed)) };
     let changes = log.inputs.compare(&(&rerun.inputs).into());
     changes.descriptions.into_iter().next().filter(|_| changes.has_system_changed)

@@ -122,7 +122,9 @@ impl LogWriter {
     /// Appends a seed's inputs and outcome, or the reason why it has no outcome.
     pub(crate) fn append(&mut self, seed: u64, result: &Result<CompletedSeed, AbortedSeed>) {
         let written = match result {
-            Ok(completed) => self.write_inputs(completed.inputs.clone()).and_then(|()| self.write(&completed.line)),
+            Ok(CompletedSeed { summary, .. }) => self
+                .write_inputs((&summary.inputs).into())
+                .and_then(|()| self.write(&json_lines::outcome_to_json_line(&summary.outcome))),
             Err(aborted) => self.write(&json_lines::to_json_line("no_outcome", aborted)),
         };
         self.is_in_order &= self.last_seed.is_none_or(|last| last < seed);

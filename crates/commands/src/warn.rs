@@ -1,8 +1,8 @@
 //! Warnings and errors on stderr.
 
 use schism_core::history::text_escaping::escape_control_chars;
-use schism_core::run::{System, create_target};
-use schism_core::scenario::Scenario;
+use schism_core::run::System;
+use schism_core::scenario::RunSettings;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::io::{Write, stderr};
 
@@ -11,19 +11,19 @@ pub fn warn(text: &str) {
     let _ = writeln!(stderr().lock(), "{}", escape_control_chars(text));
 }
 
-/// Prints a warning if two nodes of `scenario` are too far apart for `system` to replicate between them.
-pub fn warn_about_latency(scenario: &Scenario, system: System) {
-    let Some(timeout) = create_target(scenario, system, 0).cluster.properties().max_round_trip else { return };
-    let topology = scenario.topology();
+/// Prints a warning if two nodes of `settings` are too far apart for `system` to replicate between them.
+pub fn warn_about_latency(settings: &RunSettings, system: System) {
+    let Some(timeout) = system.instantiate(settings).cluster.properties().max_round_trip else { return };
+    let topology = settings.topology();
     let links = topology.node_ids().flat_map(|b| topology.node_ids().filter(move |a| *a < b).map(move |a| (a, b)));
-    let round_trips = links.map(|(a, b)| (2 * scenario.one_way_latency_ns(&topology, a, b) / 1_000_000, a, b));
+    let round_trips = links.map(|(a, b)| (2 * settings.one_way_latency_ns(&topology, a, b) / 1_000_000, a, b));
     let timeout_ms = timeout.as_millis() as u64;
     if let Some((round_trip_ms, a, b)) = round_trips.max().filter(|(ms, ..)| *ms >= timeout_ms) {
         let message = format!(
             "warning: {system} cannot replicate between {a} and {b}: a round trip takes {round_trip_ms} ms, and it \
              abandons a request after {timeout_ms} ms, a limit that it derives from its timeouts; raise \
              `heartbeat_ms` in [timing] from {} to {}, and keep the election timeouts above it",
-            scenario.timing.heartbeat_ms,
+            settings.timing.heartbeat_ms,
             2 * round_trip_ms
         );
         wrap_text(&message, LINE_WIDTH, 2).lines().for_each(warn);

@@ -11,9 +11,13 @@ use crate::check::CheckName;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{self, Op};
 use crate::metrics::fault_spans::fault_spans;
-use crate::run::System;
-use crate::run::{CompletedRun, LivenessResult, RunError, RunHooks, RunOptions, RunOutcome, Verdict, run_with_hooks};
-use crate::scenario::{AvailabilityBound, ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, materialize};
+use crate::plan::generate_for_all;
+use crate::run::{
+    CompletedRun, LivenessResult, RunError, RunHooks, RunOptions, RunOutcome, System, Verdict, execute_with_hooks,
+};
+use crate::scenario::{
+    AvailabilityBound, ExpectedSafety, RunInput, RunSettings, RunSpec, SweepTolerance, SystemExpectation,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,12 +102,12 @@ pub struct ResolvedRoleTarget {
 /// # Panics
 /// Panics if a system under test panics.
 pub fn compare(
-    scenario: &Scenario,
+    input: impl Into<RunInput>,
     systems: &[System],
     seed: u64,
     options: &RunOptions,
 ) -> Result<SystemComparison, RunError> {
-    compare_while(scenario, systems, seed, options, &|| true)
+    compare_while(&input.into(), systems, seed, options, &|| true)
 }
 
 /// Like [`compare`], but calls `should_continue` before each simulator step and stops if it returns `false`.
@@ -114,32 +118,28 @@ pub fn compare(
 /// # Panics
 /// Panics if a system under test panics.
 pub fn compare_while(
-    scenario: &Scenario,
+    input: &RunInput,
     systems: &[System],
     seed: u64,
     options: &RunOptions,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<SystemComparison, RunError> {
+    let mut spec = generate_for_all(input, systems, seed)?;
+
     let mut runs: Vec<CompletedRun> = Vec::new();
-    // Triggers and patterns would act at different times on each system, so pin their faults to those of the first run.
-    let mut pinned = None;
     for system in systems {
         let hooks = RunHooks { should_continue: Some(should_continue), ..RunHooks::default() };
-        let run = run_with_hooks(pinned.as_ref().unwrap_or(scenario), *system, seed, options, hooks)?;
-        let has_triggers = || materialize(&run.scenario, seed).schedule.faults.iter().any(|fault| fault.when.is_some());
-        if pinned.is_none() && (has_triggers() || !run.plan.spec.patterns.is_empty()) {
-            let mut explicit = run.scenario.to_explicit(system.name(), seed).with_simulator(scenario.simulator());
-            explicit.explicit.as_mut().expect("the scenario was just converted to explicit form").schedule =
-                run.plan.faults().to_vec();
-            pinned = Some(explicit);
-        }
+        let run = execute_with_hooks(&spec, *system, options, hooks)?;
+
+        // Triggers and patterns would act at different times on each system, so the others repeat the first run.
+        spec = RunSpec { settings: spec.settings, ..run.spec.clone() };
         runs.push(run);
     }
-    Ok(compare_runs(scenario, runs))
+    Ok(compare_runs(runs))
 }
 
 /// Compares completed runs.
-pub fn compare_runs(scenario: &Scenario, runs: Vec<CompletedRun>) -> SystemComparison {
+pub fn compare_runs(runs: Vec<CompletedRun>) -> SystemComparison {
     let involved: BTreeSet<u32> = runs
         .iter()
         .flat_map(|run| &run.outcome.violations)
@@ -149,7 +149,7 @@ pub fn compare_runs(scenario: &Scenario, runs: Vec<CompletedRun>) -> SystemCompa
     let mut unexpected = Vec::new();
     let mut inconclusive = Vec::new();
     for run in &runs {
-        unexpected.extend(unmet_expectations(scenario, &run.outcome));
+        unexpected.extend(unmet_expectations(&run.spec.settings, &run.outcome));
         if run.outcome.verdict == Verdict::Inconclusive {
             let reason = run.outcome.inconclusive.iter().map(|reason| format!("{}: {reason}", run.outcome.system));
             inconclusive.extend(reason);
@@ -236,19 +236,19 @@ impl ObservedResult {
     }
 }
 
-/// Returns the known limitations that `scenario` declares for `system`. If the scenario has no expectations for
+/// Returns the known limitations that `settings` declares for `system`. If the scenario has no expectations for
 /// `system`, this function uses those of the system that `system` inherits from.
-pub fn find_tolerance(scenario: &Scenario, system: System) -> Option<&SweepTolerance> {
-    let inherited = || scenario.expect.get(system.expectations_from());
-    scenario.expect.get(system.name()).or_else(inherited)?.tolerate.as_ref()
+pub fn find_tolerance(settings: &RunSettings, system: System) -> Option<&SweepTolerance> {
+    let inherited = || settings.expect.get(system.expectations_from());
+    settings.expect.get(system.name()).or_else(inherited)?.tolerate.as_ref()
 }
 
 /// Describes each way in which `outcome` fails the scenario's expectations. A system that the scenario does not mention
 /// is expected to be safe and live. An outcome holds only the system's name, so the system inherits known limitations only
 /// if it is registered.
-pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<String> {
+pub fn unmet_expectations(settings: &RunSettings, outcome: &RunOutcome) -> Vec<String> {
     let default = SystemExpectation::default();
-    let expected = scenario.expect.get(&outcome.system).unwrap_or(&default);
+    let expected = settings.expect.get(&outcome.system).unwrap_or(&default);
     let system = &outcome.system;
     let mut unmet = Vec::new();
     let safety_violations: Vec<_> = outcome.violations.iter().filter(|violation| violation.check.is_safety()).collect();
@@ -276,7 +276,7 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
         return if safety_violations.is_empty() { Vec::new() } else { unmet };
     }
     let mut violation = outcome.violations.iter().filter(|violation| violation.check == CheckName::ConnectedMajority);
-    let tolerance = system.parse().map_or(expected.tolerate.as_ref(), |system| find_tolerance(scenario, system));
+    let tolerance = system.parse().map_or(expected.tolerate.as_ref(), |system| find_tolerance(settings, system));
     match (expected.strands_majority, violation.next()) {
         (false, Some(violation)) if tolerance.is_none_or(|known| known.unavailable_percent == 0) => {
             unmet
@@ -293,7 +293,7 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
     if let Some(violation) = outcome.violations.iter().find(|violation| violation.check == CheckName::Reconfiguration) {
         unmet.push(format!(
             "{system} was expected to stay available while its members change, but: {}",
-            violation.certificate.explanation
+            violation.certificate
         ));
     }
     match (expected.live, outcome.liveness) {

@@ -8,6 +8,7 @@
 
 pub mod clients;
 pub mod compare;
+mod error;
 mod execute;
 pub mod metrics;
 pub mod plan;

@@ -2,112 +2,151 @@
 
 pub use schism_scenario::shrink::*;
 
-use crate::history::Operation;
-use crate::kv::Op;
-use crate::run::{CompletedRun, RunError, RunOptions, System, Verdict, run};
-use crate::scenario::{Scenario, ScriptedOp};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use crate::run::{RunError, Verdict};
+use crate::runner::{Capture, RecordingPolicy, RunSummary, Runner};
+use crate::scenario::{Recording, RunSpec};
 
 /// The simulated time that costs about as much as starting unmodified programs does, in milliseconds.
 const START_COST_MS: u64 = 4000;
 
-/// A shrink oracle that runs candidates in the current process. A panic is caught and reported as the failure `panic`.
-#[derive(Debug, Clone, Copy)]
-pub struct InProcessOracle {
-    /// The system to run.
-    pub system: System,
-    /// The run options, including the checker budget.
-    pub options: RunOptions,
+/// The parts of a run that the shrinker needs.
+pub const TRIAL_CAPTURE: Capture =
+    Capture { recording: RecordingPolicy::OnViolation, trace: false, measurement: false };
+
+/// The oracle for minimizing one run, whose candidates a [`Runner`] executes.
+pub struct Shrinker<'a> {
+    runner: &'a dyn Runner,
+    /// The run to minimize.
+    pub recording: Recording,
+    /// The result of that run.
+    pub first_trial: TrialResult,
+    /// Whether `recording` has all faults of that run. It lacks those of patterns if the run did not complete.
+    pub is_complete: bool,
+    /// See [`ShrinkOracle::is_cancelled`].
+    pub is_cancelled: &'a (dyn Fn() -> bool + Sync),
+    /// See [`ShrinkOracle::save_progress`].
+    pub save_progress: &'a (dyn Fn(&Recording) + Sync),
 }
 
-impl InProcessOracle {
-    /// Runs a candidate.
+impl<'a> Shrinker<'a> {
+    /// Executes `spec` on the system with the given name, and prepares to minimize that run.
     ///
     /// # Errors
-    /// Returns the error of a run that could not be completed.
-    pub fn try_run(&self, candidate: &Scenario) -> Result<TrialResult, RunError> {
-        let seed = candidate.explicit.as_ref().map_or(0, |explicit| explicit.seed);
-        catch_panic(candidate, || run(candidate, self.system, seed, &self.options).map(TrialResult::from))
+    /// Returns the error of a run that has neither completed, panicked nor hung.
+    pub fn new(runner: &'a dyn Runner, system: &str, spec: &RunSpec) -> Result<Shrinker<'a>, RunError> {
+        let first_trial = to_trial(spec, runner.run(spec, TRIAL_CAPTURE))?;
+        Ok(Shrinker::from_trial(runner, system, spec, first_trial))
     }
-}
 
-impl ShrinkOracle for InProcessOracle {
-    fn run(&self, candidate: &Scenario) -> TrialResult {
-        self.try_run(candidate).unwrap_or_else(TrialResult::from)
-    }
-}
-
-/// Calls `run`, and converts a panic into a failure of `candidate`.
-fn catch_panic(
-    candidate: &Scenario,
-    run: impl FnOnce() -> Result<TrialResult, RunError>,
-) -> Result<TrialResult, RunError> {
-    // Runs share no state, so a panic cannot affect later runs.
-    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
-        Ok(TrialResult {
-            failed: vec![FailedCheck::new(PANIC_CHECK, "")],
-            verdict: "panics".into(),
-            simulated_ms: candidate.timing.duration_ms,
-            ..TrialResult::default()
-        })
-    })
-}
-
-impl From<RunError> for TrialResult {
-    fn from(error: RunError) -> TrialResult {
-        TrialResult { verdict: format!("is rejected: {error}"), ..TrialResult::default() }
-    }
-}
-
-impl From<CompletedRun> for TrialResult {
-    fn from(run: CompletedRun) -> TrialResult {
-        let outcome = &run.outcome;
-        let failed = FailedCheck::from_violations(&outcome.violations);
-        let verdict = match outcome.verdict {
-            Verdict::Pass => "passes".to_owned(),
-            Verdict::Violation => join_check_names(&failed),
-            Verdict::Inconclusive => format!("inconclusive: {}", outcome.inconclusive.join("; ")),
-        };
-        let certificates = || outcome.violations.iter().map(|violation| &violation.certificate);
-        TrialResult {
-            verdict,
-            at_ns: certificates().filter_map(|certificate| certificate.at_ns).min(),
-            simulated_ms: (outcome.simulated_s * 1000.0) as u64
-                + if run.inputs.has_processes() { START_COST_MS } else { 0 },
-            // A recording hashes the programs of the run, and only that of a failure is used.
-            explicit: (!failed.is_empty()).then(|| run.to_recording()),
-            probes: if failed.is_empty() { Vec::new() } else { list_probes(&run) },
-            failed,
+    /// Like [`Shrinker::new`], for a run that has already been executed.
+    pub fn from_trial(runner: &'a dyn Runner, system: &str, spec: &RunSpec, first_trial: TrialResult) -> Shrinker<'a> {
+        Shrinker {
+            runner,
+            recording: first_trial.recording.clone().unwrap_or_else(|| Recording::without_result(spec.clone(), system)),
+            is_complete: first_trial.recording.is_some() || spec.reactions.is_empty(),
+            first_trial,
+            is_cancelled: &|| false,
+            save_progress: &|_| (),
         }
     }
+
+    /// Returns the default budget in simulated milliseconds, which is `usual_ms` except for unmodified programs.
+    pub fn default_budget_ms(&self, usual_ms: u64) -> u64 {
+        if self.is_slow() { self.first_trial.simulated_ms.saturating_mul(SLOW_BUDGET_RUNS) } else { usual_ms }
+    }
+
+    /// Minimizes the run while preserving `failure`.
+    ///
+    /// # Errors
+    /// Returns an error if the recording does not have that failure.
+    pub fn minimize(&self, failure: Failure, limits: &ShrinkLimits) -> Result<ShrinkResult, NotReproducedError> {
+        shrink(&self.recording, failure, self, limits)
+    }
 }
 
-/// Returns scripted operations that repeat the probes of `run`.
-fn list_probes(run: &CompletedRun) -> Vec<ScriptedOp> {
-    let first_nodes = run.first_attempted_nodes();
-    let to_scripted = |probe: &Operation| ScriptedOp {
-        id: probe.id,
-        client: probe.client,
-        at_us: probe.start_ns / 1000,
-        op: probe.op,
-        fixed_expectation: matches!(probe.op, Op::Cas { .. }),
-        node: first_nodes.get(&probe.id).copied(),
+impl ShrinkOracle for Shrinker<'_> {
+    fn run(&self, candidate: &RunSpec) -> TrialResult {
+        if self.is_complete && *candidate == self.recording.spec {
+            return self.first_trial.clone();
+        }
+
+        // Like a seed of a sweep, a candidate without a verdict does not end the search.
+        to_trial(candidate, self.runner.run(candidate, TRIAL_CAPTURE)).unwrap_or_else(|error| TrialResult {
+            verdict: format!("has no verdict: {error}"),
+            simulated_ms: self.first_trial.simulated_ms,
+            ..TrialResult::default()
+        })
+    }
+
+    fn is_cancelled(&self) -> bool {
+        (self.is_cancelled)()
+    }
+
+    fn is_slow(&self) -> bool {
+        self.recording.inputs.has_processes()
+    }
+
+    fn save_progress(&self, best: &Recording) {
+        (self.save_progress)(best);
+    }
+}
+
+/// Converts the result of running `spec` with [`TRIAL_CAPTURE`].
+///
+/// # Errors
+/// Returns the error of a run that has neither completed, panicked nor hung.
+pub fn to_trial(spec: &RunSpec, result: Result<RunSummary, RunError>) -> Result<TrialResult, RunError> {
+    let RunSummary { outcome, inputs, recording, probes, .. } = match result {
+        Ok(run) => run,
+        Err(error) => {
+            let failed = vec![error.into_failure()?];
+            let simulated_ms = spec.settings.timing.duration_ms;
+            return Ok(TrialResult {
+                verdict: join_check_names(&failed),
+                failed,
+                simulated_ms,
+                ..TrialResult::default()
+            });
+        }
     };
-    run.history.operations.iter().filter(|operation| run.plan.is_probe(operation)).map(to_scripted).collect()
+
+    let failed = FailedCheck::from_violations(&outcome.violations);
+    let verdict = match outcome.verdict {
+        Verdict::Pass => "passes".to_owned(),
+        Verdict::Violation => join_check_names(&failed),
+        Verdict::Inconclusive => format!("inconclusive: {}", outcome.inconclusive.join("; ")),
+    };
+
+    let at_ns = outcome.violations.iter().filter_map(|violation| violation.certificate.at_ns).min();
+    let start_cost_ms = if inputs.has_processes() { START_COST_MS } else { 0 };
+    let simulated_ms = (outcome.simulated_s * 1000.0) as u64 + start_cost_ms;
+    Ok(TrialResult { failed, verdict, at_ns, simulated_ms, recording, probes })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::ErrorClass;
     use crate::scenario::load;
 
+    /// A runner whose runs panic if they have a fault, and otherwise reach a limit of the simulator.
+    struct PanicsOnFault;
+
+    impl Runner for PanicsOnFault {
+        fn run(&self, spec: &RunSpec, _: Capture) -> Result<RunSummary, RunError> {
+            let class = if spec.faults.is_empty() { ErrorClass::SimulatorLimit } else { ErrorClass::Panicked };
+            Err(RunError::new(class, "a message"))
+        }
+    }
+
     #[test]
-    fn rejected_run_has_no_failure_and_panic_is_charged_in_full() {
-        let chaos = load("chaos").unwrap();
-        let rejected = TrialResult::from(RunError::ExternalFailure("no such node".into()));
-        assert_eq!(rejected, TrialResult { verdict: "is rejected: no such node".into(), ..TrialResult::default() });
-        let panicked = catch_panic(&chaos, || panic!("expected panic")).unwrap();
-        assert_eq!((join_check_names(&panicked.failed), &*panicked.verdict), (PANIC_CHECK.to_owned(), "panics"));
-        assert_eq!(panicked.simulated_ms, chaos.timing.duration_ms);
+    fn panic_is_minimized_and_a_limit_is_not_a_failure() {
+        let spec = load("small-cluster").unwrap().generate(1).unwrap();
+        let shrinker = Shrinker::new(&PanicsOnFault, "test", &spec).unwrap();
+        let shrunk = shrinker.minimize(Failure::Aborted, &ShrinkLimits { jobs: 1, simulated_ms: 50_000 }).unwrap();
+        assert_eq!(shrunk.after.faults, 1);
+        assert_eq!(shrunk.necessity[0].verdict_without, "has no verdict: a message");
+
+        assert!(Shrinker::new(&PanicsOnFault, "test", &RunSpec { faults: Vec::new(), ..spec }).is_err());
     }
 }

@@ -7,7 +7,7 @@ use crate::cluster::node_program::{NodeProgram, NodeProtocol, NodeService};
 use crate::workloads::{self, WorkloadChecker};
 use schism::host::lock;
 use schism::run::System;
-use schism::scenario::Scenario;
+use schism::scenario::RunSettings;
 use schism::systems::Deployment;
 use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use schism_viewer::split_command;
@@ -102,7 +102,7 @@ fn intern(program: NodeProgram) -> System {
         return *system;
     }
     let program: &'static NodeProgram = Box::leak(Box::new(program));
-    let factory = move |_: &Scenario, deployment: &Deployment| instantiate(program, deployment);
+    let factory = move |_: &RunSettings, deployment: &Deployment| instantiate(program, deployment);
     let check_startup = move || program.check_startup();
     let system = System::new(Box::leak(Box::new(SystemDescriptor {
         name: &program.name,

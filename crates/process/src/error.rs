@@ -1,6 +1,7 @@
 //! The reasons why a program cannot be simulated.
 
 use schism_sim::host::Host;
+use schism_sim::sim::AbortCause;
 use std::io;
 
 /// A problem with the machine or a limit of the simulator. It ends the run without a verdict on the program.
@@ -49,5 +50,11 @@ pub(crate) fn cannot<E: Into<io::Error>>(action: &'static str) -> impl FnOnce(E)
 /// Ends the run because `program` cannot be simulated.
 pub(crate) fn abort_run(host: &Host, program: &str, error: &ProcessError) {
     let (name, seconds) = (host.name(), host.scenario_ns() as f64 / 1e9);
-    host.sim_state().abort(format!("cannot simulate `{program}` on {name} at {seconds:.3} s: {error}"));
+    let cause = match error {
+        ProcessError::UnsupportedPlatform | ProcessError::NotFound | ProcessError::Environment(_) => {
+            AbortCause::MissingRequirement
+        }
+        _ => AbortCause::SimulatorLimit,
+    };
+    host.sim_state().abort(cause, format!("cannot simulate `{program}` on {name} at {seconds:.3} s: {error}"));
 }

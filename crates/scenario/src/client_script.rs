@@ -1,7 +1,7 @@
 //! Generation of the client script from a workload and a seed.
 
-use super::compact_row_format::{parse_node, parse_operation};
 use super::{ClientBehaviour, ScriptedOp, TimedOp, WorkloadConfig};
+use crate::file::compact_row_format::{parse_node, parse_operation};
 use rand::Rng;
 use rand::seq::SliceRandom;
 use schism_trace::kv::{Key, Op};

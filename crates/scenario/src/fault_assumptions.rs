@@ -3,7 +3,8 @@
 use schism_sim::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 
-/// The conditions under which a system keeps its promises. An adaptive scenario generates no others.
+/// The conditions under which a system keeps its promises. An adaptive scenario generates no others, and no
+/// scenario generates an excluded fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct FaultAssumptions {

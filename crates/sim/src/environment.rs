@@ -11,8 +11,6 @@ use std::fmt;
 use std::fs::{self, File};
 use std::process::{Command, Stdio};
 
-/// The first words of a [`Diagnosis`], by which it can be found in an error from another process.
-pub const HEADING: &str = "Requirements of";
 const SECCOMP: &str = "--security-opt seccomp=unconfined";
 const APPARMOR: &str = "--security-opt apparmor=unconfined";
 const SYS_ADMIN: &str = "--cap-add SYS_ADMIN";
@@ -189,7 +187,7 @@ impl Diagnosis {
 
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{HEADING} {}:", self.feature.row().0)?;
+        write!(f, "Requirements of {}:", self.feature.row().0)?;
         for (requirement, status) in &self.requirements {
             match (requirement.row().0, status) {
                 (name, Status::Met) => write!(f, "\n  ok           {name}")?,

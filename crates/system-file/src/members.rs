@@ -8,6 +8,7 @@ use schism::host::Host;
 use schism::systems::{ReconfigureRequest, ReconfigureResult};
 use schism::trace::{HostId, HostSet};
 use schism_core::fault::active_faults::ProcessState;
+use schism_core::fault::schedule::FaultSubject;
 use schism_core::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -116,7 +117,7 @@ impl Members {
             };
             self.set(peer, Some(during));
             // There is no timeout here. A command that was still waiting on a paused node could undo a later step.
-            if sim_state.start_command("membership", node, name, peer).await != Ok(true) {
+            if sim_state.start_command(FaultSubject::Reconfigurations, node, name, peer).await != Ok(true) {
                 client.sleep(RETRY_DELAY).await;
                 return ReconfigureResult::Unknown;
             }

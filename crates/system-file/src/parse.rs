@@ -403,7 +403,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     /// Checks the parameters and lists, and returns the placeholders of some node.
     fn validate_definitions(&self, definitions: &PlaceholderDefinitions) -> Checked<Placeholders> {
         static LAYOUT: LazyLock<ClusterLayout> =
-            LazyLock::new(|| ClusterLayout::new(&find_built_in("service").expect("the scenario is embedded")));
+            LazyLock::new(|| ClusterLayout::new(&find_built_in("service").expect("the scenario is embedded").settings));
         let placeholders = |definitions: &PlaceholderDefinitions| {
             definitions.placeholders(HostId(1), &LAYOUT, |_| DATA_DIR.to_owned()).expect("the lists are valid")
         };

@@ -15,11 +15,12 @@ use schism::host::Host;
 use schism::kv::{Op, RequestId, Response};
 use schism::run::{RunTarget, System, SystemError};
 use schism::scenario::stores::SYSTEM_FILES;
-use schism::scenario::{Scenario, is_system_file};
+use schism::scenario::{RunSettings, is_system_file};
 use schism::systems::{
     Deployment, FaultAssumptions, KnownFailure, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties,
 };
 use schism_core::host::operator_commands::ADD_MEMBER;
+use schism_core::sim::AbortCause;
 use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use std::cell::OnceCell;
 use std::path::Path;
@@ -53,9 +54,9 @@ pub fn register_systems() {
 fn load_system(name: &str) -> Result<System, SystemError> {
     let spec = SystemSpec::load(name).map_err(|error| SystemError::InvalidFile(error.to_plain_text()))?;
     let (title, expectations, inputs) = (spec.title.clone().leak(), spec.expect.clone(), spec.inputs.clone());
-    let factory = move |scenario: &Scenario, _: &Deployment| {
+    let factory = move |settings: &RunSettings, _: &Deployment| {
         let service = SystemFile { spec: spec.clone(), run: OnceCell::new() };
-        let RunTarget { cluster, checker, .. } = run_target_for_service(&spec.name, service, scenario);
+        let RunTarget { cluster, checker, .. } = run_target_for_service(&spec.name, service, settings);
         SystemInstance { cluster, checker }
     };
     Ok(System::new(Box::leak(Box::new(SystemDescriptor {
@@ -108,7 +109,6 @@ impl SystemFile {
     fn run_state(&self, host: &Host) -> &RunState {
         self.run.get_or_init(|| {
             let layout = ClusterLayout::from_host(host);
-            self.spec.check_node_count(&layout).unwrap_or_else(|reason| host.sim_state().abort(reason));
             let project_dir = self.spec.path.as_deref().and_then(Path::parent).map(Path::to_owned);
             let hosts = Rc::new(SimulatedHosts { project_dir });
             let clients = StoreClients::new(&self.spec, &layout, hosts.clone());
@@ -264,13 +264,13 @@ impl SystemUnderTest for SystemFile {
 
 /// Ends the run without a verdict if the client itself has failed, so that the store is not blamed.
 fn check_health(store: &dyn StoreClient, host: &Host) {
-    store.check_health().unwrap_or_else(|error| host.sim_state().abort(error.to_string()));
+    store.check_health().unwrap_or_else(|error| host.sim_state().abort(AbortCause::UnusableSystem, error.to_string()));
 }
 
 /// Starts the store client on `host`. If that fails, this waits for the end of the run.
 async fn start_client(store: &dyn StoreClient, host: &Host) {
     if let Err(error) = store.start(&[host.id()]).await {
-        host.sim_state().abort(error.to_string());
+        host.sim_state().abort(AbortCause::UnusableSystem, error.to_string());
         std::future::pending().await
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::http_spec::{HttpSpec, RequestParts, ResponseCondition};
 use schism::harness::{ClusterLayout, NodeSelection, PlaceholderDefinitions, Program};
-use schism::scenario::{FaultAssumptions, KnownFailure, Scenario, SystemExpectation};
+use schism::scenario::{FaultAssumptions, KnownFailure, RunSettings, SystemExpectation};
 use schism::systems::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
@@ -37,7 +37,8 @@ pub struct SystemSpec {
     /// The files next to the system file that its commands name.
     pub(crate) inputs: Vec<PathBuf>,
     pub(crate) election_timeout: Option<Duration>,
-    pub(crate) assumptions: FaultAssumptions,
+    /// The conditions under which the store keeps its promises.
+    pub assumptions: FaultAssumptions,
     pub(crate) known_failures: Vec<KnownFailure>,
     pub(crate) install: Option<String>,
     /// The lists and parameters.
@@ -244,26 +245,10 @@ impl SystemSpec {
         }
     }
 
-    /// Checks that the system can run with the nodes of `layout`.
-    ///
-    /// # Errors
-    /// Returns a message with a remedy if a single server would need several nodes.
-    pub fn check_node_count(&self, layout: &ClusterLayout) -> Result<(), String> {
-        match layout.nodes().len() {
-            nodes @ 2.. if self.single_node => Err(format!(
-                "{} is a single server, but the scenario has {nodes} nodes; use a scenario with one node",
-                self.name
-            )),
-            _ => Ok(()),
+    /// Adds the result that this system expects of itself to `settings`.
+    pub fn add_expectation(&self, settings: &mut RunSettings) {
+        if let Some(expectation) = self.expect.get(&settings.name) {
+            settings.expect.insert(self.name.clone(), expectation.clone());
         }
-    }
-
-    /// Returns a copy of `scenario` with this system's expected results.
-    pub fn with_expectations(&self, scenario: &Scenario) -> Scenario {
-        let mut scenario = scenario.clone();
-        if let Some(expectation) = self.expect.get(&scenario.name) {
-            scenario.expect.insert(self.name.clone(), expectation.clone());
-        }
-        scenario
     }
 }

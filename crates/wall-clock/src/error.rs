@@ -1,5 +1,6 @@
 //! The error type for runs on real processes.
 
+use schism_core::run::{ErrorClass, RunError};
 use schism_system_file::clients::ClientFailure;
 use std::io;
 
@@ -21,4 +22,14 @@ pub(crate) enum RealRunError {
     /// The harness failed.
     #[error("{0}")]
     Harness(String),
+}
+
+impl From<RealRunError> for RunError {
+    fn from(error: RealRunError) -> RunError {
+        let class = match error {
+            RealRunError::Network(_) | RealRunError::Harness(_) => ErrorClass::Internal,
+            RealRunError::Node(_) | RealRunError::Client(_) | RealRunError::NotReady(_) => ErrorClass::UnusableSystem,
+        };
+        RunError::new(class, error)
+    }
 }

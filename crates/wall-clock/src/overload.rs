@@ -27,7 +27,7 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
     });
     if run.outcome.violations.is_empty()
         && messages.is_empty()
-        && let Some(unmet) = unmet_expectations(&run.scenario, &run.outcome).first()
+        && let Some(unmet) = unmet_expectations(&run.spec.settings, &run.outcome).first()
         && let Some(overload) = describe_overload(delay, &(0..u64::MAX), u64::MAX)
     {
         messages.push((CheckName::FaultCoverage, format!("{overload}, which may be why {unmet}")));

@@ -8,13 +8,14 @@ use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, plan_run};
 use super::unsupported_faults;
 use schism::check::CheckName;
-use schism::harness::{ClusterLayout, run_target_for_service};
-use schism::run::{CompletedRun, InconclusiveReason, RunOptions, UnmetRequirement};
-use schism::scenario::Scenario;
+use schism::harness::run_target_for_service;
+use schism::run::{CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement};
+use schism::scenario::{RunSettings, RunSpec};
 use schism::trace::Trace;
 use schism_core::disk::linux_namespaces::sandboxed_command;
 use schism_core::environment::{Diagnosis, Feature};
 use schism_core::fault::message_chaos::MessageFault;
+use schism_core::fault::schedule::{FaultSubject, IneffectiveFault, Origin};
 use schism_core::sim::SimOutput;
 use schism_core::verdict::checks::check_run;
 use schism_system_file::spec::SystemSpec;
@@ -27,6 +28,13 @@ pub(crate) struct NamedStore {
     pub spec: SystemSpec,
 }
 
+impl NamedStore {
+    /// Returns the store's properties and checker, without any process.
+    pub(crate) fn target(&self, settings: &RunSettings) -> RunTarget {
+        run_target_for_service(&self.spec.name, RunningStore { spec: self.spec.clone(), clients: None }, settings)
+    }
+}
+
 /// The result of a run on real processes.
 pub(crate) struct RealRun {
     /// The checked run, in the same form as a simulated one.
@@ -35,70 +43,89 @@ pub(crate) struct RealRun {
     pub delivery_lag: DeliveryLag,
     /// The time for which the processes waited for a CPU.
     pub scheduling_delay: SchedulingDelay,
-    /// The reason for each nemesis fault that was skipped.
+    /// The reason for each generated fault that was skipped.
     pub skipped_faults: Vec<String>,
 }
 
-/// Runs a scenario on real processes in real time and checks the result.
+/// Executes a run on real processes in real time and checks the result.
 ///
 /// # Errors
-/// Returns an error if the run cannot be set up or a process fails; see [`RealRunError`].
+/// Returns an error if the run cannot be set up or a process fails.
 pub(crate) fn run_on_real_processes(
-    scenario: &Scenario,
-    target: &NamedStore,
-    seed: u64,
+    run_spec: &RunSpec,
+    store: &NamedStore,
     options: &RunOptions,
-) -> Result<RealRun, RealRunError> {
-    let spec = &target.spec;
-    let scenario = spec.with_expectations(scenario);
-    spec.check_node_count(&ClusterLayout::new(&scenario)).map_err(RealRunError::Node)?;
-    let request = RunRequest { scenario: scenario.to_toml(), seed, system: target.argument.clone() };
+) -> Result<RealRun, RunError> {
+    run_spec.validate()?;
+
+    let request = RunRequest { run: run_spec.clone(), system: store.argument.clone() };
     let output = run_supervisor(&request).map_err(with_diagnosis)?;
-    let plan = plan_run(spec, &scenario, seed);
+
+    let plan = plan_run(&store.spec, run_spec);
     let topology = &plan.spec.topology;
     let (names, nodes) = (topology.host_names.clone(), topology.node_count);
     let mut trace = Trace { names, nodes, events: output.events, ..Trace::default() };
     trace.sort();
-    let skipped = unsupported_faults::classify_unsupported(&scenario, &plan.spec).1;
+
+    let unsupported = unsupported_faults::find_unsupported_faults(&plan.spec);
+    let skipped_faults = describe_skipped(run_spec, &unsupported);
     let message_faults: Vec<MessageFault> =
         serde_json::from_str(&output.message_faults).map_err(|error| RealRunError::Harness(error.to_string()))?;
     let sim_output = SimOutput {
         trace,
         schedule: plan.spec.schedule.clone(),
         message_faults,
-        // Skipped nemesis faults are reported separately and do not make the run inconclusive.
-        ineffective: output
-            .ineffective
-            .into_iter()
-            .filter(|fault| !skipped.iter().any(|known| known.kind == fault.kind))
-            .collect(),
+        ineffective: [unsupported, output.ineffective].concat(),
         ended_ns: output.ended_ns,
         bytes_between_nodes: output.bytes_between_nodes,
         ..SimOutput::default()
     };
-    let run_target = run_target_for_service(&spec.name, RunningStore { spec: spec.clone(), clients: None }, &scenario);
-    let mut run = check_run(&scenario, &run_target, plan, (sim_output, output.history, output.clients), options)
-        .map_err(|error| RealRunError::Harness(error.to_string()))?;
+
+    let target = store.target(&run_spec.settings);
+    let mut run = check_run(run_spec, &target, plan, (sim_output, output.history, output.clients), options)?;
     run.outcome.system_version = Some(output.version);
     for message in output.restart_failures {
         run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Liveness), message));
     }
-    let session = spec.protocol.lock_session();
-    let lease_ms = session.map_or(scenario.takeover_timeout_ms(), |session| session.as_millis() as u64);
+    let session = store.spec.protocol.lock_session();
+    let lease_ms = session.map_or(run_spec.settings.takeover_timeout_ms(), |session| session.as_millis() as u64);
     let SupervisorOutput { delivery_lag, scheduling_delay, .. } = output;
     overload::excuse_delayed_results(&mut run, &scheduling_delay, lease_ms);
-    let skipped_faults = skipped.into_iter().map(|reason| reason.reason).collect();
     Ok(RealRun { run, delivery_lag, scheduling_delay, skipped_faults })
 }
 
-/// Adds what the machine lacks, if anything, to an error of the supervisor.
-fn with_diagnosis(error: RealRunError) -> RealRunError {
+/// Describes the patterns of `spec`, and those of its `unsupported` faults that are not listed. The report of the run
+/// names the others.
+fn describe_skipped(spec: &RunSpec, unsupported: &[IneffectiveFault]) -> Vec<String> {
+    let mut reasons = Vec::new();
+    if !spec.reactions.is_empty() {
+        reasons.push("fault patterns are only supported in simulated runs".to_owned());
+    }
+
+    for IneffectiveFault { subject, reason } in unsupported {
+        if matches!(subject, FaultSubject::Scheduled(index) if spec.faults[*index as usize].origin != Origin::Listed) {
+            reasons.push(reason.clone());
+        }
+    }
+    reasons
+}
+
+/// Adds what the machine lacks, if anything, to an error in setting up the run.
+fn with_diagnosis(error: RunError) -> RunError {
+    if error.class != ErrorClass::Internal {
+        return error;
+    }
+
     let diagnosis = Diagnosis::new(Feature::Real);
-    if diagnosis.is_met() == Some(true) { error } else { RealRunError::Harness(diagnosis.explain(error)) }
+    if diagnosis.is_met() == Some(true) {
+        error
+    } else {
+        RunError::new(ErrorClass::MissingRequirement, diagnosis.explain(error))
+    }
 }
 
 /// Performs a run in a new supervisor process.
-fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
+fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RunError> {
     let program = std::env::current_exe().map_err(|error| RealRunError::Harness(error.to_string()))?;
     let mut child = sandboxed_command(&program, supervisor::SUBCOMMAND, true)
         .stdin(Stdio::piped())
@@ -111,11 +138,10 @@ fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RealRunError
     let _ = child.kill();
     let _ = child.wait();
     let (stdout, stderr) = result.map_err(|error| RealRunError::Harness(error.to_string()))?;
-    match postcard::from_bytes::<Result<SupervisorOutput, String>>(&stdout) {
-        Ok(Ok(output)) => Ok(output),
-        Ok(Err(reason)) => Err(RealRunError::Node(reason)),
-        Err(_) if stderr.is_empty() => Err(RealRunError::Harness("the supervisor process was killed".to_owned())),
-        Err(_) => Err(RealRunError::Harness(format!("the supervisor process failed: {stderr}"))),
+    match postcard::from_bytes::<Result<SupervisorOutput, RunError>>(&stdout) {
+        Ok(result) => result,
+        Err(_) if stderr.is_empty() => Err(RunError::new(ErrorClass::Crashed, "the supervisor process was killed")),
+        Err(_) => Err(RunError::new(ErrorClass::Internal, format!("the supervisor process failed: {stderr}"))),
     }
 }
 

@@ -11,12 +11,11 @@ use super::real_hosts::RealHosts;
 use super::run_driver::RunDriver;
 use super::running_store::RunningStore;
 use super::scheduling_delay::{DelaySampler, SchedulingDelay};
-use super::unsupported_faults;
 use nix::mount::{MsFlags, mount};
 use schism::harness::{ClusterLayout, ExpandedProgram, run_target_for_service};
 use schism::history::History;
-use schism::run::{RunPlan, build_plan};
-use schism::scenario::Scenario;
+use schism::run::{RunError, RunPlan};
+use schism::scenario::{RunSettings, RunSpec};
 use schism::systems::Cluster;
 use schism::trace::{Event, HostId};
 use schism_core::clients::{ClientReport, ClusterSimulation};
@@ -47,18 +46,16 @@ pub(crate) const DATA_ROOT: &str = "/dev/shm";
 /// The description of a run, which is sent to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RunRequest {
-    /// The scenario as TOML.
-    pub scenario: String,
-    /// The seed of the run.
-    pub seed: u64,
+    /// The run.
+    pub run: RunSpec,
     /// The name or path of the system file.
     pub system: String,
 }
 
 /// Generates the plan of a run. All systems get the same faults and operations, but one with a longer election timeout
 /// than the scenario's gets more time to recover.
-pub(crate) fn plan_run(spec: &SystemSpec, scenario: &Scenario, seed: u64) -> RunPlan {
-    let mut plan = build_plan(scenario, seed);
+pub(crate) fn plan_run(spec: &SystemSpec, run: &RunSpec) -> RunPlan {
+    let mut plan = RunPlan::new(run);
     plan.extend_recovery(spec.properties().election_timeout);
     plan
 }
@@ -102,31 +99,26 @@ pub(crate) fn run_supervisor_process() -> io::Result<()> {
         let _ = io::stdin().lock().read(&mut [0]);
         std::process::exit(1);
     });
-    let output = supervise(&serde_json::from_str(&line)?).map_err(|error| error.to_string());
+    let output = supervise(&serde_json::from_str(&line)?).map_err(RunError::from);
     let bytes = postcard::to_stdvec(&output).map_err(io::Error::other)?;
     io::stdout().lock().write_all(&bytes)?;
     io::stdout().lock().flush()
 }
 
 fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
-    let scenario = Scenario::parse("the scenario of the run", &request.scenario)
-        .map_err(|error| RealRunError::Harness(error.to_string()))?;
     let spec = SystemSpec::load(&request.system).map_err(|error| RealRunError::Harness(error.to_plain_text()))?;
-    let plan = plan_run(&spec, &scenario, request.seed);
+    let plan = plan_run(&spec, &request.run);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| RealRunError::Harness(error.to_string()))?;
-    tokio::task::LocalSet::new().block_on(&runtime, run(&spec, &scenario, &plan))
+    tokio::task::LocalSet::new().block_on(&runtime, run(&spec, &request.run.settings, &plan))
 }
 
-async fn run(spec: &SystemSpec, scenario: &Scenario, plan: &RunPlan) -> Result<SupervisorOutput, RealRunError> {
-    let (driver, cluster) = set_up(spec, scenario, plan).await?;
+async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Result<SupervisorOutput, RealRunError> {
+    let (driver, cluster) = set_up(spec, settings, plan).await?;
     let clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster, None);
     let sim_state = &driver.sim_state;
-    for reason in unsupported_faults::classify_unsupported(scenario, &plan.spec).0 {
-        sim_state.report_ineffective_fault(reason);
-    }
     let sampler = DelaySampler::start(sim_state.clone());
     driver.run(&clients).await?;
     let mut output = SupervisorOutput {
@@ -146,7 +138,7 @@ async fn run(spec: &SystemSpec, scenario: &Scenario, plan: &RunPlan) -> Result<S
     for host in all_hosts(&plan.spec.topology) {
         driver.monitor.store.ping(host, RESPONSE_TIMEOUT).await?;
     }
-    let layout = ClusterLayout::new(scenario);
+    let layout = ClusterLayout::new(settings);
     let program = layout.nodes().into_iter().flat_map(|node| expand_programs(spec, &layout, node)).next();
     output.version = program.map(|program| query_version(spec, &program)).unwrap_or_default();
     Ok(output)
@@ -156,12 +148,12 @@ async fn run(spec: &SystemSpec, scenario: &Scenario, plan: &RunPlan) -> Result<S
 /// clients' view of the cluster.
 async fn set_up<'a>(
     spec: &SystemSpec,
-    scenario: &Scenario,
+    settings: &RunSettings,
     plan: &'a RunPlan,
 ) -> Result<(RunDriver<'a>, Arc<dyn Cluster>), RealRunError> {
     mount(Some("tmpfs"), DATA_ROOT, Some("tmpfs"), MsFlags::empty(), None::<&str>)
         .map_err(|error| RealRunError::Harness(format!("cannot mount {DATA_ROOT}: {error}")))?;
-    let (topology, layout) = (&plan.spec.topology, ClusterLayout::new(scenario));
+    let (topology, layout) = (&plan.spec.topology, ClusterLayout::new(settings));
     let (networks, devices) = NetworkNamespaces::new(topology.host_count() - 1).map_err(RealRunError::Network)?;
     let networks = Arc::new(networks);
     let sim_state = build_sim_state(&plan.spec)?;
@@ -183,7 +175,7 @@ async fn set_up<'a>(
     });
     let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
     let driver = RunDriver { spec: &plan.spec, sim_state, networks, router, nodes, monitor, operator };
-    Ok((driver, run_target_for_service(&spec.name, store, scenario).cluster))
+    Ok((driver, run_target_for_service(&spec.name, store, settings).cluster))
 }
 
 fn expand_programs(spec: &SystemSpec, layout: &ClusterLayout, node: HostId) -> Vec<ExpandedProgram> {

@@ -295,8 +295,8 @@ fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantCompari
         return Ok(lesson_html::render_lesson_report(lesson_file, comparison, &command));
     };
     let mut systems = crate::lessons::raft_script::classroom_systems();
-    systems.retain(|system| scenario.expect.contains_key(system.name()));
-    let runs = run::compare(&scenario, &systems, seed, &RunOptions::default().with_message_descriptions(true))?;
+    systems.retain(|system| scenario.settings.expect.contains_key(system.name()));
+    let runs = run::compare(scenario.clone(), &systems, seed, &RunOptions::default().with_message_descriptions(true))?;
     Ok(render_html_report(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed} --sim fast")))
 }
 

@@ -6,7 +6,7 @@ use super::shared_state::{GameState, RoundPhase, SharedGame};
 use schism::fault::kinds::{Crash, Partition};
 use schism::history::Operation;
 use schism::kv::Key;
-use schism::run::{CompletedRun, RunError, RunHooks, RunOptions, run, run_with_hooks};
+use schism::run::{CompletedRun, RunError, RunHooks, RunOptions, execute, execute_with_hooks, generate};
 use schism_core::clients::InteractiveCustomers;
 use schism_core::fault::schedule::{FaultKind, Target};
 use schism_core::host::sim_state::SimState;
@@ -45,7 +45,9 @@ pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), String> {
             active_faults: RefCell::default(),
         });
         let hooks = RunHooks { customers: Some(live_input), ..RunHooks::default() };
-        let play = || run_with_hooks(&scenario, DUAL_PRIMARY, number, &RunOptions::default(), hooks);
+        let play = || {
+            execute_with_hooks(&generate(scenario, DUAL_PRIMARY, number)?, DUAL_PRIMARY, &RunOptions::default(), hooks)
+        };
         run_to_completion(&shared, play, RoundPhase::Closed);
     });
     Ok(())
@@ -57,12 +59,12 @@ pub(crate) fn replay_under_raft(shared: &Arc<SharedGame>) {
         let recording =
             game.runs.first().filter(|_| game.phase == RoundPhase::Closed).map(CompletedRun::to_recording)?;
         game.phase = RoundPhase::Replaying;
-        Some((recording, game.round.as_ref()?.number))
+        Some(recording)
     });
-    let Some((scenario, number)) = recording else { return };
+    let Some(recording) = recording else { return };
     let shared = Arc::clone(shared);
     std::thread::spawn(move || {
-        run_to_completion(&shared, || run(&scenario, RAFT, number, &RunOptions::default()), RoundPhase::Compared);
+        run_to_completion(&shared, || execute(&recording.spec, RAFT, &RunOptions::default()), RoundPhase::Compared);
     });
 }
 
@@ -86,7 +88,7 @@ fn run_to_completion(
             game.phase = RoundPhase::Closed;
             return discard_round(game);
         };
-        run.scenario.names.clone_from(&round.scenario.names);
+        run.spec.settings.names.clone_from(&round.scenario.settings.names);
         round.close();
         round.ledgers.push(PurchaseLedger::from_run(&run));
         Arc::make_mut(runs).push(run);
@@ -158,7 +160,7 @@ impl LiveInput {
 fn fault_for(component: &BreakableComponent, round: &Round) -> FaultKind {
     match component {
         BreakableComponent::Cable => {
-            let sites = round.scenario.sites.iter().map(|site| vec![Target::from(site.name.as_str())]);
+            let sites = round.scenario.settings.sites.iter().map(|site| vec![Target::from(site.name.as_str())]);
             Partition { groups: sites.collect() }.into()
         }
         BreakableComponent::Server(name) => Crash { target: name.as_str().into() }.into(),

@@ -92,7 +92,7 @@ impl Round {
         let mut scenario = find_built_in("seat-14c").expect("the scenario is embedded").prefer_fast();
         let mut customers: Vec<Player> = players.iter().cloned().collect();
         customers.sort_by_key(|player| player.side);
-        for (side, site) in scenario.sites.iter_mut().enumerate() {
+        for (side, site) in scenario.settings.sites.iter_mut().enumerate() {
             site.clients = customers.iter().filter(|player| player.side == side).count() as u16;
             if site.clients == 0 {
                 return Err(format!(
@@ -105,19 +105,19 @@ impl Round {
         let seat_ms = (length_ms / TARGET_SEATS).clamp(SEAT_SALE_RANGE_MS.0, SEAT_SALE_RANGE_MS.1);
         let seats = ((length_ms - start_ms) / seat_ms).max(1);
         // The scenario's latencies are exaggerated for animation. A phone should get its response within 100 ms.
-        (scenario.latency.local_ms, scenario.latency.wan_ms) = (3, 15);
-        scenario.name = format!("class-{number}");
-        scenario.title = format!("A class buys {seats} seats");
-        scenario.description.clear();
+        (scenario.settings.latency.local_ms, scenario.settings.latency.wan_ms) = (3, 15);
+        scenario.settings.name = format!("class-{number}");
+        scenario.settings.title = format!("A class buys {seats} seats");
+        scenario.settings.description.clear();
         scenario.faults.clear();
-        scenario.expect.clear();
-        scenario.timing.duration_ms = start_ms + seats * seat_ms;
+        scenario.settings.expect.clear();
+        scenario.settings.timing.duration_ms = start_ms + seats * seat_ms;
         scenario.workload.keys = seats as u32;
-        scenario.names.clients = customers.iter().map(|player| player.name.clone()).collect();
+        scenario.settings.names.clients = customers.iter().map(|player| player.name.clone()).collect();
         let seat_name =
             |seat| format!("{}{}", FIRST_ROW + seat / SEATS_PER_ROW, char::from(b'A' + (seat % SEATS_PER_ROW) as u8));
-        scenario.names.keys = (0..seats).map(seat_name).collect();
-        let topology = scenario.topology();
+        scenario.settings.names.keys = (0..seats).map(seat_name).collect();
+        let topology = scenario.settings.topology();
         let server = |node| ServerStatus {
             name: topology.host_name(node).to_owned(),
             side: topology.site_index(node).expect("every node belongs to a site"),
@@ -149,12 +149,12 @@ impl Round {
 
     /// Returns the remaining time of the sale, in seconds.
     pub(crate) fn remaining_s(&self) -> u64 {
-        if self.is_closed { 0 } else { (self.scenario.timing.duration_ms - self.now_ms).div_ceil(1000) }
+        if self.is_closed { 0 } else { (self.scenario.settings.timing.duration_ms - self.now_ms).div_ceil(1000) }
     }
 
     /// Returns the name of a seat.
     pub(crate) fn seat_name(&self, seat: u32) -> &str {
-        &self.scenario.names.keys[seat as usize]
+        &self.scenario.settings.names.keys[seat as usize]
     }
 
     /// Returns the client index of a player.
@@ -223,7 +223,7 @@ impl Round {
     /// Advances the round to `now_ms` and returns the client and seat of each new purchase.
     pub(crate) fn step(&mut self, now_ms: u64) -> Vec<(u32, Key)> {
         self.now_ms = now_ms;
-        if now_ms >= self.scenario.timing.duration_ms {
+        if now_ms >= self.scenario.settings.timing.duration_ms {
             self.close();
         }
         if self.is_closed {
@@ -246,13 +246,14 @@ impl Round {
     pub(crate) fn anonymize(&mut self, player: u32) {
         if let Some(client) = self.client_index(player) {
             let name = format!("customer {}", client + 1);
-            self.scenario.names.clients[client as usize].clone_from(&name);
+            self.scenario.settings.names.clients[client as usize].clone_from(&name);
             self.customers[client as usize].name = name;
         }
     }
 
     fn seat_ms(&self) -> u64 {
-        (self.scenario.timing.duration_ms - self.scenario.workload.start_ms) / u64::from(self.scenario.workload.keys)
+        (self.scenario.settings.timing.duration_ms - self.scenario.workload.start_ms)
+            / u64::from(self.scenario.workload.keys)
     }
 
     /// Places the bots' orders. Each bot requests a seat with probability 2/3, after a random delay.

@@ -175,7 +175,7 @@ fn apply_action(shared: &Arc<SharedGame>, action: TeacherAction) -> Result<(), S
 async fn serve_recording(State(shared): State<Arc<SharedGame>>) -> Response {
     let runs = shared.with(|game| Arc::clone(&game.runs));
     let Some(run) = runs.first() else { return json_error_response(StatusCode::NOT_FOUND, "no round has been played") };
-    let disposition = format!("attachment; filename=\"{}.toml\"", run.scenario.name);
+    let disposition = format!("attachment; filename=\"{}.toml\"", run.spec.settings.name);
     ([(header::CONTENT_DISPOSITION, disposition)], text_response("application/toml", run.to_recording().to_toml()))
         .into_response()
 }
@@ -184,13 +184,9 @@ async fn serve_recording(State(shared): State<Arc<SharedGame>>) -> Response {
 async fn serve_html_report(State(shared): State<Arc<SharedGame>>) -> Response {
     let runs = shared.with(|game| Arc::clone(&game.runs));
     let html = tokio::task::spawn_blocking(move || {
-        let scenario = &runs.first()?.scenario;
-        let comparison = (runs.len() > 1).then(|| compare_runs(scenario, runs.to_vec()));
-        Some(render_html_report(
-            &runs,
-            comparison.as_ref(),
-            &format!("{} replay {}.toml", command_name(), scenario.name),
-        ))
+        let name = &runs.first()?.spec.settings.name;
+        let comparison = (runs.len() > 1).then(|| compare_runs(runs.to_vec()));
+        Some(render_html_report(&runs, comparison.as_ref(), &format!("{} replay {name}.toml", command_name())))
     });
     match html.await {
         Ok(Some(html)) => text_response("text/html", html),

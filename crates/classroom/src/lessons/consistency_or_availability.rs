@@ -15,8 +15,8 @@ use super::replication_helpers::{
     partition_derived_values, percent_served, run_checked, settled_period_s, site,
 };
 use schism::kv::Op;
-use schism::run::RunError;
 use schism::run::System;
+use schism::run::{RunError, generate};
 use schism::scenario::Scenario;
 use schism_core::fault::schedule::Fault;
 use schism_engines::systems::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
@@ -76,20 +76,13 @@ impl ConsistencyOrAvailability {
     }
 
     /// Builds the partition scenario, with clients that either read or write.
-    fn scenario(&self, system: System, setup: &VariantSetup) -> Scenario {
+    fn scenario(&self, setup: &VariantSetup) -> Scenario {
         let mut scenario = builtin_scenario("split-brain");
-        scenario.sites =
+        scenario.settings.sites =
             vec![site("east", self.east, 2 * CLIENTS_PER_ROLE), site("west", self.west, 2 * CLIENTS_PER_ROLE)];
         scenario.faults = setup.faults.clone();
         fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
         scenario.workload.cas = 0;
-        let mut scenario = scenario.to_explicit(system.name(), setup.seed);
-        for scripted in scenario.explicit.iter_mut().flat_map(|explicit| &mut explicit.script) {
-            let key = scripted.op.key();
-            let is_reader = scripted.client % 2 == 0;
-            // By convention, a write's value is its operation ID.
-            scripted.op = if is_reader { Op::Get { key } } else { Op::Put { key, value: u64::from(scripted.id) } };
-        }
         scenario
     }
 }
@@ -139,9 +132,18 @@ impl LessonModel for ConsistencyOrAvailability {
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let index = self.variants().iter().position(|variant| variant.name == setup.variant).unwrap_or_default();
         let (system, ..) = DESIGNS[index];
-        let scenario = self.scenario(system, setup);
+        let scenario = self.scenario(setup);
+
+        let mut spec = generate(scenario.clone(), system, setup.seed)?;
+        for scripted in &mut spec.script {
+            let key = scripted.op.key();
+            let is_reader = scripted.client % 2 == 0;
+            // By convention, a write's value is its operation ID.
+            scripted.op = if is_reader { Op::Get { key } } else { Op::Put { key, value: u64::from(scripted.id) } };
+        }
+
         let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
-        run_checked(&scenario, system, setup, availability_table, |run| {
+        run_checked(&spec, system, availability_table, |run| {
             let availability = |site: &str, writes| {
                 percent_served(run, OperationFilter { sites: &[site], period_s, writes: Some(writes) })
             };

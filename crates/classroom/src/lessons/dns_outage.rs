@@ -187,8 +187,7 @@ impl LessonModel for DnsOutage {
             Latency { a: target("resolver"), b: target("authority"), extra_ms: (self.slow_s * 500.0) as u64 }.into(),
         ];
         let ms = |s: f64| (s * 1000.0) as u64;
-        let fault =
-            |(n, kind)| Fault { at_ms: ms(self.outage(n).0), for_ms: Some(ms(self.outage_s)), kind, when: None };
+        let fault = |(n, kind)| Fault::new(ms(self.outage(n).0), Some(ms(self.outage_s)), kind);
         kinds.into_iter().enumerate().map(fault).collect()
     }
 

@@ -16,8 +16,8 @@ use super::replication_helpers::{
 use super::simulation_helpers::timed_fault;
 use schism::fault::kinds::Crash;
 use schism::history::OperationStatus;
-use schism::run::{CompletedRun, RunError};
-use schism::scenario::{Scenario, SiteConfig};
+use schism::run::{CompletedRun, RunError, generate};
+use schism::scenario::{RunSpec, Scenario, SiteConfig};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_kv::RAFT;
 use serde::{Deserialize, Serialize};
@@ -78,14 +78,15 @@ impl FiveDataCentres {
             .chain(cities_without_voters.map(|city| (city, 0)))
             .map(|(city, nodes)| site(city, nodes, 1))
             .collect();
-        scenario.sites = sites;
-        for between in &mut scenario.latency.between {
+        scenario.settings.sites = sites;
+        for between in &mut scenario.settings.latency.between {
             if between.b == "tokyo" && ["frankfurt", "dublin"].contains(&between.a.as_str()) {
                 between.ms = self.tokyo_ms;
             }
         }
-        scenario.timing.duration_ms = ((TWO_DOWN_S + DOWN_S + 4.0) * 1000.0) as u64;
-        scenario.workload.operations = (self.operations_per_s * scenario.timing.duration_ms as f64 / 1000.0) as u32;
+        scenario.settings.timing.duration_ms = ((TWO_DOWN_S + DOWN_S + 4.0) * 1000.0) as u64;
+        scenario.workload.operations =
+            (self.operations_per_s * scenario.settings.timing.duration_ms as f64 / 1000.0) as u32;
         scenario.workload.cas = 0;
         scenario
     }
@@ -93,18 +94,16 @@ impl FiveDataCentres {
     /// Generates the scenario's script and moves each operation to the start of a simulator tick. The simulator treats
     /// a message sent during a tick as if it had been sent at the start of that tick. Without the alignment, a message
     /// could appear to arrive up to one tick sooner than the distance allows.
-    fn align_to_ticks(mut scenario: Scenario, seed: u64) -> Scenario {
-        let step_us = scenario.timing.tick_ms * 1000;
-        scenario = scenario.to_explicit(RAFT.name(), seed);
-        for scripted in scenario.explicit.iter_mut().flat_map(|explicit| &mut explicit.script) {
+    fn align_to_ticks(spec: &mut RunSpec) {
+        let step_us = spec.settings.timing.tick_ms * 1000;
+        for scripted in &mut spec.script {
             scripted.at_us -= scripted.at_us % step_us;
         }
-        scenario
     }
 
     /// Returns the round-trip time between two cities, in milliseconds.
     fn round_trip_ms(scenario: &Scenario, a: &str, b: &str) -> f64 {
-        2.0 * scenario.latency.one_way_ms(a, b) as f64
+        2.0 * scenario.settings.latency.one_way_ms(a, b) as f64
     }
 
     /// Returns the round-trip time from the leader to a majority, in milliseconds.
@@ -148,13 +147,13 @@ impl LessonModel for FiveDataCentres {
             ("one_down_s", ONE_DOWN_S),
             ("two_down_s", TWO_DOWN_S),
             ("noticed_s", DETECTION_S),
-            ("timeout_s", timeout_s(&scenario)),
-            ("tick_ms", scenario.timing.tick_ms as f64),
+            ("timeout_s", timeout_s(&scenario.settings)),
+            ("tick_ms", scenario.settings.timing.tick_ms as f64),
         ]
     }
 
     fn diagrams(&self) -> Vec<NetworkDiagram> {
-        let latency = self.scenario(FRANKFURT).latency;
+        let latency = self.scenario(FRANKFURT).settings.latency;
         let diagram = |variant| {
             let title = format!("{} cities, with one-way delays from Frankfurt", voters(variant).len());
             NetworkDiagram::new(title, voters(variant), |city| Some(latency.one_way_ms("frankfurt", city)))
@@ -192,11 +191,13 @@ impl LessonModel for FiveDataCentres {
             })
             .map(|(at_s, node)| timed_fault(at_s, DOWN_S, Crash { target: Target(node) }.into()))
             .collect::<Vec<Fault>>();
-        let scenario = FiveDataCentres::align_to_ticks(scenario, setup.seed);
-        run_checked(&scenario, RAFT, setup, availability_table, |run| {
+        let mut spec = generate(scenario, RAFT, setup.seed)?;
+        FiveDataCentres::align_to_ticks(&mut spec);
+
+        run_checked(&spec, RAFT, availability_table, |run| {
             let cities = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
             let served_during_outage = |at_s: f64| {
-                let period_s = (at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.scenario));
+                let period_s = (at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.spec.settings));
                 percent_served(run, OperationFilter { sites: &cities, period_s, writes: None })
             };
             vec![
@@ -212,9 +213,9 @@ impl LessonModel for FiveDataCentres {
 
 /// Returns the latency of a city's undisturbed writes or reads before the first fault, in milliseconds.
 fn undisturbed_ms(run: &CompletedRun, city: &str, writes: bool) -> f64 {
-    let clients = run.scenario.client_sites();
+    let clients = run.spec.settings.client_sites();
     let is_in_city =
-        |client: u32| clients.get(client as usize).is_some_and(|site| run.scenario.sites[*site].name == city);
+        |client: u32| clients.get(client as usize).is_some_and(|site| run.spec.settings.sites[*site].name == city);
     let fault_free_period = (FAULT_FREE_PERIOD_S.0 * 1e9) as u64..(FAULT_FREE_PERIOD_S.1 * 1e9) as u64;
     let latencies = run
         .history

@@ -180,7 +180,7 @@ impl LessonModel for HeadOfLine {
 
     fn faults(&self) -> Vec<Fault> {
         let kind = packet_loss("server", "browser", (self.loss_percent * 10_000.0).round() as u32);
-        vec![Fault { at_ms: (self.loss_from_s() * 1000.0) as u64, for_ms: None, kind, when: None }]
+        vec![Fault::new((self.loss_from_s() * 1000.0) as u64, None, kind)]
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {

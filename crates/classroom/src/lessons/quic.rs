@@ -220,7 +220,7 @@ mod tests {
     fn loss(loss_ppm: u32) -> Vec<Fault> {
         let chaos = MessageChaos { loss_ppm, ..MessageChaos::NONE };
         let kind = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos };
-        vec![Fault { at_ms: 0, for_ms: None, kind: kind.into(), when: None }]
+        vec![Fault::new(0, None, kind)]
     }
 
     #[test]

@@ -5,8 +5,10 @@
 
 use schism::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
 use schism::kv::{Key, Op};
-use schism::run::{CompletedRun, RunError, RunOptions, System, run};
-use schism::scenario::{LatencyConfig, Scenario, ScriptedOp, SiteConfig, TimingConfig, find_built_in};
+use schism::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
+use schism::scenario::{
+    FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, SiteConfig, TimingConfig, find_built_in,
+};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
 
@@ -75,7 +77,7 @@ impl RaftScript {
     }
 
     fn inject(&mut self, at_ms: u64, for_ms: Option<u64>, kind: impl Into<FaultKind>) {
-        self.faults.push(Fault { at_ms, for_ms, kind: kind.into(), when: None });
+        self.faults.push(Fault::new(at_ms, for_ms, kind));
     }
 
     /// Makes the election timer of `node` expire.
@@ -119,23 +121,23 @@ impl RaftScript {
     /// # Errors
     /// Returns an error if the simulation cannot be run; see [`run`].
     pub(crate) fn run(&self, seed: u64) -> Result<CompletedRun, RunError> {
-        run(&self.to_scenario(seed), self.system, seed, &RunOptions::default().with_message_descriptions(true))
+        execute(&self.to_spec(seed)?, self.system, &RunOptions::default().with_message_descriptions(true))
     }
 
-    fn to_scenario(&self, seed: u64) -> Scenario {
-        let mut scenario =
-            find_built_in("raft-basics").expect("the scenario is built in").to_explicit(self.system.name(), seed);
-        let explicit = scenario.explicit.as_mut().expect("a materialized scenario is explicit");
-        explicit.schedule = self.faults.clone();
-        explicit.schedule.sort_by_key(|fault| fault.at_ms);
+    fn to_spec(&self, seed: u64) -> Result<RunSpec, RunError> {
+        let mut spec = generate(find_built_in("raft-basics").expect("the scenario is built in"), self.system, seed)?;
+        // A lesson shows single messages, so its faults need not be exercised by clients.
+        spec.requirements.faults = FaultRule::AllSupported;
+        spec.faults = self.faults.clone();
+        spec.faults.sort_by_key(|fault| fault.at_ms);
         // Each request has a client of its own, whose first choice is the request's node. Client `i` starts with node
         // `i` modulo the size of its site.
         let site_size = usize::from(self.sites[0].1);
         let mut next_clients: Vec<usize> = (0..site_size).collect();
-        explicit.script.clear();
+        spec.script.clear();
         for (id, &(at_ms, node, op)) in (1..).zip(&self.requests) {
             let client = &mut next_clients[usize::from(node) - 1];
-            explicit.script.push(ScriptedOp {
+            spec.script.push(ScriptedOp {
                 node: None,
                 id,
                 client: *client as u32,
@@ -145,7 +147,7 @@ impl RaftScript {
             });
             *client += site_size;
         }
-        let mut clients = explicit.script.iter().map(|op| op.client as u16 + 1).max();
+        let mut clients = spec.script.iter().map(|op| op.client as u16 + 1).max();
         let site = |&(name, nodes): &(&str, u16)| SiteConfig {
             name: name.into(),
             nodes,
@@ -153,7 +155,8 @@ impl RaftScript {
             witness: false,
             standby: false,
         };
-        Scenario {
+
+        spec.settings = RunSettings {
             sites: self.sites.iter().map(site).collect(),
             latency: LatencyConfig { local_ms: LOCAL_MS, wan_ms: REMOTE_MS, between: Vec::new() },
             timing: TimingConfig {
@@ -167,7 +170,8 @@ impl RaftScript {
             },
             description: String::new(),
             expect: Default::default(),
-            ..scenario
-        }
+            ..spec.settings
+        };
+        Ok(spec)
     }
 }

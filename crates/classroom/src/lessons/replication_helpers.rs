@@ -2,14 +2,14 @@
 //! and faults, and use the standard checkers.
 
 use super::evidence_tables::{EvidenceTable, percent};
-use super::model_trait::{DerivedValue, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, VariantResults};
 use super::predictions::Measurement;
 use super::simulation_helpers::{secs_to_ns, timed_fault};
 use schism::fault::kinds::Partition;
 use schism::history::{Operation, OperationStatus};
-use schism::run::System;
-use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome, run};
-use schism::scenario::{Scenario, ScriptedOp, SiteConfig, find_built_in};
+use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome};
+use schism::run::{System, execute};
+use schism::scenario::{RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig, find_built_in};
 use schism::trace::{EventKind, HostId};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::metrics::operation_spans;
@@ -43,8 +43,8 @@ pub(crate) const SETTLE_TIMEOUTS: f64 = 3.0;
 const RECOVERY_S: f64 = 8.0;
 
 /// Returns the client timeout in seconds.
-pub(crate) fn timeout_s(scenario: &Scenario) -> f64 {
-    scenario.timing.operation_timeout_ms as f64 / 1000.0
+pub(crate) fn timeout_s(settings: &RunSettings) -> f64 {
+    settings.timing.operation_timeout_ms as f64 / 1000.0
 }
 
 /// Returns the start and end of the measurement period within a partition, in seconds.
@@ -52,8 +52,8 @@ pub(crate) fn timeout_s(scenario: &Scenario) -> f64 {
 /// The period starts once every node has reacted to the partition. It ends one client timeout before the partition
 /// heals, so that no measured operation can succeed by waiting for the partition to end.
 pub(crate) fn settled_period_s(scenario: &Scenario, partition_at_s: f64, partition_s: f64) -> (f64, f64) {
-    let election_s = scenario.timing.election_max_ms as f64 / 1000.0;
-    (partition_at_s + SETTLE_TIMEOUTS * election_s, partition_at_s + partition_s - timeout_s(scenario))
+    let election_s = scenario.settings.timing.election_max_ms as f64 / 1000.0;
+    (partition_at_s + SETTLE_TIMEOUTS * election_s, partition_at_s + partition_s - timeout_s(&scenario.settings))
 }
 
 /// Returns the placeholder values that describe a partition in the `split-brain` scenario and its measurement period.
@@ -64,26 +64,25 @@ pub(crate) fn partition_derived_values(partition_at_s: f64, partition_s: f64) ->
         ("healed_s", partition_at_s + partition_s),
         ("from_s", from_s),
         ("until_s", until_s),
-        ("timeout_s", timeout_s(&scenario)),
+        ("timeout_s", timeout_s(&scenario.settings)),
     ]
 }
 
 /// Resizes a scenario to outlast its faults, keeping the operation rate.
 pub(crate) fn fit_duration(scenario: &mut Scenario, fault_ends_s: f64) {
-    let (before_ms, ms) = (scenario.timing.duration_ms, ((fault_ends_s + RECOVERY_S) * 1000.0) as u64);
+    let (before_ms, ms) = (scenario.settings.timing.duration_ms, ((fault_ends_s + RECOVERY_S) * 1000.0) as u64);
     scenario.workload.operations = (u64::from(scenario.workload.operations) * ms / before_ms) as u32;
-    scenario.timing.duration_ms = ms;
+    scenario.settings.timing.duration_ms = ms;
 }
 
 /// Runs and checks a system under a scenario, as one variant of a lesson.
 pub(crate) fn run_checked(
-    scenario: &Scenario,
+    spec: &RunSpec,
     system: System,
-    setup: &VariantSetup,
     evidence: impl Fn(&CompletedRun) -> EvidenceTable,
     measure: impl Fn(&CompletedRun) -> Vec<Measurement>,
 ) -> Result<VariantResults, RunError> {
-    let run = run(scenario, system, setup.seed, &RunOptions::default())?;
+    let run = execute(spec, system, &RunOptions::default())?;
     let outcome = &run.outcome;
     Ok(VariantResults {
         measured: measure(&run),
@@ -119,9 +118,9 @@ pub(crate) struct OperationFilter<'a> {
 /// previous operation and never sent it.
 pub(crate) fn percent_served(run: &CompletedRun, selected: OperationFilter<'_>) -> f64 {
     let OperationFilter { sites, period_s: (from_s, until_s), writes } = selected;
-    let clients = run.scenario.client_sites();
+    let clients = run.spec.settings.client_sites();
     let is_selected_client = |client: u32| {
-        let site = clients.get(client as usize).map(|site| run.scenario.sites[*site].name.as_str());
+        let site = clients.get(client as usize).map(|site| run.spec.settings.sites[*site].name.as_str());
         site.is_some_and(|site| sites.contains(&site))
     };
     let script = &run.plan.load.script;
@@ -130,7 +129,7 @@ pub(crate) fn percent_served(run: &CompletedRun, selected: OperationFilter<'_>) 
         is_selected_client(op.client) && is_planned && writes.is_none_or(|writes| op.op.is_write() == writes)
     };
     let selected: BTreeSet<u32> = script.iter().filter(is_offered).map(|op| op.id).collect();
-    let timeout_ns = secs_to_ns(timeout_s(&run.scenario));
+    let timeout_ns = secs_to_ns(timeout_s(&run.spec.settings));
     let is_in_time = |operation: &&Operation| {
         let is_acknowledged = matches!(operation.status, OperationStatus::Ok { .. });
         selected.contains(&operation.id) && is_acknowledged && operation.end_ns <= operation.planned_ns + timeout_ns
@@ -151,7 +150,7 @@ pub(crate) fn has_split_brain(outcome: &RunOutcome) -> bool {
 /// Builds a table of each site's availability around the first fault, in two-second steps.
 pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
     let sites: Vec<&str> =
-        run.scenario.sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
+        run.spec.settings.sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
     let mut header = vec!["offered at second"];
     header.extend(&sites);
     let mut table = EvidenceTable::new("percentage of each site's operations that were served in time", &header);

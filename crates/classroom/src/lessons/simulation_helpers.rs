@@ -130,7 +130,7 @@ pub(crate) fn packet_loss(from: &str, to: &str, loss_ppm: u32) -> FaultKind {
 /// Schedules a fault with a start time and a duration, both in seconds.
 pub(crate) fn timed_fault(at_s: f64, for_s: f64, kind: FaultKind) -> Fault {
     let ms = |s: f64| (s * 1000.0).round() as u64;
-    Fault { at_ms: ms(at_s), for_ms: Some(ms(for_s)), kind, when: None }
+    Fault::new(ms(at_s), Some(ms(for_s)), kind)
 }
 
 /// Returns a fault that isolates a host completely, which models a machine without power.

@@ -15,7 +15,7 @@ use super::replication_helpers::{
 };
 use super::simulation_helpers::timed_fault;
 use schism::fault::kinds::Crash;
-use schism::run::RunError;
+use schism::run::{RunError, generate};
 use schism_core::fault::schedule::{Fault, Target};
 use serde::{Deserialize, Serialize};
 
@@ -116,14 +116,14 @@ impl LessonModel for SplitBrain {
             builtin_scenario(if setup.variant == WITNESS { "split-brain-witness" } else { "split-brain" });
         scenario.faults = setup.faults.clone();
         fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
-        let clients = scenario.sites[0].clients;
+        let clients = scenario.settings.sites[0].clients;
         match setup.variant {
             WITNESS => {
-                scenario.sites[0] = site("east", self.east_with_witness, clients);
-                scenario.sites[1] = site("west", self.west_with_witness, clients);
+                scenario.settings.sites[0] = site("east", self.east_with_witness, clients);
+                scenario.settings.sites[1] = site("west", self.west_with_witness, clients);
                 scenario.faults.push(self.witness_partition());
             }
-            _ => scenario.sites = vec![site("east", self.east, clients), site("west", self.west, clients)],
+            _ => scenario.settings.sites = vec![site("east", self.east, clients), site("west", self.west, clients)],
         }
         if setup.variant == SITE_LOST {
             let crash = |node| Crash { target: Target(format!("n{node}")) }.into();
@@ -131,11 +131,11 @@ impl LessonModel for SplitBrain {
                 .faults
                 .extend((1..=self.east).map(|node| timed_fault(self.partition_at_s, self.partition_s, crash(node))));
         }
-        scenario.sites[1].standby = setup.variant == DUAL_PRIMARY;
+        scenario.settings.sites[1].standby = setup.variant == DUAL_PRIMARY;
         let system = if setup.variant == DUAL_PRIMARY { schism_kv::DUAL_PRIMARY } else { schism_kv::RAFT };
         let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
         let evidence = |run: &_| last_contact_table(run, self.partition_at_s + LOG_SNAPSHOT_S);
-        run_checked(&scenario, system, setup, evidence, |run| {
+        run_checked(&generate(scenario.clone(), system, setup.seed)?, system, evidence, |run| {
             vec![
                 Measurement::new(
                     EAST,

@@ -239,7 +239,7 @@ impl LessonModel for TcpOrUdp {
 
     fn faults(&self) -> Vec<Fault> {
         let kind = packet_loss(CAMERA, VIEWER, (10_000.0 * self.loss_percent).round() as u32);
-        vec![Fault { at_ms: (1000.0 * START_S) as u64, for_ms: None, kind, when: None }]
+        vec![Fault::new((1000.0 * START_S) as u64, None, kind)]
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {

@@ -21,11 +21,11 @@ pub mod run_config;
 use crate::lessons::raft_script::{classroom_system_names, classroom_systems};
 use crate::report::case_study_view::CaseStudySteps;
 use fork_divergence::Divergence;
-use run_config::{JsonSeed, PlaygroundRunConfig, sample_scenario};
+use run_config::{JsonSeed, PlaygroundRunConfig, generate_for_raft};
 use schism::fault::kinds::{FaultCatalogueEntry, FaultKind};
 use schism::run::System;
 use schism::run::{RunOptions, RunOutcome, SystemComparison, compare_while};
-use schism::scenario::{self, Scenario, SiteConfig, materialize};
+use schism::scenario::{self, RunInput, RunSpec, Scenario, SiteConfig};
 use schism::trace::HostId;
 use schism_core::fault::effect::TargetResolver;
 use schism_core::fault::schedule::Fault;
@@ -202,7 +202,7 @@ fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Resu
         EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
         EngineRequest::Plan { config } => {
             let seed = config.seed()?;
-            Ok(json_lines::to_json_line("plan", plan(&sample_scenario(&config.scenario()?, seed)?, seed)))
+            Ok(json_lines::to_json_line("plan", plan(generate_for_raft(config.input()?, seed)?)))
         }
         EngineRequest::Run { config, systems, fork_of } => {
             Ok(run_systems(config, systems, fork_of.as_deref(), should_continue)?)
@@ -223,28 +223,32 @@ fn catalogue() -> CatalogueResponse {
     CatalogueResponse {
         version: env!("CARGO_PKG_VERSION"),
         target: build_target(),
-        scenarios: scenario::built_in_scenarios().iter().map(|scenario| plan(scenario, 0)).collect(),
+        scenarios: scenario::built_in_scenarios().into_iter().map(plan_built_in).collect(),
         systems: classroom_system_names(),
         kinds: FaultKind::catalogue(),
     }
 }
 
-fn plan(scenario: &Scenario, seed: u64) -> PlanResponse {
-    let scenario = &scenario.sample_for_seed(seed);
-    let topology = scenario.topology();
-    let named = classroom_system_names().into_iter().filter(|name| scenario.expect.contains_key(*name));
-    let planned = materialize(scenario, seed);
+fn plan(spec: RunSpec) -> PlanResponse {
+    let topology = spec.settings.topology();
+    let named = classroom_system_names().into_iter().filter(|name| spec.settings.expect.contains_key(*name));
     PlanResponse {
-        scenario: scenario.name.clone(),
-        title: scenario.title.clone(),
-        description: scenario.description.clone(),
-        duration_ms: scenario.timing.duration_ms,
-        operations: planned.script.len() as u32,
-        sites: scenario.sites.clone(),
+        scenario: spec.settings.name.clone(),
+        title: spec.settings.title.clone(),
+        description: spec.settings.description.clone(),
+        duration_ms: spec.settings.timing.duration_ms,
+        operations: spec.script.len() as u32,
+        sites: spec.settings.sites.clone(),
         nodes: topology.node_ids().map(|node| topology.host_name(node).to_owned()).collect(),
-        faults: planned.schedule.faults.into_iter().map(|fault| PlannedFault::new(fault, &topology)).collect(),
+        faults: spec.faults.into_iter().map(|fault| PlannedFault::new(fault, &topology)).collect(),
         systems: named.collect(),
     }
+}
+
+/// Returns the plan of seed 0, which runs an adaptive scenario as it is written and so needs no measurement.
+fn plan_built_in(mut scenario: Scenario) -> PlanResponse {
+    scenario.swarm.take_if(|swarm| swarm.adaptive);
+    plan(scenario.generate(0).expect("built-in scenarios should be valid"))
 }
 
 fn run_systems(
@@ -253,7 +257,8 @@ fn run_systems(
     fork_of: Option<&PlaygroundRunConfig>,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<String, String> {
-    let (scenario, seed) = (config.scenario()?, config.seed()?);
+    let scenario = config.input()?;
+    let seed = config.seed()?;
     let systems = run_config::parse_systems(systems)?;
     let comparison = compare_systems(&scenario, &systems, seed, should_continue)?;
     let divergences = match fork_of {
@@ -264,12 +269,12 @@ fn run_systems(
         None => Vec::new(),
     };
     let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
-    let file = format!("{}.toml", scenario.name);
+    let file = format!("{}.toml", scenario.settings().name);
     // An unmodified built-in scenario can be referenced by name.
-    let scenario_arg = if config.is_custom() { file.as_str() } else { scenario.name.as_str() };
+    let scenario_arg = if config.is_custom() { file.as_str() } else { scenario.settings().name.as_str() };
     let command = format!(
         "schism compare {scenario_arg} --seed {seed} --sim {} --systems {}",
-        scenario.simulator(),
+        scenario.settings().simulator(),
         names.join(",")
     );
     let executed = &comparison.runs[0].plan;
@@ -293,13 +298,13 @@ fn run_systems(
 }
 
 fn compare_systems(
-    scenario: &Scenario,
+    input: &RunInput,
     systems: &[System],
     seed: u64,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<SystemComparison, String> {
     let options = RunOptions::default().with_message_descriptions(true);
-    compare_while(scenario, systems, seed, &options, should_continue).map_err(|error| error.to_string())
+    compare_while(input, systems, seed, &options, should_continue).map_err(|error| error.to_string())
 }
 
 fn compare_base(
@@ -311,7 +316,7 @@ fn compare_base(
     if base.seed()? != seed {
         return Err("a fork must use the same seed as the original run".into());
     }
-    compare_systems(&base.scenario()?, systems, seed, should_continue)
+    compare_systems(&base.input()?, systems, seed, should_continue)
 }
 
 #[cfg(test)]

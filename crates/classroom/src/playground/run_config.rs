@@ -3,8 +3,10 @@
 use crate::lessons::raft_script::{classroom_system_names, classroom_systems};
 use schism::kv::{Key, Op};
 use schism::rng::seed_range::parse_seed;
-use schism::run::{System, adapt_scenario};
-use schism::scenario::{self, Scenario, ScriptedOp, SiteConfig};
+use schism::run::{System, generate};
+use schism::scenario::{
+    self, Recording, Requirements, RunInput, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig,
+};
 use schism::trace::HostId;
 use schism_core::fault::schedule::Fault;
 use schism_core::fault::timeline::max_flap_transitions;
@@ -140,57 +142,100 @@ impl PlaygroundRunConfig {
     ///
     /// # Errors
     /// Returns an error message if the scenario is unknown, invalid or too large.
-    pub(crate) fn scenario(&self) -> Result<Scenario, String> {
-        let scenario = match (&self.scenario, &self.toml) {
+    pub(crate) fn input(&self) -> Result<RunInput, String> {
+        let mut input = match (&self.scenario, &self.toml) {
             // Accept only names: a path would let a browser read local files.
-            (Some(name), None) => scenario::find_built_in(name).ok_or_else(|| {
-                let all: Vec<&str> = scenario::built_in_sources().iter().map(|(name, _)| *name).collect();
-                format!("unknown scenario `{name}`; expected one of {}", all.join(", "))
-            })?,
-            (None, Some(text)) => Scenario::parse(SOURCE_NAME, text).map_err(|error| error.to_plain_text())?,
+            (Some(name), None) => scenario::find_built_in(name)
+                .ok_or_else(|| {
+                    let all: Vec<&str> = scenario::built_in_sources().iter().map(|(name, _)| *name).collect();
+                    format!("unknown scenario `{name}`; expected one of {}", all.join(", "))
+                })?
+                .into(),
+            (None, Some(text)) => RunInput::parse(SOURCE_NAME, text, None).map_err(|error| error.to_plain_text())?,
             _ => return Err("expected exactly one of `scenario` and `toml`".into()),
         };
-        let mut scenario = scenario.prefer_fast();
-        if self.is_edited() {
-            scenario = sample_scenario(&scenario, self.seed()?)?;
+        input.settings_mut().prefer_fast();
+        if !self.is_edited() {
+            check_limits(&input)?;
+            return Ok(input);
         }
-        if let Some(duration_ms) = self.duration_ms {
-            // A generated script depends on the duration, so generate it first, unless it is too large.
-            check_limits(&scenario)?;
-            scenario = scenario.to_explicit(RAFT.name(), self.seed()?);
-            scenario.timing.duration_ms = duration_ms;
+
+        self.describe_edits(input.settings_mut());
+        if let RunInput::Scenario(scenario) = &mut input {
+            self.edit_scenario(scenario)?;
         }
-        if self.is_edited() {
-            self.apply_edits(&mut scenario)?;
-            scenario.validate().map_err(|error| error.to_plain_text())?;
-        }
-        check_limits(&scenario)?;
-        // Adding writes generates the script, which requires a valid scenario.
-        if let Some(writes) = &self.writes {
-            scenario = with_writes(&scenario, self.seed()?, writes)?;
-            scenario.validate().map_err(|error| error.to_plain_text())?;
-        }
-        Ok(scenario)
+
+        // A scenario makes a more readable file, but cannot express every edit.
+        let changes_script = self.duration_ms.is_some() || self.purchases.is_some() || self.writes.is_some();
+        let edited = match input {
+            RunInput::Scenario(mut scenario)
+                if !changes_script && scenario.swarm.is_none() && scenario.enumerate.is_none() =>
+            {
+                if let Some(faults) = &self.faults {
+                    scenario.faults.clone_from(faults);
+                }
+                scenario.validate().map_err(|error| error.to_plain_text())?;
+                RunInput::Scenario(scenario)
+            }
+            _ => {
+                let mut spec = generate_for_raft(input, self.seed()?)?;
+                self.edit_run(&mut spec)?;
+                Recording::without_result(spec, RAFT.name()).into()
+            }
+        };
+        check_limits(&edited)?;
+        Ok(edited)
     }
 
-    fn apply_edits(&self, scenario: &mut Scenario) -> Result<(), String> {
-        if let Some(sites) = &self.sites {
-            scenario.sites.clone_from(sites);
-        }
-        if let Some(purchases) = &self.purchases {
-            *scenario = with_purchases(scenario, self.seed()?, purchases)?;
-        }
-        if let Some(faults) = &self.faults {
-            match &mut scenario.explicit {
-                Some(explicit) => explicit.schedule.clone_from(faults),
-                None => scenario.faults.clone_from(faults),
-            }
-            scenario.nemesis = None;
-        }
-        scenario.expect.clear();
+    /// Applies the edits on which the generated faults and operations depend.
+    fn edit_scenario(&self, scenario: &mut Scenario) -> Result<(), String> {
         scenario.coverage.clear();
         scenario.required_leader = None;
-        scenario.description.clear();
+
+        if let Some(sites) = &self.sites {
+            // The sites replace those that the seed would sample, but its faults keep their times.
+            if scenario.swarm.is_some() {
+                let spec = generate_for_raft(scenario.clone().into(), self.seed()?)?;
+                *scenario = Scenario { faults: spec.faults, ..Scenario::new(spec.settings, scenario.workload.clone()) };
+            }
+            scenario.settings.sites.clone_from(sites);
+        }
+
+        // A swarm draws its nemesis and its settings from one random stream, so it keeps both.
+        if self.faults.is_some() && scenario.swarm.is_none() {
+            scenario.faults.clear();
+            scenario.nemesis = None;
+        }
+        Ok(())
+    }
+
+    fn edit_run(&self, spec: &mut RunSpec) -> Result<(), String> {
+        spec.requirements = Requirements::for_listed_faults();
+        spec.skipped_faults.clear();
+
+        if let Some(duration_ms) = self.duration_ms {
+            spec.settings.timing.duration_ms = duration_ms;
+        }
+        if let Some(sites) = &self.sites {
+            spec.settings.sites.clone_from(sites);
+        }
+        if let Some(faults) = &self.faults {
+            spec.faults.clone_from(faults);
+        }
+        if let Some(purchases) = &self.purchases {
+            add_purchases(spec, purchases)?;
+        }
+        if let Some(writes) = &self.writes {
+            add_writes(spec, writes)?;
+        }
+        spec.validate().map_err(|error| error.to_plain_text())
+    }
+
+    /// Replaces the name, title, description and expectations, which describe the original scenario.
+    fn describe_edits(&self, settings: &mut RunSettings) {
+        settings.expect.clear();
+        settings.description.clear();
+
         let changed = [
             (self.sites.is_some(), "another cluster"),
             (self.faults.is_some(), "other faults"),
@@ -200,57 +245,54 @@ impl PlaygroundRunConfig {
         ];
         let changed: Vec<&str> =
             changed.into_iter().filter(|(is_edited, _)| *is_edited).map(|(_, label)| label).collect();
-        let base = scenario.name.strip_suffix(EDITED_SUFFIX).unwrap_or(&scenario.name).to_owned();
-        scenario.title = format!("{base} with {}", changed.join(" and "));
-        scenario.name = base + EDITED_SUFFIX;
-        Ok(())
+        let base = settings.name.strip_suffix(EDITED_SUFFIX).unwrap_or(&settings.name).to_owned();
+        settings.title = format!("{base} with {}", changed.join(" and "));
+        settings.name = base + EDITED_SUFFIX;
     }
 }
 
-/// Returns the scenario that `seed` runs if Raft is the first system. Plans and edits refer to that one.
+/// Returns the run that Raft has for `seed`. Plans and edits refer to that one.
 ///
 /// # Errors
-/// Returns an error message if an adaptive scenario is too large, or cannot be run.
-pub(super) fn sample_scenario(scenario: &Scenario, seed: u64) -> Result<Scenario, String> {
-    if scenario.swarm.is_some() {
-        check_limits(scenario)?;
-    }
-    Ok(adapt_scenario(scenario, RAFT, Some(seed)).map_err(|error| error.to_string())?.sample_for_seed(seed))
+/// Returns an error message if the scenario is too large, or cannot be run.
+pub(super) fn generate_for_raft(input: RunInput, seed: u64) -> Result<RunSpec, String> {
+    check_limits(&input)?;
+    generate(input, RAFT, seed).map_err(|error| error.message)
 }
 
-/// Returns a copy of a sale scenario with `purchases` added. Operation IDs are assigned in time order, so the run is
-/// unchanged up to the first new purchase.
-fn with_purchases(scenario: &Scenario, seed: u64, purchases: &[Purchase]) -> Result<Scenario, String> {
-    let workload = &scenario.workload;
+/// Adds `purchases` to a sale. Operation IDs are assigned in time order, so the run is unchanged up to the first new
+/// purchase.
+fn add_purchases(spec: &mut RunSpec, purchases: &[Purchase]) -> Result<(), String> {
+    let workload = spec.workload;
     if !workload.sale {
-        return Err(format!("cannot add purchases: `{}` is not a ticket sale scenario", scenario.name));
+        return Err(format!("cannot add purchases: `{}` is not a ticket sale scenario", spec.settings.name));
     }
     if let Some(purchase) = purchases.iter().find(|purchase| purchase.key >= workload.keys) {
         return Err(format!("unknown seat {}; expected 0 to {}", purchase.key, workload.keys - 1));
     }
-    let mut sale = scenario.to_explicit(RAFT.name(), seed);
-    let explicit = sale.explicit.as_mut().expect("a materialized scenario is explicit");
     let to_op =
         |added: &Purchase| ScriptedOp::purchase(0, added.client, added.at_ms.saturating_mul(1000), Key(added.key));
-    explicit.script.extend(purchases.iter().map(to_op));
-    explicit.script.sort_by_key(|op| op.at_us);
-    for (op, id) in explicit.script.iter_mut().zip(1..) {
+    spec.script.extend(purchases.iter().map(to_op));
+    spec.script.sort_by_key(|op| op.at_us);
+    for (op, id) in spec.script.iter_mut().zip(1..) {
         *op = ScriptedOp::purchase(id, op.client, op.at_us, op.op.key());
     }
-    Ok(sale)
+    Ok(())
 }
 
-/// Returns a copy of a scenario with `writes` added. Only later operations are renumbered, so the run is unchanged up to
+/// Adds `writes` to the script. Only later operations are renumbered, so the run is unchanged up to
 /// the first new write.
-fn with_writes(scenario: &Scenario, seed: u64, writes: &[AddedWrite]) -> Result<Scenario, String> {
-    if scenario.workload.sale {
-        return Err(format!("cannot add writes: `{}` is a ticket sale scenario; add purchases instead", scenario.name));
+fn add_writes(spec: &mut RunSpec, writes: &[AddedWrite]) -> Result<(), String> {
+    if spec.workload.sale {
+        return Err(format!(
+            "cannot add writes: `{}` is a ticket sale scenario; add purchases instead",
+            spec.settings.name
+        ));
     }
     if writes.len() > limits::MAX_WRITES {
         return Err(format!("{} writes exceed the playground's limit of {}", writes.len(), limits::MAX_WRITES));
     }
-    let mut edited = scenario.to_explicit(RAFT.name(), seed);
-    let script = &mut edited.explicit.as_mut().expect("a materialized scenario is explicit").script;
+    let script = &mut spec.script;
     for &AddedWrite { at_ms, client, node } in writes {
         let at_us = at_ms.saturating_mul(1000);
         let position = script.partition_point(|op| op.at_us <= at_us);
@@ -260,30 +302,59 @@ fn with_writes(scenario: &Scenario, seed: u64, writes: &[AddedWrite]) -> Result<
         let op = Op::Put { key: Key(0), value };
         script.insert(position, ScriptedOp { id, client, at_us, op, fixed_expectation: false, node });
     }
-    Ok(edited)
+    Ok(())
 }
 
-fn check_limits(scenario: &Scenario) -> Result<(), String> {
-    let nodes: usize = scenario.sites.iter().map(|site| usize::from(site.nodes)).sum();
-    let clients: usize = scenario.sites.iter().map(|site| usize::from(site.clients)).sum();
-    let explicit = scenario.explicit.as_ref();
-    let operations = explicit.map_or(u64::from(scenario.workload.operations), |explicit| explicit.script.len() as u64);
-    let schedule = explicit.map_or(&scenario.faults, |explicit| &explicit.schedule);
-    let generated = scenario.nemesis.as_ref().map_or(0, |nemesis| nemesis.faults as usize);
-    let faults = explicit.map_or(scenario.faults.len() + generated, |explicit| explicit.schedule.len());
-    let message_faults = explicit.and_then(|explicit| explicit.message_faults.as_ref()).map_or(0, Vec::len);
+fn check_limits(input: &RunInput) -> Result<(), String> {
+    match input {
+        RunInput::Scenario(scenario) => {
+            let generated = scenario.nemesis.as_ref().map_or(0, |nemesis| nemesis.faults as usize);
+            let counts = Counts {
+                operations: scenario.workload.operations.into(),
+                keys: scenario.workload.keys,
+                faults: scenario.faults.len() + generated,
+                message_faults: 0,
+            };
+            check_sizes(&scenario.settings, &scenario.faults, counts)
+        }
+        RunInput::Recording(recording) => {
+            let spec = &recording.spec;
+            let counts = Counts {
+                operations: spec.script.len() as u64,
+                keys: spec.workload.keys,
+                faults: spec.faults.len(),
+                message_faults: spec.message_faults.as_ref().map_or(0, Vec::len),
+            };
+            check_sizes(&spec.settings, &spec.faults, counts)
+        }
+    }
+}
+
+/// The sizes that a scenario states, and that a recording lists.
+struct Counts {
+    operations: u64,
+    keys: u32,
+    faults: usize,
+    message_faults: usize,
+}
+
+fn check_sizes(settings: &RunSettings, schedule: &[Fault], counts: Counts) -> Result<(), String> {
+    let Counts { operations, keys, faults, message_faults } = counts;
+    let nodes: usize = settings.sites.iter().map(|site| usize::from(site.nodes)).sum();
+    let clients: usize = settings.sites.iter().map(|site| usize::from(site.clients)).sum();
+
     let (low_ms, high_ms) = limits::MAX_DURATION_RANGE_MS;
-    let max_duration_ms = (limits::MAX_HEARTBEATS * scenario.timing.heartbeat_ms).clamp(low_ms, high_ms);
+    let max_duration_ms = (limits::MAX_HEARTBEATS * settings.timing.heartbeat_ms).clamp(low_ms, high_ms);
     let sizes = [
-        (scenario.timing.duration_ms / 1000, max_duration_ms / 1000, "simulated seconds"),
+        (settings.timing.duration_ms / 1000, max_duration_ms / 1000, "simulated seconds"),
         (operations, u64::from(limits::MAX_OPERATIONS), "operations"),
         (nodes as u64, limits::MAX_NODES as u64, "nodes"),
         (clients as u64, limits::MAX_CLIENTS as u64, "clients"),
         (faults as u64, limits::MAX_FAULTS as u64, "faults"),
-        (u64::from(scenario.workload.keys), u64::from(limits::MAX_KEYS), "keys"),
+        (u64::from(keys), u64::from(limits::MAX_KEYS), "keys"),
         (message_faults as u64, limits::MAX_MESSAGE_FAULTS as u64, "message faults"),
-        (scenario.timing.election_max_ms / 1000, limits::MAX_ELECTION_TIMEOUT_MS / 1000, "seconds of election timeout"),
-        (max_flap_transitions(schedule, scenario.timing.duration_ms), limits::MAX_FLAPS, "flapping link transitions"),
+        (settings.timing.election_max_ms / 1000, limits::MAX_ELECTION_TIMEOUT_MS / 1000, "seconds of election timeout"),
+        (max_flap_transitions(schedule, settings.timing.duration_ms), limits::MAX_FLAPS, "flapping link transitions"),
     ];
     match sizes.iter().find(|(size, max, _)| size > max) {
         Some((size, max, unit)) => Err(format!(

@@ -63,7 +63,7 @@ fn run_until(file: &LessonFile, script: &RaftScript, seed: u64, until_ms: u64) -
     run.trace.events.retain(|event| event.t_ns < until_ns);
     run.history.operations.retain(|operation| operation.start_ns < until_ns);
     run.plan.spec.schedule.faults.retain(|fault| fault.at_ms < until_ms);
-    run.scenario.timing.duration_ms = until_ms;
-    (run.scenario.title, run.outcome.scenario) = (file.title.clone(), file.name.clone());
+    run.spec.settings.timing.duration_ms = until_ms;
+    (run.spec.settings.title, run.outcome.scenario) = (file.title.clone(), file.name.clone());
     Ok(run)
 }

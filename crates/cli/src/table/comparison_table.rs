@@ -4,7 +4,7 @@
 //! * `formatting`: formats a table for the terminal and as Markdown.
 
 use super::metrics::{Metric, RunMetrics, TableCell};
-use schism::run::{System, SystemError, create_target};
+use schism::run::{System, SystemError};
 use schism::scenario::{self, Scenario, ScenarioError, is_system_file};
 use schism_core::fault::kinds::FaultKindId;
 use schism_core::fault::topology::TargetRole;
@@ -75,7 +75,7 @@ pub(crate) enum TableSpecError {
 
 impl ScenarioColumn {
     /// Loads the scenario and applies this column's options.
-    fn load_scenario(&self, dir: &Path) -> Result<Scenario, TableSpecError> {
+    fn load_input(&self, dir: &Path) -> Result<Scenario, TableSpecError> {
         let file = dir.join(&self.name);
         let name = if file.is_file() { file.display().to_string() } else { self.name.clone() };
         let mut scenario = scenario::load(&name)?.prefer_fast();
@@ -86,9 +86,9 @@ impl ScenarioColumn {
         if let Some(kind) = &self.only {
             let nemesis = scenario.nemesis.as_mut().ok_or(TableSpecError::NoNemesis(name))?;
             nemesis.kinds = vec![*kind];
-            scenario.messages = Default::default();
+            scenario.settings.messages = Default::default();
             scenario.coverage.clear();
-            scenario.name = format!("{}-{}", scenario.name, kind.name().replace('_', "-"));
+            scenario.settings.name = format!("{}-{}", scenario.settings.name, kind.name().replace('_', "-"));
         }
         scenario.validate()?;
         Ok(scenario)
@@ -113,7 +113,7 @@ impl TableSpec {
             return Err(TableSpecError::Empty);
         }
         let dir = file.parent().unwrap_or(Path::new(""));
-        let scenarios = spec.scenarios.iter().map(|column| column.load_scenario(dir)).collect::<Result<_, _>>()?;
+        let scenarios = spec.scenarios.iter().map(|column| column.load_input(dir)).collect::<Result<_, _>>()?;
         Ok((spec, scenarios))
     }
 
@@ -136,8 +136,8 @@ impl TableSpec {
 /// Returns `scenario` as `system` runs it. In a leaderless system, the faults on the leader affect the first node.
 pub(crate) fn adapt_scenario(scenario: &Scenario, system: System) -> Scenario {
     let mut adapted = scenario.clone();
-    system.add_expectation(&mut adapted);
-    if !create_target(scenario, system, 0).cluster.properties().capabilities.leader {
+    system.add_expectation(&mut adapted.settings);
+    if !system.instantiate(&scenario.settings).cluster.properties().capabilities.leader {
         let single_target = adapted.faults.iter_mut().filter(|fault| fault.kind.target().is_some());
         single_target.for_each(|fault| fault.kind = fault.kind.with_role(TargetRole::Leader, "n1"));
     }

@@ -6,6 +6,7 @@ use schism::kv::{Op, RequestId, Response};
 use schism::run::{CompletedRun, System, UnmetRequirement, Verdict};
 use schism::scenario::{ExpectedSafety, Scenario};
 use schism::trace::{EventKind, HostId, Trace};
+use schism_core::fault::schedule::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -193,7 +194,7 @@ fn has_described_situation(run: &CompletedRun) -> bool {
     let missed_role = run.trace.events.iter().any(|event| match event.kind {
         EventKind::FaultStart { fault, resolved: None } => {
             let fault = &run.plan.faults()[fault as usize];
-            fault.kind.role().is_some() && run.scenario.faults.contains(fault)
+            fault.kind.role().is_some() && fault.origin == Origin::Listed
         }
         _ => false,
     });
@@ -263,7 +264,8 @@ pub(crate) struct TableCell {
 impl TableCell {
     /// Creates a cell with no runs.
     pub(crate) fn new(system: System, scenario: &Scenario, label: &str) -> TableCell {
-        let expected = scenario.expect.get(system.name()).or(scenario.expect.get(system.expectations_from()));
+        let expected =
+            scenario.settings.expect.get(system.name()).or(scenario.settings.expect.get(system.expectations_from()));
         TableCell {
             system: system.name(),
             scenario: label.to_owned(),

@@ -9,7 +9,7 @@ mod recordings;
 mod service;
 
 use schism::check::CheckName::{self, *};
-use schism::run::{PropertyTable, RunOptions, RunTarget, Verdict, run_target};
+use schism::run::{PropertyTable, RunOptions, RunTarget, Verdict};
 use serde_json::Value as Json;
 
 /// The number of seeds that a cell may use, starting with the default. In some seeds, the faults do not expose a defect.
@@ -132,7 +132,7 @@ fn check_cell(cell @ (.., defect): (Kind, Model, Defect)) -> Result<(), String> 
 fn run_cell((kind, model, defect): (Kind, Model, Defect), seed: u64) -> Result<PropertyTable, String> {
     let scenario = schism::scenario::load("service").unwrap();
     let run = |target: RunTarget| {
-        let result = run_target(&scenario, &target, seed, &RunOptions::default());
+        let result = execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default());
         result.map(|run| run.outcome.properties).map_err(|error| error.to_string())
     };
     match kind {

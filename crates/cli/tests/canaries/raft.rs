@@ -4,7 +4,7 @@ use crate::{Defect, GARBAGE, PERIOD};
 use schism::host::Host;
 use schism::host::block_device::BlockDevice;
 use schism::kv::{Command, Key, Op, RequestId, Response, Value};
-use schism::run::{RunTarget, create_target};
+use schism::run::RunTarget;
 use schism::scenario::Scenario;
 use schism::systems::client_protocol::ClientReply;
 use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties, SystemUnderTest};
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 #[allow(clippy::arc_with_non_send_sync, reason = "`RunTarget` requires an `Arc`")]
 pub(crate) fn create(scenario: &Scenario, seed: u64, defect: Defect) -> RunTarget {
-    let RunTarget { name, cluster: raft, checker } = create_target(scenario, RAFT, seed);
+    let RunTarget { name, cluster: raft, checker } = RAFT.instantiate(&scenario.settings);
     let canary = Canary { raft, defect, started: RefCell::default(), first_puts: RefCell::default() };
     RunTarget { name, cluster: Arc::new(canary), checker }
 }

@@ -4,7 +4,7 @@ use crate::{Defect, Model, service};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestRunner, contextualize_config};
-use schism::run::{RunOptions, RunTarget, System, create_target, run_target};
+use schism::run::{RunOptions, RunTarget, System};
 use schism::scenario::Scenario;
 use std::sync::Once;
 
@@ -66,7 +66,7 @@ fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: 
     let result = TestRunner::new(config).run(&(scenarios, 0..1_000_000u64), |(text, seed)| {
         let run = |text: &str| {
             let scenario = Scenario::parse("generated", text).unwrap();
-            run_target(&scenario, &create(&scenario, seed), seed, &RunOptions::default()).unwrap()
+            execute_target(&scenario.generate(seed).unwrap(), &create(&scenario, seed), &RunOptions::default()).unwrap()
         };
         let original = run(&text);
         let replayed = run(&original.to_recording().to_toml());
@@ -86,7 +86,7 @@ fn system(name: &str) -> impl Fn(&Scenario, u64) -> RunTarget {
         schism_system_file::register_systems();
     });
     let system = System::from_trusted_name(name).unwrap();
-    move |scenario, seed| create_target(scenario, system, seed)
+    move |scenario, seed| system.instantiate(&scenario.settings)
 }
 
 #[test]

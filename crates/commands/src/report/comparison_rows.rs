@@ -192,7 +192,7 @@ fn verdict_cell(run: &CompletedRun) -> Cell {
     ];
     let violated: Vec<&str> = violated.into_iter().flatten().collect();
     let name = if violated.is_empty() { "pass".into() } else { violated.join(" and ") };
-    let expected = unmet_expectations(&run.scenario, outcome).is_empty();
+    let expected = unmet_expectations(&run.spec.settings, outcome).is_empty();
     Cell::rated(format!("{name},\n{}as expected", if expected { "" } else { "not " }), !expected)
 }
 
@@ -203,6 +203,7 @@ fn property_cell(run: &CompletedRun, check: CheckName) -> Cell {
         Some(PropertyStatus::Violated { .. }) => Cell::rated("no", true),
         Some(PropertyStatus::NotChecked { .. }) => Cell("not checked".into(), Some(Highlight::Warn)),
         Some(PropertyStatus::NotObservable { .. }) => Cell::plain("not observable"),
+        Some(PropertyStatus::NoEvidence { .. }) => Cell::plain("no evidence"),
         Some(PropertyStatus::NotApplicable { .. }) | None => Cell::plain("not applicable"),
     }
 }

@@ -50,7 +50,7 @@ impl PartitionCell {
     /// Summarizes a run that has at most one fault, a partition, and one client at each site.
     pub(crate) fn new(run: &CompletedRun, replay: String) -> PartitionCell {
         let (outcome, phase) = (&run.outcome, &run.plan.spec.patterns);
-        let sites = Vec::from_iter(run.scenario.sites.iter().map(|site| Target(site.name.clone())));
+        let sites = Vec::from_iter(run.spec.settings.sites.iter().map(|site| Target(site.name.clone())));
         let mut writes =
             Vec::from_iter(run.history.operations.iter().filter(|operation| operation.is_acknowledged_write()));
         writes.retain(|write| write.start_ns > phase.start_ms * 1_000_000 && write.end_ns < phase.until_ms * 1_000_000);

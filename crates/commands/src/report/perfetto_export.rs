@@ -145,7 +145,7 @@ fn event_slices(
 }
 
 fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
-    let site = *run.scenario.client_sites().get(operation.client as usize)?;
+    let site = *run.spec.settings.client_sites().get(operation.client as usize)?;
     let host = run.plan.spec.topology.sites.get(site)?.client_host?;
     let request = run.requests.get(&operation.id);
     let end = match operation.status {

@@ -2,8 +2,9 @@
 
 use super::report_trait::{Report, TextBuilder};
 use schism_core::check::CheckName;
-use schism_core::run::{OtherSchedules, RunOutcome, Verdict};
-use schism_core::scenario::{ExplicitRun, RecordedVerdict};
+use schism_core::run::{RunOutcome, Verdict};
+use schism_core::runner::vanished_failure::OtherSchedules;
+use schism_core::scenario::{RecordedVerdict, Recording};
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::Serialize;
 
@@ -36,7 +37,7 @@ impl ReplayStatus {
         let failed = replayed.failed_checks();
         let is_reproduced = !recorded.checks.is_empty() && recorded.checks.iter().all(|check| failed.contains(check));
         match replayed.verdict {
-            _ if recorded.digest == replayed.digest => ReplayStatus::Identical,
+            _ if *recorded == replayed.to_recorded_verdict() => ReplayStatus::Identical,
             Verdict::Violation if is_reproduced => ReplayStatus::Diverged,
             Verdict::Violation => ReplayStatus::DifferentViolation,
             verdict if recorded.verdict == verdict => ReplayStatus::Diverged,
@@ -70,7 +71,7 @@ pub(crate) struct ReplayEntry {
 
 impl ReplayEntry {
     /// Compares the outcome of a run with its recording.
-    pub(crate) fn new(file: &str, recorded: &ExplicitRun, replayed: &RunOutcome) -> ReplayEntry {
+    pub(crate) fn new(file: &str, recorded: &Recording, replayed: &RunOutcome) -> ReplayEntry {
         let result = ReplayStatus::new(&recorded.verdict, replayed);
         ReplayEntry { file: file.into(), result, ..ReplayEntry::default() }
     }

@@ -108,6 +108,11 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
             metric("", properties.clone());
         }
     }
+    if outcome.verdict == Verdict::Pass {
+        for (kind, reason) in &outcome.untested_faults {
+            metric("not tested", format!("{kind}: {}", escape_control_chars(reason)));
+        }
+    }
 
     let period = main_period(run);
     metric("availability", describe_period(run, period));

@@ -5,8 +5,9 @@ use crate::recording_files::format_replay_command;
 use schism_core::fault::format;
 use schism_core::history::History;
 use schism_core::kv::Op;
-use schism_core::run::{System, create_target};
-use schism_core::scenario::{ExplicitRun, Scenario, ScriptedOp};
+use schism_core::run::System;
+use schism_core::scenario::shrink::Failure;
+use schism_core::scenario::{Recording, RunSettings, RunSpec, ScriptedOp};
 use schism_core::shrink::{FaultNecessity, ShrinkResult};
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};
@@ -20,7 +21,7 @@ const MAX_LISTED_ITEMS: usize = 20;
 /// The report of a shrunk run.
 pub(crate) struct ShrinkReport<'a> {
     /// The check that still fails.
-    pub check: &'a str,
+    pub check: Failure,
     pub shrunk: &'a ShrinkResult,
     /// Whether a stop signal was received during the search.
     pub is_interrupted: bool,
@@ -31,11 +32,6 @@ pub(crate) struct ShrinkReport<'a> {
     /// The history of that replay.
     pub history: Option<&'a History>,
     pub file: &'a Path,
-}
-
-/// Returns the explicit run, which every shrunk scenario has.
-pub(crate) fn explicit_run(scenario: &Scenario) -> &ExplicitRun {
-    scenario.explicit.as_ref().expect("a shrunk scenario should have an explicit run")
 }
 
 impl ShrinkReport<'_> {
@@ -55,9 +51,9 @@ impl ShrinkReport<'_> {
 
 impl Serialize for ShrinkReport<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let ShrinkResult { scenario, before, after, explanation, necessity, trials, finished } = self.shrunk;
+        let ShrinkResult { recording, before, after, explanation, necessity, trials, finished } = self.shrunk;
         let mut line = json!({
-            "scenario": scenario.name, "system": explicit_run(scenario).system, "seed": explicit_run(scenario).seed, "check": self.check,
+            "scenario": recording.spec.settings.name, "system": recording.system, "seed": recording.spec.seed, "check": self.check,
             "duration_before_ms": before.duration_ms, "duration_after_ms": after.duration_ms,
             "trials": trials, "finished": finished, "elapsed_s": self.elapsed_s, "replay_s": self.replay_s,
             "certificate": explanation, "necessity": necessity, "file": self.file.display().to_string(),
@@ -75,11 +71,11 @@ impl Report for ShrinkReport<'_> {
 
     fn write_text(&self, text: &mut TextBuilder) {
         let ShrinkReport { check, shrunk, .. } = self;
-        let (scenario, explicit) = (&shrunk.scenario, explicit_run(&shrunk.scenario));
-        let ExplicitRun { system, seed, .. } = explicit;
+        let Recording { spec, system, .. } = &shrunk.recording;
+        let RunSpec { settings, seed, .. } = spec;
         text.paragraph(
             Highlight::Strong,
-            format!("{} under {system}, seed {seed}: {check} still fails", scenario.name),
+            format!("{} under {system}, seed {seed}: {check} still fails", settings.name),
         );
         text.line(format!("  {:<14}{:>8}{:>10}", "", "before", "after"));
         for (name, before, after) in self.counts() {
@@ -92,7 +88,7 @@ impl Report for ShrinkReport<'_> {
             (false, true) => text.line("interrupted before the run was minimal; shrink the file below to continue"),
             (false, false) => text.line("the budget ran out before the run was minimal; raise --budget"),
         }
-        let sites = scenario.sites.iter().map(|site| {
+        let sites = settings.sites.iter().map(|site| {
             format!(
                 "{}, {} and {}",
                 site.name,
@@ -101,15 +97,15 @@ impl Report for ShrinkReport<'_> {
             )
         });
         text.prefixed_paragraph(None, "sites: ", sites.collect::<Vec<_>>().join("; "), 2);
-        write_list(text, "faults", explicit.schedule.iter().map(ToString::to_string).collect());
-        let (topology, message_faults) = (scenario.topology(), explicit.message_faults.iter().flatten());
+        write_list(text, "faults", spec.faults.iter().map(ToString::to_string).collect());
+        let (topology, message_faults) = (settings.topology(), spec.message_faults.iter().flatten());
         write_list(
             text,
             "message faults",
             message_faults.map(|fault| format::format_message_fault(fault, &topology)).collect(),
         );
-        write_list(text, "operations", describe_script(scenario, self.history));
-        if explicit.script.is_empty() {
+        write_list(text, "operations", describe_script(&shrunk.recording, self.history));
+        if spec.script.is_empty() {
             let note = "none; the clients send only the probes that are part of every run";
             text.prefixed_paragraph(None, "operations: ", note, 2);
         }
@@ -138,9 +134,9 @@ fn write_list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
 }
 
 /// Describes each scripted operation in the terms of the system's workload.
-fn describe_script(scenario: &Scenario, history: Option<&History>) -> Vec<String> {
-    let ExplicitRun { system, seed, script, .. } = explicit_run(scenario);
-    let target = System::from_trusted_name(system).ok().map(|system| create_target(scenario, system, *seed));
+fn describe_script(recording: &Recording, history: Option<&History>) -> Vec<String> {
+    let RunSpec { settings, script, .. } = &recording.spec;
+    let target = System::from_trusted_name(&recording.system).ok().map(|system| system.instantiate(settings));
     let request = |op: &ScriptedOp| Some(target.as_ref()?.cluster.describe_operation(op.id, op.op, None)?.request);
     // A system that lacks an operation, such as delete, receives one of another kind.
     let as_sent = |op: &ScriptedOp| {
@@ -148,11 +144,11 @@ fn describe_script(scenario: &Scenario, history: Option<&History>) -> Vec<String
         let replacement = sent.map(|sent| sent.op).filter(|sent| discriminant(sent) != discriminant(&op.op));
         ScriptedOp { op: replacement.unwrap_or(op.op), ..*op }
     };
-    script.iter().map(as_sent).map(|op| describe_operation(&op, request(&op), scenario)).collect()
+    script.iter().map(as_sent).map(|op| describe_operation(&op, request(&op), settings)).collect()
 }
 
-fn describe_operation(op: &ScriptedOp, request: Option<String>, scenario: &Scenario) -> String {
-    let site = scenario.client_sites().get(op.client as usize).map_or("?", |site| &scenario.sites[*site].name);
+fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSettings) -> String {
+    let site = settings.client_sites().get(op.client as usize).map_or("?", |site| &settings.sites[*site].name);
     let (s, ms) = (op.at_us / 1_000_000, op.at_us / 1000 % 1000);
     let description = request.unwrap_or_else(|| match op.op {
         Op::Cas { key, new, .. } if !op.fixed_expectation => format!("cas {key} from the last value seen to {new}"),

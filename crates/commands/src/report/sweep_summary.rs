@@ -42,6 +42,9 @@ pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<(String, Highlight)> 
     if let Some(tolerance) = tally.rule.tolerate.as_ref().filter(|_| is_limitation_seen) {
         lines.push((format!("known limitation: {}", escape_control_chars(&tolerance.because)), Highlight::Warn));
     }
+    if tally.no_verdict > 0 {
+        lines.push(line("seeds without a verdict", tally.no_verdict, false, ""));
+    }
     lines.extend((tally.known > 0).then(|| line("seeds with only known failures", tally.known, true, "")));
     let missing = tally.describe_missing_evidence().filter(|_| tally.verdict() == Verdict::Inconclusive);
     lines.extend(missing.map(|reason| (format!("inconclusive: {reason}"), Highlight::Bad)));
@@ -88,15 +91,13 @@ impl Report for SweepSummary {
         self.enumeration.iter().for_each(|progress| write_enumeration(text, progress));
         verdict_lines(self).iter().for_each(|(line, highlight)| text.list_item(*highlight, line));
         write_symptoms(text, self);
+        write_untested(text, self);
+
         let mut metric = |name: &str, value: String| {
             if !value.is_empty() {
                 text.row(VALUE_COLUMN, &format!("  {name}"), value);
             }
         };
-        for (status, label) in [("not_checked", "not checked"), ("not_observable", "unobservable")] {
-            let checks = self.properties.iter().filter_map(|(check, counts)| Some((check.name(), counts.get(status)?)));
-            metric(label, format_list("", checks.map(|(check, n)| format!("{check} in {}", seeds(*n)))));
-        }
         let SweepSummary { operations, acked, failed, unknown, conflicting_acks, lost_acked_writes, .. } = self;
         let anomalies = format!("{conflicting_acks} conflicting, {lost_acked_writes} lost");
         metric(
@@ -104,10 +105,14 @@ impl Report for SweepSummary {
             format!("{operations}: {acked} acknowledged, {failed} failed, {unknown} unknown, {anomalies}"),
         );
         metric("messages", format_message_counters(&self.counters));
-        metric(
-            "faults",
-            format!("{}; {}", format_fault_counters(&self.counters), pluralize(self.leader_changes, "leader change")),
-        );
+
+        // A system that reports no roles has no changes to count.
+        let mut faults = format_fault_counters(&self.counters);
+        if self.leader_changes > 0 {
+            faults += &format!("; {}", pluralize(self.leader_changes, "leader change"));
+        }
+        metric("faults", faults);
+
         let (covered, uncovered): (Vec<_>, Vec<_>) = self.coverage.iter().partition(|(_, seeds)| **seeds > 0);
         let covered = covered.iter().map(|(point, seeds)| format!("{} {seeds}", point.name()));
         metric("covered", format_list("(number of seeds) ", covered));
@@ -158,6 +163,27 @@ fn write_symptoms(text: &mut TextBuilder, summary: &SweepSummary) {
             text.row(VALUE_COLUMN, label, escape_control_chars(&value));
         }
         text.line(format!("    {}", with_same_run[0].1.replay));
+    }
+}
+
+/// Lists the properties that some seeds should have checked but did not, and the checks and faults that none has tested.
+fn write_untested(text: &mut TextBuilder, summary: &SweepSummary) {
+    let counts =
+        summary.properties.iter().filter_map(|(check, counts)| Some((check.name(), counts.get("not_checked")?)));
+    let not_checked = format_list("", counts.map(|(check, seeds)| format!("{check} in {}", pluralize(*seeds, "seed"))));
+    if !not_checked.is_empty() {
+        text.row(VALUE_COLUMN, "  not checked", not_checked);
+    }
+
+    // The lists qualify a pass, and would only distract from a failure.
+    if summary.tally.verdict() == Verdict::Violation || summary.tally.rule.expects_violation {
+        return;
+    }
+    for checks in summary.tally.untested.describe_checks() {
+        text.row(VALUE_COLUMN, "  no evidence", escape_control_chars(&checks));
+    }
+    for fault in summary.tally.untested.describe_faults() {
+        text.row(VALUE_COLUMN, "  not tested", escape_control_chars(&fault));
     }
 }
 

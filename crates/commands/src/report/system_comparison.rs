@@ -48,7 +48,7 @@ impl Report for ComparisonReport<'_> {
         let sim = sim.filter(|_| runs.iter().all(|run| run.outcome.sim == *sim));
         text.paragraph(
             Highlight::Strong,
-            format!("{scenario}, seed {seed}{}: {}", simulator_suffix(sim), runs[0].scenario.title),
+            format!("{scenario}, seed {seed}{}: {}", simulator_suffix(sim), runs[0].spec.settings.title),
         );
         let sections = [
             render_table(runs, self.verbose, style),
@@ -90,7 +90,7 @@ fn stale_leader_note(runs: &[CompletedRun]) -> Option<String> {
 
 /// Returns the certificates, the first differences and the unmet expectations.
 fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalStyle) -> Vec<String> {
-    let names = &comparison.runs[0].scenario.names;
+    let names = &comparison.runs[0].spec.settings.names;
     let wrap = |text: &str| wrap_text(&names.substitute(text), LINE_WIDTH, 2);
     let (mut lines, mut certificates) = (Vec::new(), Vec::new());
     for run in &comparison.runs {

@@ -7,7 +7,7 @@
 //! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
 use schism_core::rng::seed_range::{SeedRange, SeedShard};
-use schism_core::run::{RunOutcome, SimulatorKind};
+use schism_core::run::{ErrorClass, RunOutcome, SimulatorKind};
 use schism_core::scenario::recorded_inputs::{FileHashes, RecordedInputs};
 use schism_core::scenario::{KnownFailure, ScheduleBound, SweepTolerance, SystemProfile};
 use schism_core::sweep::REPLACEMENT_OFFSET;
@@ -121,21 +121,9 @@ pub(crate) struct AbortedSeed {
     /// The seed.
     pub seed: u64,
     /// The kind of abort.
-    pub cause: AbortReason,
+    pub cause: ErrorClass,
     /// A description of the abort.
     pub reason: String,
-}
-
-/// The reason why a seed has no outcome.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum AbortReason {
-    /// The harness panicked or refused to run the seed.
-    HarnessError,
-    /// The worker process crashed.
-    Crashed,
-    /// The seed exceeded its wall-clock timeout.
-    TimedOut,
 }
 
 /// A line of a log.
@@ -485,7 +473,7 @@ mod tests {
         assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, [1]);
         text += &(json_lines::to_json_line(
             "no_outcome",
-            AbortedSeed { seed: 0, cause: AbortReason::TimedOut, reason: "hung".into() },
+            AbortedSeed { seed: 0, cause: ErrorClass::TimedOut, reason: "hung".into() },
         ) + "\n");
         assert_eq!(read(&[&text]).unwrap().entries[&0], SeedEntry::Outcome(Box::new(passing_outcome(0))));
     }

@@ -111,7 +111,7 @@ fn covers(wider: &LogHeader, header: &LogHeader) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sweep_results::log::{AbortReason, AbortedSeed, test_header};
+    use crate::sweep_results::log::{AbortedSeed, test_header};
     use crate::test_fixtures::passing_outcome;
     use schism_core::report::json_lines;
     use schism_core::run::RunOutcome;
@@ -166,7 +166,7 @@ mod tests {
         let aborted = |reason: &str| {
             json_lines::to_json_line(
                 "no_outcome",
-                AbortedSeed { seed: 0, cause: AbortReason::TimedOut, reason: reason.into() },
+                AbortedSeed { seed: 0, cause: ErrorClass::TimedOut, reason: reason.into() },
             )
         };
         let first = log(&header, &[aborted("b"), json_lines::outcome_to_json_line(&passing_outcome(1))]);

@@ -1,12 +1,11 @@
 //! Aggregate statistics of a sweep.
 
-use super::log::{AbortReason, AbortedSeed, LogHeader};
+use super::log::{AbortedSeed, LogHeader};
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::FaultKindId;
-use schism_core::run::{RunCounters, RunOutcome, SimulatorKind, Verdict};
+use schism_core::run::{ErrorClass, RunCounters, RunError, RunOutcome, SimulatorKind, Verdict};
 use schism_core::scenario::{CoveragePoint, ScheduleBound};
-use schism_core::shrink::FailedCheck;
-use schism_core::sweep::{SeedClass, SeedReport, SeedTally, TallyRule};
+use schism_core::sweep::{SeedReport, SeedTally, TallyRule};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -206,23 +205,18 @@ impl SweepSummary {
         self.simulated_ns += (outcome.simulated_s * 1e9).round() as u128;
         (self.tick_ms, self.nodes, self.hosts) = (outcome.tick_ms, outcome.nodes, outcome.hosts);
         self.counters += outcome.counters;
-        self.tally.add(
-            outcome.seed,
-            &outcome.properties,
-            &FailedCheck::from_violations(&outcome.violations),
-            &outcome.inconclusive_reasons(),
-        )
+        self.tally.add_outcome(outcome)
     }
 
     /// Adds a seed that was aborted without an outcome, and returns the report on it.
     pub(crate) fn add_aborted(&mut self, AbortedSeed { seed, cause, reason }: &AbortedSeed) -> SeedReport {
-        self.tally.add_aborted(*seed);
         match cause {
-            AbortReason::HarnessError => self.panics += 1,
-            AbortReason::Crashed => self.worker_crashes += 1,
-            AbortReason::TimedOut => self.hangs += 1,
+            ErrorClass::Panicked | ErrorClass::Internal => self.panics += 1,
+            ErrorClass::Crashed => self.worker_crashes += 1,
+            ErrorClass::TimedOut => self.hangs += 1,
+            _ => {}
         }
-        SeedReport::new(*seed, SeedClass::HarnessError, reason.clone())
+        self.tally.add_error(*seed, &RunError::new(*cause, reason))
     }
 
     /// Records that the seeds added so far ran before the sweep was resumed. These seeds are excluded from the
@@ -271,7 +265,7 @@ mod tests {
     use crate::test_fixtures;
     use schism_core::check::Violation;
 
-    fn aborted(cause: AbortReason) -> AbortedSeed {
+    fn aborted(cause: ErrorClass) -> AbortedSeed {
         AbortedSeed { seed: 0, cause, reason: String::new() }
     }
 
@@ -284,9 +278,9 @@ mod tests {
         let mut passing = RunOutcome { leader_changes: 1, ..test_fixtures::passing_outcome(3) };
         passing.violations.push(Violation { check: CheckName::Liveness, certificate: Default::default() });
         summary.add(&passing);
-        summary.add_aborted(&aborted(AbortReason::HarnessError));
-        summary.add_aborted(&aborted(AbortReason::TimedOut));
-        summary.add_aborted(&aborted(AbortReason::Crashed));
+        summary.add_aborted(&aborted(ErrorClass::Panicked));
+        summary.add_aborted(&aborted(ErrorClass::TimedOut));
+        summary.add_aborted(&aborted(ErrorClass::Crashed));
         summary.differing.push(1);
         summary.finish(Duration::from_secs(2), 2);
         assert_eq!((summary.worker_crashes, summary.harness_errors(), summary.not_run), (1, 4, 2));
@@ -304,7 +298,7 @@ mod tests {
         let mut summary = SweepSummary::new(&test_header(0, 3), false);
         let outcome = test_fixtures::passing_outcome(3);
         summary.add(&outcome);
-        summary.add_aborted(&aborted(AbortReason::TimedOut));
+        summary.add_aborted(&aborted(ErrorClass::TimedOut));
         summary.mark_resumed();
         summary.add(&outcome);
         summary.finish(Duration::from_secs(1), 0);

@@ -5,8 +5,7 @@
 //! leader hints, and retries until a node reports success or a different membership is requested.
 
 use super::shared_state::SharedClientState;
-use crate::fault::kinds::Membership;
-use crate::fault::schedule::IneffectiveFault;
+use crate::fault::schedule::FaultSubject;
 use crate::host::Host;
 use crate::systems::{Members, MembershipChange, ReconfigureRequest, ReconfigureResult};
 use crate::trace::{HostId, HostSet};
@@ -149,7 +148,7 @@ fn report_unsupported(host: &Host, members: Members) {
     } else {
         "membership faults with `learners` have no effect: this system has no way to add a learner"
     };
-    host.sim_state().report_ineffective_fault(IneffectiveFault::new::<Membership>(reason));
+    host.sim_state().report_ineffective_fault(FaultSubject::Reconfigurations, reason);
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ use crate::host::event_recorder::EventRecorder;
 use crate::host::sim_state::SimState;
 use crate::kv::{Key, Op, RequestId, Value};
 use crate::scenario::ScriptedOp;
-use crate::sim::{SimProgress, SimWorkload, SimulationSpec};
+use crate::sim::{AbortCause, SimProgress, SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
 use crate::trace::{Event, EventKind, HostId, HostSet, digest};
 use client::{Client, OperationSource};
@@ -75,8 +75,6 @@ pub struct ClientReport {
     pub warm_up_exchanges: Vec<(RequestId, String)>,
     /// The first response that no correct system gives.
     pub invalid_response: Option<NodePanic>,
-    /// Whether a test function drove the clients. Its author then decides what the run must cover.
-    pub is_scripted: bool,
     /// Whether an [`EndCondition`] ended the run.
     pub has_ended_early: bool,
     /// The duration of the warm-up, in nanoseconds.
@@ -253,7 +251,6 @@ impl ClusterSimulation {
             replaced_nodes: self.shared.replaced_nodes.get(),
             warm_up_exchanges: self.shared.cluster.warm_up_exchanges(),
             invalid_response,
-            is_scripted: false,
             has_ended_early: self.next_evaluation.get().is_none(),
             warm_up_ns: self.shared.warm_up_ns.get(),
             recovery_ns: self.shared.recovery_ns.get(),
@@ -278,7 +275,7 @@ impl ClusterSimulation {
                 Some(next) => breakpoint.at = next,
                 None => {
                     *slot = None;
-                    sim_state.abort("the run ended at a breakpoint".into());
+                    sim_state.abort(AbortCause::Cancelled, "the run ended at a breakpoint".into());
                 }
             }
         }

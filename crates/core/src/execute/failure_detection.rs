@@ -3,11 +3,11 @@
 
 use crate::check::{OperationNames, SearchBudget, linearizability, lost_write};
 use crate::clients::{EndCondition, InterimReport, MemberAbsence};
-use crate::verdict::exit_causes::{ExitCauses};
 use crate::history::History;
 use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
 use crate::sim::{SimOutput, SimProgress, SimulationSpec};
 use crate::systems::target_and_checker::RunTarget;
+use crate::verdict::exit_causes::ExitCauses;
 use crate::verdict::process_failures;
 
 /// The search steps of one evaluation. The final check decides a history that needs more.

@@ -1,3 +1,120 @@
-//! Executes a run in a simulator.
+//! Executes a run in a simulator, and passes its output to the checks.
 
-pub(crate) mod failure_detection;
+mod failure_detection;
+
+use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCustomers};
+use crate::run::{CompletedRun, ErrorClass, RunError, RunOptions, RunPlan, RunTarget, System};
+use crate::scenario::RunSpec;
+use crate::sim::{SimulationError, SimulatorKind, simulate_while};
+use crate::systems::ExecutorRequirement;
+use crate::verdict::{checks, process_failures};
+use std::rc::Rc;
+
+/// The ways in which a caller can take part in a run.
+#[derive(Default)]
+pub struct RunHooks<'a> {
+    /// Called before each simulator step. The run is cancelled if it returns `false`.
+    pub should_continue: Option<&'a dyn Fn() -> bool>,
+    /// Ends the run soon after it holds. The safety of the run so far is checked, but such a run never passes.
+    pub end_condition: Option<EndCondition>,
+    /// The customers of a ticket sale. The result records their purchases and the faults that they injected.
+    pub customers: Option<Rc<dyn InteractiveCustomers>>,
+    /// The point at which the run stops. If the breakpoint ends the run, the error is [`ErrorClass::Cancelled`].
+    pub breakpoint: Option<Breakpoint>,
+}
+
+/// Executes `spec` on a new instance of `system`, and checks the result.
+///
+/// # Errors
+/// Returns an error if `spec` is invalid, so that its recording could not be loaded, or if the run has no verdict.
+///
+/// # Panics
+/// Panics if the system under test panics outside its nodes' processes.
+pub fn execute(spec: &RunSpec, system: System, options: &RunOptions) -> Result<CompletedRun, RunError> {
+    execute_with_hooks(spec, system, options, RunHooks::default())
+}
+
+/// Like [`execute`], but lets the caller take part through `hooks`.
+///
+/// # Errors
+/// Returns an error if [`execute`] would, or if a hook cancels the run.
+pub fn execute_with_hooks(
+    spec: &RunSpec,
+    system: System,
+    options: &RunOptions,
+    hooks: RunHooks<'_>,
+) -> Result<CompletedRun, RunError> {
+    spec.validate()?;
+    let mut run = simulate_and_check(spec, &system.instantiate(&spec.settings), options, hooks)?;
+
+    // The files of a simulated process are known exactly.
+    if !run.inputs.has_processes() {
+        run.inputs.programs.extend(system.program().iter().flat_map(|program| program.inputs.clone()));
+    }
+    Ok(run)
+}
+
+/// Like [`execute`], but with a target that the caller has created from `spec.settings`.
+///
+/// # Errors
+/// Returns an error if [`execute`] would.
+pub fn execute_target(spec: &RunSpec, target: &RunTarget, options: &RunOptions) -> Result<CompletedRun, RunError> {
+    spec.validate()?;
+    simulate_and_check(spec, target, options, RunHooks::default())
+}
+
+fn simulate_and_check(
+    spec: &RunSpec,
+    target: &RunTarget,
+    options: &RunOptions,
+    RunHooks { should_continue, end_condition, customers, breakpoint }: RunHooks<'_>,
+) -> Result<CompletedRun, RunError> {
+    let cluster = &target.cluster;
+    let properties = cluster.properties();
+
+    let mut plan = RunPlan::new(spec);
+    if properties.executor == ExecutorRequirement::Fast {
+        plan.spec.simulator = SimulatorKind::Fast;
+    }
+    plan.extend_recovery(properties.election_timeout);
+
+    let is_interactive = customers.is_some();
+    let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster.clone(), customers);
+    clients.describes_messages = options.describes_messages;
+    clients.breakpoint = breakpoint.into();
+    clients.end_condition =
+        end_condition.or_else(|| spec.ends_on_failure.then(|| failure_detection::has_failed(&plan, target)));
+    let clients = Rc::new(clients);
+
+    let keep_running = || should_continue.is_none_or(|hook| hook()) && cluster.external_failure().is_none();
+    let simulated = simulate_while(&plan.spec, &clients, &keep_running);
+
+    if is_interactive {
+        plan.load.script = clients.take_sale_script();
+    }
+    let attempts = clients.take_attempts();
+    let report = clients.take_report();
+    drop(clients);
+
+    // A program that the simulator has given up on also looks like one that has failed.
+    if !matches!(simulated, Err(SimulationError::Aborted(..))) {
+        check_external_failure(target)?;
+    }
+    let (mut output, history) = simulated?;
+    plan.spec.schedule = std::mem::take(&mut output.schedule);
+
+    let refused_calls = process_failures::suspect_calls(&output, &history);
+    let run = checks::check_run(spec, target, plan, (output, history, report), options)?;
+
+    check_external_failure(target)?;
+    process_failures::check_blame(&run.outcome.violations, &refused_calls)
+        .map_err(|reason| RunError::new(ErrorClass::SimulatorLimit, reason))?;
+    Ok(CompletedRun { attempts, ..run })
+}
+
+fn check_external_failure(target: &RunTarget) -> Result<(), RunError> {
+    match target.cluster.external_failure() {
+        Some(reason) => Err(RunError::new(ErrorClass::UnusableSystem, reason)),
+        None => Ok(()),
+    }
+}

@@ -10,7 +10,7 @@ pub(crate) mod write_outages;
 use crate::fault::schedule::{FaultKind, FaultSchedule};
 use crate::history::History;
 use crate::plan::RunPlan;
-use crate::scenario::Scenario;
+use crate::scenario::RunSettings;
 use crate::trace::{EventKind, HostId, MessageId, MessageKind, Trace};
 use crate::verdict::outcome::{OperationCounts, RunCounters, SiteAvailability};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,7 +79,7 @@ fn count_delivery(delivery_counts: &mut [Vec<u8>], message: MessageId) -> u8 {
 /// In a run that ended early, at `ended_early_ns`, the periods end by then, and an operation that could still have been
 /// served in time is not offered.
 pub(crate) fn availability(
-    scenario: &Scenario,
+    settings: &RunSettings,
     plan: &RunPlan,
     history: &History,
     ended_early_ns: Option<u64>,
@@ -90,9 +90,9 @@ pub(crate) fn availability(
     if let Some(first_ns) = timeline.first_start_ns() {
         let until_ns = timeline.last_end_ns().unwrap_or(end_ns);
         periods.push(("faults", first_ns, Some(until_ns)));
-        periods.push(("settled", first_ns + 3 * scenario.timing.election_max_ms * 1_000_000, Some(until_ns)));
+        periods.push(("settled", first_ns + 3 * settings.timing.election_max_ms * 1_000_000, Some(until_ns)));
     }
-    let sites = scenario.client_sites();
+    let sites = settings.client_sites();
     let acked_ns: BTreeMap<u32, u64> = history
         .operations
         .iter()
@@ -100,7 +100,7 @@ pub(crate) fn availability(
         .map(|operation| (operation.id, operation.end_ns))
         .collect();
     let mut rows = Vec::new();
-    for (site, spec) in scenario.sites.iter().enumerate().filter(|(_, site)| site.clients > 0) {
+    for (site, spec) in settings.sites.iter().enumerate().filter(|(_, site)| site.clients > 0) {
         for (during, from_ns, until_ns) in &periods {
             let window = *from_ns..until_ns.unwrap_or(u64::MAX);
             let offered = plan
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn operations_after_an_early_end_are_not_offered() {
         let scenario = crate::scenario::load("split-brain").unwrap();
-        let (plan, ended_ms) = (crate::run::build_plan(&scenario, 7), 8000);
+        let (plan, ended_ms) = (crate::run::RunPlan::new(&scenario.generate(7).unwrap()), 8000);
         let rows = availability(&scenario, &plan, &History::default(), Some(ended_ms * 1_000_000));
         let expired =
             plan.load.script.iter().filter(|op| op.at_us <= (ended_ms - plan.load.operation_timeout_ms) * 1000);
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn offered_operations_are_in_time_late_or_unserved() {
         let scenario = crate::scenario::load("split-brain").unwrap();
-        let plan = crate::run::build_plan(&scenario, 7);
+        let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
         let script = &plan.load.script;
         let deadline_ns = plan.load.operation_timeout_ms * 1_000_000;
         let mut history = History::default();

@@ -8,7 +8,7 @@
 //! outage.
 
 use super::fault_spans::{FaultSpan, fault_spans};
-use crate::fault::schedule::FaultSchedule;
+use crate::fault::schedule::{FaultSchedule, Origin};
 use crate::history::History;
 use crate::trace::Trace;
 use crate::verdict::outcome::WriteOutage;
@@ -26,7 +26,8 @@ pub(crate) fn measure_outages(schedule: &FaultSchedule, trace: &Trace, history: 
             after_ms: writes.longest_outage_ns(span.until_ns, next_ns.unwrap_or(u64::MAX)) / 1_000_000,
         }
     };
-    spans.iter().map(outage).collect()
+    // A fault of the background lasts for most of the run, and would repeat the outages of the others.
+    spans.iter().filter(|(fault, _)| schedule.faults[**fault].origin != Origin::Background).map(outage).collect()
 }
 
 /// The invocation and acknowledgement times of writes, in nanoseconds.
@@ -92,7 +93,7 @@ mod tests {
         let (mut schedule, mut trace) = (FaultSchedule::default(), Trace::default());
         for (index, (from_ms, end_ms)) in faults.iter().enumerate() {
             let kind = Crash { target: Target("n1".to_owned()) }.into();
-            schedule.faults.push(Fault { at_ms: *from_ms, for_ms: Some(end_ms - from_ms), when: None, kind });
+            schedule.faults.push(Fault::new(*from_ms, Some(end_ms - from_ms), kind));
             let fault = index as u32;
             let events =
                 [(*from_ms, EventKind::FaultStart { fault, resolved: None }), (*end_ms, EventKind::FaultEnd { fault })];

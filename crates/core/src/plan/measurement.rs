@@ -1,116 +1,11 @@
-//! Measures a system in a few short [runs](MeasurementRun), so that an adaptive scenario can scale its faults and timeouts
-//! to it. The runs have fixed seeds, so all seeds of a scenario share one profile.
+//! Extracts the times and features of a system from one of its measurements.
 
 use crate::check::leader_tenures;
 use crate::fault::kinds::FaultKind;
 use crate::history::Operation;
-use crate::scenario::{MeasurementRun, Scenario, SwarmConfig, SystemProfile};
-use crate::systems::{Cluster, FaultAssumptions, PromisedAvailability};
+use crate::scenario::{Measurement, SystemProfile};
 use crate::trace::{Event, EventKind, KeyScope, Role};
 use crate::verdict::outcome::CompletedRun;
-use serde::{Deserialize, Serialize};
-
-/// What one run has shown.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Measurement {
-    /// The times and features that the run had.
-    pub profile: SystemProfile,
-    /// Whether a write was acknowledged.
-    pub has_served: bool,
-    /// The explanation of the first violation.
-    pub violation: Option<String>,
-    /// Whether any violation concerns safety.
-    pub is_unsafe: bool,
-}
-
-/// Returns `scenario` with the profile of a system, if it is adaptive and has none yet.
-///
-/// `cluster` is an instance of the system, and `run` runs a new one with a scenario and a seed. If only one seed will be
-/// run, pass it as `only_seed`, so that only its size of cluster is tried.
-///
-/// # Errors
-/// Returns the error of a run at the usual size of the cluster. An error at another size only excludes that size.
-/// Returns the error that `to_error` creates if the system permits no size, or not the one that the scenario enumerates.
-pub fn with_profile<E: ToString>(
-    scenario: &Scenario,
-    cluster: &dyn Cluster,
-    only_seed: Option<u64>,
-    run: &dyn Fn(&Scenario, u64) -> Result<Measurement, E>,
-    to_error: fn(String) -> E,
-) -> Result<Scenario, E> {
-    let Some(swarm) = scenario.swarm.as_ref().filter(|_| needs_profile(scenario)) else { return Ok(scenario.clone()) };
-    let mut profile = declared_profile(scenario, swarm, cluster).map_err(to_error)?;
-    let measure = |profile: &SystemProfile, kind: MeasurementRun| {
-        run(&scenario.clone().with_profile(Some(profile.clone())).sample_for_seed(kind.seed()), kind.seed())
-    };
-    let first = measure(&profile, MeasurementRun::Latency)?;
-    let SystemProfile { latency_ms, syncs, records_log, commands, has_named_processes, .. } = first.profile;
-    profile = SystemProfile { latency_ms, records_log, commands, has_named_processes, ..profile };
-    profile.syncs |= syncs;
-    profile.failed_measurements.extend(first.violation.map(|_| MeasurementRun::Latency.seed()));
-    if !first.has_served {
-        return Ok(scenario.clone().with_profile(Some(profile)));
-    }
-    for (number, kind) in MeasurementRun::FAILOVERS.into_iter().enumerate() {
-        let isolation_ms = kind.isolation_ms(&profile);
-        if number == 0 || isolation_ms.is_some() && profile.failover_ms.is_none() {
-            let Measurement { profile: measured, violation, .. } = measure(&profile, kind)?;
-            let SystemProfile { failover_ms, lease_ms, restart_ms, .. } = measured;
-            profile = SystemProfile { isolation_ms, failover_ms, lease_ms, restart_ms, ..profile };
-            profile.syncs |= measured.syncs;
-            profile.failed_measurements.extend(violation.map(|_| kind.seed()));
-        }
-    }
-    let mut sizes = profile.assumptions.nodes[1..].to_vec();
-    let only_size = only_seed.map(|seed| profile.nodes_of_seed(seed));
-    sizes.retain(|nodes| scenario.enumerate.is_none() && only_size.is_none_or(|only| only == *nodes));
-    // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
-    let has_own_sizes = cluster.assumptions().nodes != FaultAssumptions::default().nodes;
-    for nodes in sizes {
-        let problem = match measure(&profile, MeasurementRun::Size(nodes)) {
-            Ok(Measurement { has_served: true, violation, is_unsafe, .. })
-                if violation.is_none() || is_unsafe || has_own_sizes =>
-            {
-                profile.failed_measurements.extend(violation.map(|_| MeasurementRun::Size(nodes).seed()));
-                continue;
-            }
-            Ok(Measurement { violation, .. }) => violation.unwrap_or_else(|| "no write was acknowledged".into()),
-            Err(error) => error.to_string(),
-        };
-        profile.skipped_sizes.push((nodes, problem.lines().next().unwrap_or_default().to_owned()));
-    }
-    profile.failed_measurements.sort_unstable();
-    Ok(scenario.clone().with_profile(Some(profile)))
-}
-
-/// Returns whether [`with_profile`] would change `scenario`.
-pub fn needs_profile(scenario: &Scenario) -> bool {
-    scenario.explicit.is_none()
-        && scenario.swarm.as_ref().is_some_and(|swarm| swarm.adaptive && swarm.profile.is_none())
-}
-
-/// Returns the part of the profile that the system declares, or the reason why the scenario does not suit it.
-fn declared_profile(scenario: &Scenario, swarm: &SwarmConfig, cluster: &dyn Cluster) -> Result<SystemProfile, String> {
-    let (mut assumptions, properties) = (cluster.assumptions(), cluster.properties());
-    let sizes = &mut assumptions.nodes;
-    if let Some(nodes) = scenario.schedule_bound().map(|bound| bound.nodes as u16).filter(|n| !sizes.contains(n)) {
-        let problem = format!("cannot enumerate {nodes} nodes: the system declares `nodes = {sizes:?}`");
-        return Err(problem + "; choose one of these sizes, or omit the enumeration");
-    }
-    let written = scenario.topology().node_count as u16;
-    sizes.sort_by_key(|nodes| (nodes.abs_diff(written), *nodes));
-    sizes.dedup();
-    let usual = *sizes.first().filter(|_| !sizes.contains(&0)).ok_or("`nodes` must list sizes of at least 1")?;
-    sizes.retain(|nodes| *nodes == usual || (swarm.nodes[0]..=swarm.nodes[1]).contains(nodes));
-    Ok(SystemProfile {
-        assumptions,
-        election_ms: properties.election_timeout.map(|timeout| timeout.as_millis() as u64),
-        promises_failover: properties.availability == PromisedAvailability::WithMajority,
-        // A program may sync too rarely for a short run to show it.
-        syncs: properties.capabilities.disks,
-        ..SystemProfile::default()
-    })
-}
 
 impl From<&CompletedRun> for Measurement {
     fn from(run: &CompletedRun) -> Measurement {

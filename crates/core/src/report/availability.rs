@@ -36,12 +36,12 @@ pub fn definition(run: &CompletedRun) -> String {
 
 /// Formats the time within which a request must be served.
 pub fn deadline(run: &CompletedRun) -> String {
-    format_short_seconds(run.scenario.timing.operation_timeout_ms)
+    format_short_seconds(run.spec.settings.timing.operation_timeout_ms)
 }
 
 /// Describes a site with its share of the nodes, which shows whether the site has a majority.
 pub fn describe_site(run: &CompletedRun, name: &str) -> String {
-    let sites = &run.scenario.sites;
+    let sites = &run.spec.settings.sites;
     let nodes = sites.iter().find(|site| site.name == name).map_or(0, |site| u64::from(site.nodes));
     let total = sites.iter().map(|site| u64::from(site.nodes)).sum();
     let share = if nodes == total { String::new() } else { format!("{nodes} of ") };

@@ -1,6 +1,6 @@
 //! Saving and loading recorded runs.
 //!
-//! A recording is a scenario file in explicit form, with the schedule, script, message faults, verdict and digest. An
+//! A recording is a TOML file with the settings, schedule, script, message faults, verdict and digest. An
 //! optional `.trace` file next to it is used only to locate the first event that differs in a replay. A trace file
 //! consists of a magic line followed by zlib-compressed postcard data: the build ID, the host names, the number of
 //! nodes and the events.
@@ -8,7 +8,7 @@
 use super::atomic_file::write_atomic;
 use crate::rng;
 use crate::run::CompletedRun;
-use crate::scenario::Scenario;
+use crate::scenario::Recording;
 use crate::trace::{Event, MAX_EVENTS, Trace};
 use flate2::Compression;
 use flate2::read::ZlibDecoder;
@@ -51,9 +51,12 @@ struct EncodedTrace {
 
 /// Returns the file name for a recording, such as `split-brain-raft-17-8c1f03ab.toml`. `suffix` follows the seed, as in
 /// `split-brain-raft-17-shrunk-5e20c9d7.toml`.
-pub fn recording_file_name(recorded: &Scenario, suffix: &str) -> String {
-    let (system, seed) = recorded.explicit.as_ref().map_or(("", 0), |explicit| (&explicit.system, explicit.seed));
-    file_name_from_parts((&recorded.name, system, seed), suffix, &recorded.to_toml())
+pub fn recording_file_name(recorded: &Recording, suffix: &str) -> String {
+    file_name_from_parts(
+        (&recorded.spec.settings.name, &recorded.system, recorded.spec.seed),
+        suffix,
+        &recorded.to_toml(),
+    )
 }
 
 /// Like [`recording_file_name`], but takes the scenario name, system, seed and file contents directly.
@@ -72,7 +75,7 @@ pub fn file_name_with_hash(stem: &str, text: &str) -> String {
     format!("{stem}-{:08x}.toml", rng::hash_bytes(0, text.as_bytes()) >> 32)
 }
 
-/// Writes `run` in explicit form to `path`, creating parent directories.
+/// Writes the recording of `run` to `path`, creating parent directories.
 ///
 /// # Errors
 /// Returns an error if the file cannot be written.

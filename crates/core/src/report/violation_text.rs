@@ -33,8 +33,9 @@ pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
             PropertyStatus::Violated { .. } => (0, String::new()),
             PropertyStatus::NotChecked { .. } => (1, String::new()),
             PropertyStatus::Held { count, unit } => (2, format!(": {}", pluralize(*count, unit))),
-            PropertyStatus::NotObservable { reason } => (3, format!(": {reason}")),
-            PropertyStatus::NotApplicable { reason } => (4, format!(": {reason}")),
+            PropertyStatus::NoEvidence { reason } => (3, format!(": {reason}")),
+            PropertyStatus::NotObservable { reason } => (4, format!(": {reason}")),
+            PropertyStatus::NotApplicable { reason } => (5, format!(": {reason}")),
         };
         match rows.iter_mut().find(|row| row.0 == rank && row.2 == detail) {
             Some((.., checks)) => checks.push(check.name()),

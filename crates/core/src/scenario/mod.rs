@@ -83,17 +83,26 @@ pub fn find_built_in(name: &str) -> Option<Scenario> {
 /// # Errors
 /// Returns an error if neither exists, or if the file is unreadable or invalid.
 pub fn load(name_or_path: &str) -> Result<Scenario, ScenarioError> {
-    load_for_systems(name_or_path, None)
+    load_input(name_or_path, None)?.into_scenario(name_or_path)
 }
 
-/// Like [`load`], but the file's expectations and recordings may refer only to the given `systems`.
+/// Loads the recording at `path`.
+///
+/// # Errors
+/// Returns an error if the file is unreadable, invalid, or not a recording.
+pub fn load_recording(path: impl AsRef<Path>) -> Result<Recording, ScenarioError> {
+    let path = path.as_ref().display().to_string();
+    load_input(&path, None)?.into_recording(&path)
+}
+
+/// Like [`load`], but the file may also be a recording. If `systems` is given, it may name only those.
 ///
 /// # Errors
 /// Returns an error if [`load`] would, or if the file names another system.
-pub fn load_for_systems(name_or_path: &str, systems: Option<&[&str]>) -> Result<Scenario, ScenarioError> {
+pub fn load_input(name_or_path: &str, systems: Option<&[&str]>) -> Result<RunInput, ScenarioError> {
     if let Some((name, text)) = built_in_sources().iter().find(|(name, _)| *name == name_or_path) {
         // Do not restrict systems here, because some built-in scenarios name systems that other crates register.
-        return Scenario::parse(&format!("sims/{name}.toml"), text);
+        return RunInput::parse(&format!("sims/{name}.toml"), text, None);
     }
     if !Path::new(name_or_path).exists() {
         let problem = "no such scenario or file".to_string();
@@ -106,10 +115,10 @@ pub fn load_for_systems(name_or_path: &str, systems: Option<&[&str]>) -> Result<
     // Also allow the systems that are mentioned in built-in scenarios, so that a copy of a built-in scenario file can
     // be loaded.
     let built_in_systems: Vec<String> =
-        built_in_scenarios().into_iter().flat_map(|scenario| scenario.expect.into_keys()).collect();
+        built_in_scenarios().into_iter().flat_map(|scenario| scenario.settings.expect.into_keys()).collect();
     let known = systems
         .map(|systems| systems.iter().copied().chain(built_in_systems.iter().map(String::as_str)).collect::<Vec<_>>());
-    Scenario::parse_for_systems(name_or_path, &text, known.as_deref())
+    RunInput::parse(name_or_path, &text, known.as_deref())
 }
 
 /// Suggests a file with a similar name, such as one with another extension, or else lists the built-in scenarios.

@@ -11,11 +11,13 @@
 mod seed_report;
 pub mod stderr_tail;
 mod tally;
+mod untested;
 pub mod worker_pool;
 pub mod worker_process;
 
 pub use seed_report::{SeedClass, SeedReport};
 pub use tally::{REPLACEMENT_OFFSET, SeedTally, TallyRule};
+pub use untested::Untested;
 
 use crate::host::lock;
 use std::any::Any;

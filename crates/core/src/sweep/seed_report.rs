@@ -1,5 +1,6 @@
 //! The report on one seed of a sweep or test.
 
+use crate::scenario::shrink::Failure;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,7 +20,9 @@ pub enum SeedClass {
     Inconclusive,
     /// The seed is inconclusive only because of the faults or the workload that it generated.
     InconclusiveByChance,
-    /// The seed has no verdict, or is not deterministic.
+    /// The seed could not be simulated to its end. This says nothing about the other seeds.
+    NoVerdict,
+    /// The harness has failed, or the seed is not deterministic. The results of other seeds are then in doubt too.
     HarnessError,
 }
 
@@ -34,7 +37,7 @@ pub struct SeedReport {
     /// A summary of what is wrong. Empty for an expected result.
     pub reason: String,
     /// The checks that failed, most specific first.
-    pub checks: Vec<String>,
+    pub checks: Vec<Failure>,
     /// The [symptom](crate::check::Violation::symptom) of each violation.
     pub symptoms: BTreeSet<String>,
     /// The evidence for the first of `checks`. Empty if there is none.

@@ -5,13 +5,16 @@
 //!    seed that is [`REPLACEMENT_OFFSET`] higher. This may apply to up to [`CHANCE_PERCENT`] of the seeds.
 //! 3. Other inconclusive seeds are allowed only as far as the scenario tolerates them.
 //! 4. The measurements of an adaptive scenario count like its seeds, and some seed must exercise each promised property.
+//! 5. A seed without a verdict prevents a pass, but does not hide the violation of another seed.
 //!
 //! Percentages refer to all seeds that ran, and are rounded up. At least one seed must be conclusive. The verdict
 //! depends only on the set of results, so it is the same for any number of jobs, shards or interruptions.
 
 use super::seed_report::{SeedClass, SeedReport};
+use super::untested::Untested;
 use crate::check::CheckName;
-use crate::run::{InconclusiveReason, PropertyTable, UnmetRequirement, Verdict};
+use crate::run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome, UnmetRequirement, Verdict};
+use crate::scenario::shrink::Failure;
 use crate::scenario::{KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
 use schism_scenario::shrink::{FailedCheck, join_check_names};
 use serde::Serialize;
@@ -22,6 +25,12 @@ const CHANCE_PERCENT: u64 = 5;
 
 /// The distance, modulo 2^64, from a seed to its replacement. No sweep is this long, so no shard runs another's seed.
 pub const REPLACEMENT_OFFSET: u64 = 1_000_000_000_000_000_000;
+
+/// The number of seeds after which a search gives up if the system has started in none of them.
+const MAX_FAILED_STARTS: u64 = 3;
+
+/// The number of seeds after which a search gives up if each has reached a limit of the simulator.
+const MAX_SEEDS_AT_LIMIT: u64 = 20;
 
 /// The parameters of the rule.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -68,6 +77,10 @@ pub struct SeedTally {
     pub replaced: u64,
     /// The number of seeds that have only known failures.
     pub known: u64,
+    /// The number of seeds that could not be simulated to their end.
+    pub no_verdict: u64,
+    /// The checks and faults that no seed has tested.
+    pub untested: Untested,
     /// The promised property that no seed has exercised yet, if any.
     pub unexercised: Option<CheckName>,
     /// The replacements and failed measurements that have not run yet.
@@ -110,9 +123,22 @@ impl SeedTally {
         }
     }
 
+    /// Adds a run that has completed. A replacement must be added after the seed that it replaces.
+    pub fn add_outcome(&mut self, outcome: &RunOutcome) -> SeedReport {
+        self.untested.add(outcome);
+
+        let failed = FailedCheck::from_violations(&outcome.violations);
+        self.add(outcome.seed, &outcome.properties, &failed, &outcome.inconclusive_reasons())
+    }
+
+    /// Adds a run that the system under test has kept from completing.
+    pub fn add_failure(&mut self, seed: u64, failure: FailedCheck) -> SeedReport {
+        self.add(seed, &PropertyTable::default(), &[failure], &[])
+    }
+
     /// Adds a run in which the checks `failed` failed, or that is inconclusive for `reasons`, or that passed if both
-    /// are empty. A replacement must be added after the seed that it replaces.
-    pub fn add(
+    /// are empty.
+    fn add(
         &mut self,
         seed: u64,
         properties: &PropertyTable,
@@ -138,16 +164,38 @@ impl SeedTally {
         self.known += u64::from(class == SeedClass::Known);
         self.unavailable += u64::from(class == SeedClass::Unavailable);
         self.unexpected += u64::from(class == SeedClass::Unexpected);
-        let checks = failed.iter().map(|failed| failed.check.clone()).collect();
+        let checks = failed.iter().map(|failed| failed.check).collect();
         let explanation = failed.first().map(|failed| failed.explanation.clone()).unwrap_or_default();
         let symptoms = failed.iter().flat_map(|failed| failed.symptoms.clone()).collect();
         SeedReport { seed, class, reason, checks, symptoms, explanation, replaced_by }
     }
 
-    /// Adds a seed that ended without a verdict. The caller must report an error instead of the tally's verdict.
-    pub fn add_aborted(&mut self, seed: u64) {
+    /// Adds a seed that has ended with `error`. For [`SeedClass::HarnessError`], the caller must report an error instead
+    /// of the tally's verdict.
+    pub fn add_error(&mut self, seed: u64, error: &RunError) -> SeedReport {
         self.pending.remove(&seed);
         self.seeds += 1;
+
+        match error.class {
+            ErrorClass::Panicked | ErrorClass::Crashed | ErrorClass::TimedOut | ErrorClass::Internal => {
+                SeedReport::new(seed, SeedClass::HarnessError, format!("harness: {error}"))
+            }
+            _ => {
+                self.no_verdict += 1;
+                SeedReport::new(seed, SeedClass::NoVerdict, format!("no verdict: {error}"))
+            }
+        }
+    }
+
+    /// Returns `true` if a search should give up instead of adding `error`, because no seed is likely to get a verdict.
+    pub fn should_give_up(&self, error: &RunError) -> bool {
+        let max_seeds = match error.class {
+            ErrorClass::InvalidInput | ErrorClass::MissingRequirement | ErrorClass::NoMountNamespace => 1,
+            // A system that has been measured can start.
+            ErrorClass::UnusableSystem if self.rule.profile.is_none() => MAX_FAILED_STARTS,
+            _ => MAX_SEEDS_AT_LIMIT,
+        };
+        self.no_verdict == self.seeds && self.no_verdict + 1 >= max_seeds
     }
 
     fn classify(&self, failed: &[FailedCheck], reasons: &[InconclusiveReason]) -> (SeedClass, String) {
@@ -160,7 +208,7 @@ impl SeedTally {
         }
         let is_known = |symptom: &String| self.rule.find_known(symptom).is_some();
         let is_tolerated = tolerate.as_ref().is_some_and(|tolerance| tolerance.unavailable_percent > 0)
-            && failed.iter().all(|failed| failed.check == CheckName::ConnectedMajority.name());
+            && failed.iter().all(|failed| failed.check == Failure::Check(CheckName::ConnectedMajority));
         match (!failed.is_empty(), expects_violation) {
             (true, true) | (false, false) => (SeedClass::Expected, String::new()),
             (false, true) => (SeedClass::Unexpected, "no violation".into()),
@@ -179,6 +227,7 @@ impl SeedTally {
         if !self.tolerates(SeedClass::Unexpected) || !self.tolerates(SeedClass::Unavailable) {
             Verdict::Violation
         } else if !self.pending.is_empty()
+            || self.no_verdict > 0
             || !self.tolerates(SeedClass::Inconclusive)
             || self.describe_missing_evidence().is_some()
         {
@@ -206,7 +255,7 @@ impl SeedTally {
             SeedClass::Unavailable => self.unavailable <= self.max_unavailable(),
             SeedClass::Inconclusive => has_few_inconclusive && self.not_by_chance <= self.declared_inconclusive(),
             SeedClass::InconclusiveByChance => has_few_inconclusive,
-            SeedClass::HarnessError => false,
+            SeedClass::NoVerdict | SeedClass::HarnessError => false,
         }
     }
 

@@ -4,11 +4,12 @@
 //! [`WorkerProcess`]. The child uses [`read_setup_message`], [`read_requests`] and [`send_reply`].
 
 use super::stderr_tail::StderrTail;
+use crate::runner::watchdog;
 use crate::sim::StepCounter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, BufRead, BufReader, Write};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
@@ -29,11 +30,14 @@ pub enum WorkerError {
     /// The process could not be started.
     #[error("cannot start a worker process: {0}")]
     Spawn(io::Error),
+    /// The exit status of the process could not be read.
+    #[error("cannot wait for a worker process: {0}")]
+    Wait(io::Error),
     /// The process exited.
     #[error("the worker process exited with {status}{}{stderr}", if .stderr.is_empty() { "" } else { ": " })]
     Exited {
         /// The exit status or signal.
-        status: String,
+        status: ExitStatus,
         /// The last lines of stderr without backtraces, separated by semicolons.
         stderr: String,
     },
@@ -102,16 +106,18 @@ impl WorkerProcess {
     /// Returns an error if the worker exits, times out, or sends an invalid reply. The worker must not be used
     /// afterwards.
     pub fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, WorkerError> {
-        let mut line = self.stdout.recv_timeout(timeout);
+        // Each empty line is a heartbeat, and starts the wait again.
+        let next_line = || watchdog::wait(&self.stdout, timeout, || Some(0));
+        let mut line = next_line();
         while line.as_ref().is_ok_and(String::is_empty) {
-            line = self.stdout.recv_timeout(timeout);
+            line = next_line();
         }
+
         match line {
             Ok(line) => Ok(serde_json::from_str(&line)?),
             Err(RecvTimeoutError::Timeout) => Err(WorkerError::TimedOut),
             Err(RecvTimeoutError::Disconnected) => {
-                let (status, stderr) = self.kill();
-                Err(WorkerError::Exited { status, stderr })
+                Err(WorkerError::Exited { status: self.kill()?, stderr: self.stderr_tail() })
             }
         }
     }
@@ -134,11 +140,19 @@ impl WorkerProcess {
         lines.map(|line| line + "\n").collect()
     }
 
-    /// Kills the worker if it is still running. Returns its exit status and stderr tail, as in [`WorkerError::Exited`].
-    pub fn kill(&mut self) -> (String, String) {
+    /// Kills the worker if it is still running, and returns its exit status.
+    ///
+    /// # Errors
+    /// Returns an error if the status cannot be read.
+    pub fn kill(&mut self) -> Result<ExitStatus, WorkerError> {
         let _ = self.process.kill();
-        let status = self.process.wait().map_or_else(|error| error.to_string(), |status| status.to_string());
-        (status, self.stderr.wait_for_lines(DRAIN_TIMEOUT).join("; "))
+        self.process.wait().map_err(WorkerError::Wait)
+    }
+
+    /// Kills the worker if it is still running, and returns the end of its stderr, as in [`WorkerError::Exited`].
+    pub fn stderr_tail(&mut self) -> String {
+        let _ = self.process.kill();
+        self.stderr.wait_for_lines(DRAIN_TIMEOUT).join("; ")
     }
 }
 

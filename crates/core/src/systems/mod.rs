@@ -20,6 +20,7 @@ use crate::history::Operation;
 use crate::host::Host;
 use crate::kv::{Command, Key, Op, Response, Value};
 use crate::network::rpc_transport::RpcError;
+use crate::scenario::RunSettings;
 use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -280,6 +281,32 @@ pub struct SiteNodes {
 }
 
 impl Deployment {
+    /// Returns the sites and timing parameters in `settings`.
+    pub fn new(settings: &RunSettings) -> Deployment {
+        let millis = Duration::from_millis;
+        let timing = &settings.timing;
+        let sites = settings.topology().sites.into_iter().zip(&settings.sites).map(|(hosts, site)| SiteNodes {
+            name: hosts.name,
+            nodes: hosts.nodes,
+            witness: site.witness,
+            standby: site.standby,
+        });
+        Deployment {
+            sites: sites.collect(),
+            heartbeat: millis(timing.heartbeat_ms),
+            election_timeout: (millis(timing.election_min_ms), millis(timing.election_max_ms)),
+            takeover_after: millis(settings.takeover_timeout_ms()),
+            snapshot_entries: settings.snapshot_entries,
+            retained_entries: settings.retained_entries,
+            entries_per_message: settings.entries_per_message,
+            pre_vote: settings.pre_vote,
+            max_sessions: settings.max_sessions,
+            journal_slack_bytes: settings.journal_slack_bytes,
+            bootstrap: settings.bootstrap.unwrap_or_default(),
+            disk_bytes: settings.disk_bytes,
+        }
+    }
+
     /// Returns all nodes in ascending order.
     pub fn nodes(&self) -> impl Iterator<Item = HostId> + '_ {
         self.sites.iter().flat_map(|site| site.nodes.iter().copied())

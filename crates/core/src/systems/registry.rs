@@ -1,7 +1,7 @@
 //! The systems under test, and the registry in which commands and files find them by name.
 
 use super::target_and_checker::{ModelChecker, RunTarget};
-use crate::scenario::{Scenario, SystemExpectation};
+use crate::scenario::{RunSettings, SystemExpectation};
 use crate::systems::{Cluster, Deployment};
 use serde::Serialize;
 use std::cmp::Ordering;
@@ -19,7 +19,7 @@ pub struct SystemDescriptor {
     /// The group in which the system is listed.
     pub kind: SystemKind,
     /// Creates a new instance.
-    pub factory: &'static (dyn Fn(&Scenario, &Deployment) -> SystemInstance + Sync),
+    pub factory: &'static (dyn Fn(&RunSettings, &Deployment) -> SystemInstance + Sync),
     /// The system whose scenario expectations this one inherits, if any.
     pub expectations_from: Option<&'static str>,
     /// Information about the external program, if the nodes are processes.
@@ -162,17 +162,16 @@ impl System {
         self.0.program.as_ref()
     }
 
-    /// Adds the result that an external program expects of itself to `scenario`. A recording is left as it is.
-    pub fn add_expectation(self, scenario: &mut Scenario) {
-        let expectation = self.program().and_then(|program| program.expectations.get(&scenario.name));
-        if let Some(expectation) = expectation.filter(|_| scenario.explicit.is_none()) {
-            scenario.expect.insert(self.name().to_owned(), expectation.clone());
+    /// Adds the result that an external program expects of itself to `settings`.
+    pub fn add_expectation(self, settings: &mut RunSettings) {
+        if let Some(expectation) = self.program().and_then(|program| program.expectations.get(&settings.name)) {
+            settings.expect.insert(self.name().to_owned(), expectation.clone());
         }
     }
 
-    /// Creates a new cluster for one run of `scenario`.
-    pub fn instantiate(self, scenario: &Scenario, deployment: &Deployment) -> RunTarget {
-        let SystemInstance { cluster, checker } = (self.0.factory)(scenario, deployment);
+    /// Creates a new cluster for one run with `settings`, which must be valid.
+    pub fn instantiate(self, settings: &RunSettings) -> RunTarget {
+        let SystemInstance { cluster, checker } = (self.0.factory)(settings, &Deployment::new(settings));
         RunTarget { name: self.name().to_owned(), cluster, checker }
     }
 }

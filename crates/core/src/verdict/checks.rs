@@ -2,8 +2,9 @@
 
 use super::connected_majorities::SearchLimitReached;
 use super::data_loss::DataLoss;
+use super::exit_causes::ExitCauses;
 use super::findings::{ExplainedOutage, FailedAssertion, InvalidResponse, NonLinearizable, UnservingNode};
-use super::exit_causes::{ExitCauses};
+use super::inconclusive::fault_status::{FaultResult, skipped_faults, untested_kinds};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, LivenessResult, RunOutcome};
 use super::promised_properties::{self, RecoveryEvidence};
@@ -19,8 +20,8 @@ use crate::metrics;
 use crate::metrics::{coverage_counts, write_outages};
 use crate::plan::RunPlan;
 use crate::run::RunError;
-use crate::scenario::{CoveragePoint, Scenario};
-use crate::sim::SimOutput;
+use crate::scenario::{CoveragePoint, RunSpec};
+use crate::sim::{SimOutput, SimulatorKind};
 use crate::systems::PromisedAvailability;
 use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
 use crate::trace::{EventKind, HostId, Trace, digest};
@@ -33,17 +34,18 @@ const RECONFIGURATION_ELECTION_TIMEOUTS: u64 = 4;
 /// Runs all checks on the output of a simulation and returns the checked run.
 ///
 /// # Errors
-/// Returns [`RunError::InvalidWitness`] if the verifier rejects the witness of a linearizability violation.
+/// Returns an error if the verifier rejects the witness of a linearizability violation.
 pub fn check_run(
-    scenario: &Scenario,
+    spec: &RunSpec,
     target: &RunTarget,
     mut plan: RunPlan,
     (output, history, clients): (SimOutput, History, ClientReport),
     options: &RunOptions,
 ) -> Result<CompletedRun, RunError> {
     plan.load.recovery_ms = plan.load.recovery_ms.max(clients.recovery_ns / 1_000_000);
+    let spec = as_executed(spec, &plan, &output);
     let input = CheckInput {
-        scenario,
+        spec: &spec,
         target,
         properties: target.cluster.properties(),
         plan: &plan,
@@ -53,16 +55,13 @@ pub fn check_run(
     };
     let results = input.run_checks(options)?;
     let coverage = input.count_coverage_points();
+
+    // A run that has ended early cannot pass, and its later faults have not started.
+    let faults = if clients.has_ended_early { Vec::new() } else { input.fault_evidence().results() };
     let mut reasons = if clients.has_ended_early {
-        let ended = check::format_seconds(output.ended_ns);
-        let reason = |(subject, check)| {
-            let message = format!("{subject} was not checked, because the run ended early, at {ended}");
-            InconclusiveReason::new(UnmetRequirement::Evidence(check), message)
-        };
-        let model = (!results.is_model_checked).then(|| ("the history", input.model_property()));
-        model.into_iter().chain([("recovery", CheckName::Liveness)]).map(reason).collect()
+        inconclusive::reasons_for_early_end(&input, results.is_model_checked)
     } else {
-        inconclusive::find_reasons(&input, results.is_model_checked, &coverage)
+        inconclusive::find_reasons(&input, results.is_model_checked, &faults, &coverage)
     };
     reasons.extend(warm_up_trial::skipped_checks(&results.violations));
     if !results.is_majority_checked {
@@ -71,16 +70,18 @@ pub fn check_run(
         let requirement = UnmetRequirement::Evidence(CheckName::ConnectedMajority);
         reasons.push(InconclusiveReason::new(requirement, message.to_owned()));
     }
-    let (mut table, unsupported) = promised_properties::list(&input, &results.evidence);
+
+    let (mut table, unsupported) = promised_properties::list(&input, &results.evidence, &faults);
     // Too few acknowledgements already explain why evidence is missing.
     let is_explained = reasons.iter().any(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
     table.apply(&unsupported, input.model_property(), &[]);
     reasons.extend(unsupported.into_iter().filter(|_| !is_explained));
-    let outcome = input.build_outcome(results, table, &reasons, coverage);
+
+    let outcome = input.build_outcome(results, table, &reasons, &faults, coverage);
     let exits = input.explained_exits().cloned().collect();
     let has_named_processes = output.has_named_processes;
-    let SimOutput { simulator, trace, message_faults, bytes_between_nodes, inputs, program_output, .. } = output;
-    let scenario = Scenario { sim: simulator, ..scenario.clone() };
+    let SimOutput { trace, message_faults, bytes_between_nodes, inputs, program_output, .. } = output;
+
     let (mut requests, mut responses) = (BTreeMap::new(), BTreeMap::new());
     for operation in history.operations.iter().filter(|_| target.checker.is_some()) {
         if let Some(text) = target.cluster.describe_operation(operation.id, operation.op, operation.outcome()) {
@@ -89,7 +90,7 @@ pub fn check_run(
         }
     }
     Ok(CompletedRun {
-        scenario,
+        spec,
         plan,
         outcome,
         message_faults,
@@ -107,6 +108,18 @@ pub fn check_run(
     })
 }
 
+/// Returns `spec` with the faults and operations that the simulation has had.
+fn as_executed(spec: &RunSpec, plan: &RunPlan, output: &SimOutput) -> RunSpec {
+    let mut executed = spec.clone();
+    // A service has its own executor, which is closest to `fast`.
+    executed.settings.sim = Some(output.simulator.unwrap_or(SimulatorKind::Fast));
+    executed.script.clone_from(&plan.load.script);
+    executed.faults = plan.faults().to_vec();
+    executed.reactions = spec.reactions.for_replay();
+    executed.skipped_faults.extend(skipped_faults(output));
+    executed
+}
+
 struct CheckResults {
     is_model_checked: bool,
     is_majority_checked: bool,
@@ -121,10 +134,10 @@ impl CheckInput<'_> {
         let (history, trace) = (self.history, &self.output.trace);
         let ModelCheckResult { linearizable, mut violations } = match &self.target.checker {
             Some(checker) if self.clients.has_ended_early && !checker.accepts_prefix() => ModelCheckResult::default(),
-            Some(checker) => checker.check(history, options.budget).map_err(RunError::InvalidWitness)?,
+            Some(checker) => checker.check(history, options.budget).map_err(RunError::invalid_witness)?,
             None => {
                 let report = linearizability::check(history, options.budget);
-                linearizability::verify::verify_violations(history, &report).map_err(RunError::InvalidWitness)?;
+                linearizability::verify::verify_violations(history, &report).map_err(RunError::invalid_witness)?;
                 let trial = warm_up_trial::check(history, &self.clients.warm_up_exchanges, options.budget);
                 // If the description of a system is wrong, the rest of the history says nothing about the system.
                 let is_linearizable = if trial.is_some() { Some(false) } else { report.is_linearizable() };
@@ -137,7 +150,8 @@ impl CheckInput<'_> {
         if self.uses_node_protocol() {
             // A broken rule comes first, because it explains what the clients saw.
             let history = self.target.checker.is_none().then_some(history);
-            violations.splice(0..0, check::raft::check_reported(trace, history, self.scenario.requires_raft_state));
+            violations
+                .splice(0..0, check::raft::check_reported(trace, history, self.spec.settings.requires_raft_state));
         } else {
             violations.extend(check::raft::check(trace));
         }
@@ -271,11 +285,11 @@ impl CheckInput<'_> {
     /// Checks the availability during membership changes if the scenario requires it, and returns the number of changes
     /// that were examined.
     fn check_reconfiguration(&self, violations: &mut Vec<Violation>) -> usize {
-        if !self.scenario.requires_available_reconfiguration {
+        if !self.spec.settings.requires_available_reconfiguration {
             return 0;
         }
 
-        let timing = &self.scenario.timing;
+        let timing = &self.spec.settings.timing;
         let other_faults = self.plan.faults().iter().filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
         let healthy_until_ms = other_faults.map(|fault| fault.at_ms).min().unwrap_or(timing.duration_ms);
         let params = ReconfigurationParams {
@@ -291,14 +305,14 @@ impl CheckInput<'_> {
 
     /// Returns the largest delay that does not make a link or a node unhealthy, in nanoseconds.
     fn negligible_delay_ns(&self) -> u64 {
-        let timing = &self.scenario.timing;
+        let timing = &self.spec.settings.timing;
         timing.election_min_ms.min(timing.attempt_timeout_ms) * 1_000_000
             / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR
     }
 
     /// Returns the host of each client.
     fn client_hosts(&self) -> Vec<HostId> {
-        let sites = self.scenario.client_sites().into_iter();
+        let sites = self.spec.settings.client_sites().into_iter();
         sites.filter_map(|site| self.plan.spec.topology.sites[site].client_host).collect()
     }
 
@@ -308,7 +322,7 @@ impl CheckInput<'_> {
             return Ok(0);
         }
         let election_ms = self.properties.election_timeout.map(|timeout| timeout.as_millis() as u64);
-        let limit_ns = self.scenario.majority_limit_ms(election_ms) * 1_000_000;
+        let limit_ns = self.spec.settings.majority_limit_ms(election_ms) * 1_000_000;
         let (slack_ns, trace) = (self.negligible_delay_ns(), &self.output.trace);
         let mut majorities =
             connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit_ns, slack_ns)?;
@@ -360,7 +374,7 @@ impl CheckInput<'_> {
         violations: &mut Vec<Violation>,
     ) -> (LivenessResult, Result<usize, &'static str>, Option<u64>) {
         let RunPlan { spec, load } = self.plan;
-        let expected = self.scenario.expect.get(&self.target.name).and_then(|expectation| expectation.live);
+        let expected = self.spec.settings.expect.get(&self.target.name).and_then(|expectation| expectation.live);
         let majority_clients = majority_clients.filter(|_| expected.is_none());
         let required =
             expected.unwrap_or(spec.schedule.all_faults_end() && loss.has_intact_quorum || majority_clients.is_some());
@@ -419,6 +433,7 @@ impl CheckInput<'_> {
         results: CheckResults,
         properties: PropertyTable,
         reasons: &[InconclusiveReason],
+        faults: &[FaultResult],
         coverage: BTreeMap<CoveragePoint, u64>,
     ) -> RunOutcome {
         let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
@@ -433,7 +448,7 @@ impl CheckInput<'_> {
         let is_lost_write = |violation: &&Violation| violation.check == CheckName::LostWrite;
         let overlaps = check::leader_tenures::overlaps(trace);
         let mut outcome = RunOutcome {
-            scenario: self.scenario.name.clone(),
+            scenario: self.spec.settings.name.clone(),
             system: self.target.name.clone(),
             system_version: None,
             seed: spec.seed,
@@ -471,7 +486,7 @@ impl CheckInput<'_> {
             leader_overlap_s: check::leader_tenures::total_duration_ns(&overlaps) as f64 / 1e9,
             two_writers_s: check::leader_tenures::concurrent_writers_ns(&overlaps, history) as f64 / 1e9,
             acks_by_node: check::leader_tenures::acks_by_node(&scripted, trace),
-            availability: metrics::availability(self.scenario, self.plan, history, ended_early_ns),
+            availability: metrics::availability(&self.spec.settings, self.plan, history, ended_early_ns),
             recovered_ms,
             outages: write_outages::measure_outages(&spec.schedule, trace, history),
             simulated_s: self.output.ended_ns as f64 / 1e9,
@@ -480,6 +495,7 @@ impl CheckInput<'_> {
             hosts: spec.topology.host_count() - 1,
             counters,
             fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.id()).collect(),
+            untested_faults: untested_kinds(faults),
             coverage,
             sometimes: self.output.assertions.coverage.clone(),
             commands: self.output.commands.clone(),

@@ -1,11 +1,11 @@
 //! Decides whether a fault explains the exit of a process. A fault does so only for as long as its effect can last.
 
-use crate::metrics::fault_spans::fault_spans;
 use super::process_failures::{STARTUP_WINDOW_NS, follows_disk_error, start_times, targets};
 use crate::clients::MemberAbsence;
 use crate::executor::process_table::NodeExit;
 use crate::fault::kinds::FaultKind;
 use crate::history::{History, Operation};
+use crate::metrics::fault_spans::fault_spans;
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{Event, EventKind};
 

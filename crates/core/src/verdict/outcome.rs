@@ -13,7 +13,7 @@ use crate::host::program_inputs::ProgramInputs;
 use crate::host::program_output::ProgramOutput;
 use crate::plan::RunPlan;
 use crate::scenario::size_limits::MAX_MESSAGE_FAULTS;
-use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario, ScriptedOp};
+use crate::scenario::{CoveragePoint, RecordedLeaders, RecordedVerdict, Recording, RunSpec, ScriptedOp};
 use crate::sim::SimulatorKind;
 use crate::trace::digest::Digest;
 use crate::trace::{HostId, Trace};
@@ -23,9 +23,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A completed run, with its trace, history and outcome.
 #[derive(Debug, Clone)]
 pub struct CompletedRun {
-    /// The scenario. Its `sim` field names the simulator that was used.
-    pub scenario: Scenario,
-    /// The hosts, links, faults and script generated from the scenario and the seed.
+    /// The run as it was executed: with the simulator that was used, and with the faults that its triggers and patterns
+    /// have started in their place.
+    pub spec: RunSpec,
+    /// The same in the form that the simulator and the clients take.
     pub plan: RunPlan,
     /// The verdict and metrics.
     pub outcome: RunOutcome,
@@ -92,24 +93,33 @@ impl CompletedRun {
         self.plan.load.script.iter().map(pin).collect()
     }
 
-    /// Returns a scenario in explicit form that replays this run. This reads the run's input files to hash them.
-    pub fn to_recording(&self) -> Scenario {
-        let outcome = &self.outcome;
-        let violated_ns =
-            outcome.violations.iter().map(|violation| violation.certificate.at_ns.unwrap_or(u64::MAX)).min();
-        let leaders = violated_ns.map(|until_ns| reported_leaders(self.plan.faults(), &self.trace, until_ns));
-        let explicit = ExplicitRun {
-            seed: outcome.seed,
-            system: outcome.system.clone(),
-            schedule: self.plan.faults().to_vec(),
-            script: self.recorded_script(),
-            // If a file cannot hold the list, the replay derives the same faults from the seed.
-            message_faults: (self.message_faults.len() <= MAX_MESSAGE_FAULTS).then(|| self.message_faults.clone()),
-            verdict: outcome.to_recorded_verdict(),
-            leaders: leaders.filter(|leaders| leaders.iter().any(|leader| !leader.is_empty())).unwrap_or_default(),
-            inputs: (&self.inputs).into(),
+    /// Returns the leaders under which the run's first violation occurred, or those that the run had to have.
+    fn recorded_leaders(&self) -> Option<RecordedLeaders> {
+        let RunOutcome { system, violations, .. } = &self.outcome;
+        let times = violations.iter().map(|violation| violation.certificate.at_ns.unwrap_or(u64::MAX));
+        let Some(until_ns) = times.min() else {
+            return self.spec.requirements.recorded_leaders.clone().filter(|leaders| leaders.system == *system);
         };
-        Scenario { explicit: Some(explicit), ..self.scenario.clone() }
+
+        let nodes = reported_leaders(&self.spec.faults, &self.trace, until_ns);
+        let has_leader = nodes.iter().any(|node| !node.is_empty());
+        has_leader.then(|| RecordedLeaders { system: system.clone(), nodes })
+    }
+
+    /// Returns the recording that replays this run. This reads the run's input files to hash them.
+    pub fn to_recording(&self) -> Recording {
+        let mut spec = self.spec.clone();
+        spec.script = self.recorded_script();
+        // If a file cannot hold the list, the replay derives the same faults from the seed.
+        spec.message_faults = (self.message_faults.len() <= MAX_MESSAGE_FAULTS).then(|| self.message_faults.clone());
+
+        spec.requirements.recorded_leaders = self.recorded_leaders();
+        if self.outcome.verdict == Verdict::Violation {
+            spec.requirements.relax_for_violation();
+        }
+
+        let verdict = self.outcome.to_recorded_verdict();
+        Recording { spec, system: self.outcome.system.clone(), verdict, inputs: (&self.inputs).into() }
     }
 }
 
@@ -316,6 +326,9 @@ pub struct RunOutcome {
     /// The kinds of fault in the schedule.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub fault_kinds: BTreeSet<FaultKindId>,
+    /// The kinds of which the run should have had a fault but exercised none, each with the reason and the remedy.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub untested_faults: BTreeMap<FaultKindId, String>,
     /// The hit count of each coverage point that can be observed for the system.
     pub coverage: BTreeMap<CoveragePoint, u64>,
     /// The number of processes that met each Antithesis assertion that should be met, by message.
@@ -401,7 +414,12 @@ impl RunOutcome {
     /// Returns the result as a recording stores it.
     pub fn to_recorded_verdict(&self) -> RecordedVerdict {
         let ended_early_ms = self.ended_early_ms();
-        RecordedVerdict { verdict: self.verdict, checks: self.failed_checks(), ended_early_ms, digest: self.digest }
+        RecordedVerdict {
+            verdict: self.verdict,
+            checks: self.failed_checks(),
+            ended_early_ms,
+            digest: Some(self.digest),
+        }
     }
 
     /// Returns `true` if `check` failed.

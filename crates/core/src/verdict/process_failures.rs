@@ -1,10 +1,10 @@
 //! Checks of processes that ended without a fault crashing them: panics, exits, and nodes that cannot start.
 
+use super::exit_causes::ExitCauses;
 use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
-use crate::check::{Certificate, CheckName, Finding, Violation, format_seconds};
+use crate::check::{Certificate, CheckName, Finding, Violation};
 use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
-use crate::fault::effect::{FaultEffect, TargetResolver};
-use super::exit_causes::{ExitCauses};
+use crate::fault::effect::TargetResolver;
 use crate::fault::kinds::FaultKind;
 use crate::history::History;
 use crate::metrics::fault_spans::fault_spans;
@@ -60,7 +60,7 @@ pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
 /// Returns the source locations of `panics`, without that of `first`.
 fn other_locations(first: &NodePanic, panics: &[&NodePanic]) -> BTreeSet<String> {
     let locations = panics.iter().filter_map(|panic| match (&panic.origin, &first.origin) {
-        (PanicOrigin::Source(location), PanicOrigin::Source(shown)) if shown.starts_with(location) => None,
+        (PanicOrigin::Source(location), PanicOrigin::Source(shown)) if shown == location => None,
         (PanicOrigin::Source(location), _) => Some(location.clone()),
         _ => None,
     });
@@ -135,7 +135,7 @@ pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall
     let names: BTreeSet<&str> = suspect_calls.iter().map(|call| call.name.as_str()).collect();
     match violations.first().filter(|_| violations.iter().all(may_be_caused)) {
         Some(first) => Err(format!(
-            "no verdict: the simulator refused system calls that it does not implement ({}), which may be why {}",
+            "the simulator refused system calls that it does not implement ({}), which may be why {}",
             Vec::from_iter(names).join(", "),
             first.certificate
         )),

@@ -2,13 +2,21 @@
 //!
 //! The evidence is counted independently of the checks. A promised property without any is not checked.
 
+use super::inconclusive::fault_status::FaultResult;
 use super::inconclusive::{CheckInput, InconclusiveReason, UnmetRequirement};
 use super::property_table::{PropertyStatus, PropertyTable};
 use crate::check::CheckName::{self, *};
 use crate::history::Operation;
-use crate::metrics::fault_spans::fault_spans;
+use crate::scenario::AckScope;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency};
 use crate::trace::{EventKind, HostSet, Role};
+
+/// The checks that need the entries of a Raft log.
+const RAFT_LOG_CHECKS: [CheckName; 6] =
+    [LogMatching, LeaderCompleteness, CommitQuorum, LogDurability, CommittedImmutable, Monotonic];
+
+/// The remedy for nodes that do not record the events that a check needs.
+const RECORD_EVENTS: &str = "see docs/reference/checks.md#evidence";
 
 /// How much of a run the checks of recovery have covered.
 pub(super) struct RecoveryEvidence {
@@ -31,20 +39,32 @@ struct TableBuilder<'a> {
 }
 
 /// Returns the table as it is if no check fails, and a reason for each promised property that lacks evidence.
-pub(super) fn list(input: &CheckInput<'_>, recovery: &RecoveryEvidence) -> (PropertyTable, Vec<InconclusiveReason>) {
+pub(super) fn list(
+    input: &CheckInput<'_>,
+    recovery: &RecoveryEvidence,
+    faults: &[FaultResult],
+) -> (PropertyTable, Vec<InconclusiveReason>) {
     let mut builder = TableBuilder { input, table: PropertyTable::default(), reasons: Vec::new() };
     builder.add_history_properties();
     builder.add_protocol_properties();
     builder.add_recovery_properties(recovery);
     builder.require(&[Panic], builder.count_events(|kind| *kind == EventKind::Start), "node start");
     builder.add_if_observed(&[Assertion], input.output.assertions.held, "reported evaluation");
-    builder.add_if_observed(&[FaultCoverage], fault_spans(&input.output.trace).len(), "fault");
+
+    let tested_faults = faults.iter().filter(|fault| fault.cause().is_none()).count();
+    builder.add_optional(&[FaultCoverage], tested_faults, "fault", "add `faults` or a `nemesis` to the scenario");
     (builder.table, builder.reasons)
 }
 
 impl TableBuilder<'_> {
     fn count_events(&self, predicate: fn(&EventKind) -> bool) -> usize {
         self.input.output.trace.events.iter().filter(|event| predicate(&event.kind)).count()
+    }
+
+    /// Counts the events that match `predicate` and follow the first one that matches `earlier`.
+    fn count_events_after(&self, earlier: fn(&EventKind) -> bool, predicate: fn(&EventKind) -> bool) -> usize {
+        let events = self.input.output.trace.events.iter().skip_while(|event| !earlier(&event.kind));
+        events.filter(|event| predicate(&event.kind)).count()
     }
 
     fn set(&mut self, checks: &[CheckName], status: &PropertyStatus) {
@@ -66,12 +86,20 @@ impl TableBuilder<'_> {
         }
     }
 
+    /// Adds properties that apply to the system, but for which a single run need not have evidence.
+    fn add_optional(&mut self, checks: &[CheckName], count: usize, unit: &str, remedy: &str) {
+        if count == 0 {
+            self.set(checks, &PropertyStatus::NoEvidence { reason: format!("no {unit}; {remedy}") });
+        }
+        self.add_if_observed(checks, count, unit);
+    }
+
     /// Adds properties for which a run must have evidence.
     fn require(&mut self, checks: &[CheckName], count: usize, unit: &str) {
         self.add_if_observed(checks, count, unit);
-        match (count, self.input.clients.is_scripted) {
-            (0, true) => self.not_applicable(checks, &format!("the test has no {unit}")),
-            (0, false) => self.reasons.extend(checks.iter().map(|check| {
+        match (count, self.input.spec.requirements.acknowledgements) {
+            (0, AckScope::None) => self.add_optional(checks, count, unit, "add operations to the test"),
+            (0, _) => self.reasons.extend(checks.iter().map(|check| {
                 let message = format!("{} was not checked, because the run has no {unit}", check.name());
                 InconclusiveReason::new(UnmetRequirement::Evidence(*check), message)
             })),
@@ -105,64 +133,99 @@ impl TableBuilder<'_> {
     }
 
     fn add_protocol_properties(&mut self) {
-        let CheckInput { scenario, target, history, properties, .. } = *self.input;
+        let properties = self.input.properties;
         let appended = self.count_events(|kind| matches!(kind, EventKind::Append { .. }));
         let applied = self.count_events(|kind| matches!(kind, EventKind::ApplyEntry { .. }));
-        let log_checks = [LogMatching, LeaderCompleteness, CommitQuorum, LogDurability, CommittedImmutable, Monotonic];
-        if appended == 0 && applied > 0 {
+
+        if appended > 0 || properties.has_unique_terms || !properties.exposes_state && properties.capabilities.leader {
+            self.not_observable(ElectionSafety, &format!("no leader reports its term; {RECORD_EVENTS}"));
+        }
+        if appended > 0 || properties.has_unique_terms {
+            self.add_if_observed(&[ElectionSafety], self.count_events(is_election), "election");
+        }
+
+        if appended > 0 {
+            self.add_raft_log_properties(appended);
+        } else if applied > 0 {
             // The entries of Paxos, for example, do not belong to a leader.
             self.not_applicable(&[ElectionSafety, StorageContract], "the log is not a Raft log");
-            self.not_applicable(&log_checks, "the log is not a Raft log");
+            self.not_applicable(&RAFT_LOG_CHECKS, "the log is not a Raft log");
             self.add_if_observed(&[CommittedImmutable, Monotonic], applied, "log application");
-        } else if appended > 0 || properties.has_unique_terms {
-            let elections =
-                self.count_events(|kind| matches!(kind, EventKind::Role { role: Role::Leader, term: 1.., .. }));
-            self.not_observable(ElectionSafety, "no leader reports its term");
-            self.add_if_observed(&[ElectionSafety], elections, "election");
-        } else if !properties.exposes_state && properties.capabilities.leader {
-            self.not_observable(ElectionSafety, "the nodes do not report the terms of their elections");
+        } else if !properties.exposes_state && self.input.output.trace.nodes > 1 {
+            // A built-in system records all that it has, but any other may have a log that it does not show.
+            self.add_optional(&RAFT_LOG_CHECKS, 0, "recorded log", RECORD_EVENTS);
+            self.add_optional(&[StateMachineSafety], 0, "recorded log", RECORD_EVENTS);
         }
-        self.add_if_observed(&log_checks, appended, "log append");
-        self.add_if_observed(
-            &[if self.input.uses_node_protocol() { ReportedState } else { StorageContract }],
-            appended,
-            "log append",
-        );
-        if !self.input.uses_node_protocol() {
-            self.add_if_observed(&[StateMachineSafety, ExactlyOnce], applied, "log application");
+
+        if appended + applied > 0 && !self.input.uses_node_protocol() {
+            let commands = self.count_events(|kind| matches!(kind, EventKind::Apply { .. }));
+            self.add_optional(&[StateMachineSafety], applied, "log application", RECORD_EVENTS);
+            self.add_optional(&[ExactlyOnce], commands, "applied command", RECORD_EVENTS);
         }
-        let configurations = self.count_events(|kind| matches!(kind, EventKind::Members { .. }));
-        self.add_if_observed(&[Membership], configurations, "recorded configuration");
-        let states =
-            self.count_events(|kind| matches!(kind, EventKind::State { .. } | EventKind::SnapshotBuilt { .. }));
-        self.add_if_observed(&[SnapshotAgreement], states, "recorded state");
-        let checks_reported_reads =
-            self.input.uses_node_protocol() && scenario.requires_raft_state && target.checker.is_none();
-        if properties.observability == Observability::AppliedLog || checks_reported_reads && appended > 0 {
-            let is_read = |operation: &&Operation| !operation.op.is_write() && operation.outcome().is_some();
-            self.add_if_observed(&[ReadIndex], history.operations.iter().filter(is_read).count(), "read");
-        } else if scenario.workload.reads_at_leaders {
+        if appended + applied > 0 {
+            self.add_read_index();
+        } else if self.input.spec.workload.reads_at_leaders {
             self.not_observable(ReadIndex, "`reads_at_leaders` needs nodes that record the entries that they apply");
         }
+
+        self.add_if_observed(&[Membership], self.count_events(is_configuration), "recorded configuration");
+        self.add_if_observed(&[SnapshotAgreement], self.count_events(is_state), "recorded state");
         let leases = self.count_events(|kind| matches!(kind, EventKind::Lease { .. } | EventKind::Leased { .. }));
         self.add_if_observed(&[LeaseExclusivity], leases, "lease renewal");
         let versions = self.count_events(|kind| matches!(kind, EventKind::Version { returned: true, .. }));
         self.add_if_observed(&[VersionQuorum], versions, "returned version");
     }
 
+    fn add_raft_log_properties(&mut self, appended: usize) {
+        let storage = if self.input.uses_node_protocol() { ReportedState } else { StorageContract };
+        self.add_if_observed(&[LogMatching, Monotonic, storage], appended, "log append");
+        self.add_optional(&[CommitQuorum, CommittedImmutable], self.count_events(is_commit), "commit", RECORD_EVENTS);
+
+        let elections = self.count_events_after(is_commit, is_election);
+        self.add_optional(&[LeaderCompleteness], elections, "re-election", "crash or isolate the leader");
+
+        let stored_logs = self.count_events_after(
+            |kind| matches!(kind, EventKind::Append { .. }),
+            |kind| matches!(kind, EventKind::FoundLog { .. } | EventKind::SurvivingLog { .. }),
+        );
+        self.add_optional(&[LogDurability], stored_logs, "stored log", "restart a node");
+
+        self.add_optional(&[Membership], self.count_events(is_configuration), "recorded configuration", RECORD_EVENTS);
+        self.add_optional(&[SnapshotAgreement], self.count_events(is_state), "recorded state", RECORD_EVENTS);
+    }
+
+    fn add_read_index(&mut self) {
+        let CheckInput { spec, target, history, properties, .. } = *self.input;
+        let checks_reported_reads =
+            self.input.uses_node_protocol() && spec.settings.requires_raft_state && target.checker.is_none();
+        if properties.observability != Observability::AppliedLog && !checks_reported_reads {
+            return self.not_observable(ReadIndex, &format!("reads are not related to the log; {RECORD_EVENTS}"));
+        }
+
+        let is_read = |operation: &&Operation| !operation.op.is_write() && operation.outcome().is_some();
+        let reads = history.operations.iter().filter(is_read).count();
+        self.add_optional(&[ReadIndex], reads, "read", "add reads to the workload");
+    }
+
     fn add_recovery_properties(&mut self, recovery: &RecoveryEvidence) {
         let CheckInput { plan, history, properties, .. } = *self.input;
         if properties.availability == PromisedAvailability::WithMajority {
-            self.not_applicable(&[ConnectedMajority], "no majority stayed connected for long enough during faults");
+            self.not_applicable(
+                &[ConnectedMajority],
+                "no majority stayed connected for long enough during faults; use a longer fault",
+            );
             self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
         }
-        if self.input.scenario.requires_available_reconfiguration {
+        if self.input.spec.settings.requires_available_reconfiguration {
             self.require(&[Reconfiguration], recovery.settled_changes, "undisturbed membership change");
         }
-        if recovery.has_idle_period && !self.input.uses_node_protocol() {
-            let commits = self.count_events(|kind| matches!(kind, EventKind::Commit { .. }));
-            self.add_if_observed(&[CatchUp], commits, "commit");
+
+        let commits = self.count_events(is_commit);
+        if commits > 0 && !self.input.uses_node_protocol() {
+            self.add_optional(&[CatchUp], 0, "idle period after the faults", "end the workload earlier");
+            self.add_if_observed(&[CatchUp], if recovery.has_idle_period { commits } else { 0 }, "commit");
         }
+
         match recovery.served_clients {
             Ok(clients) => self.require(&[Liveness], clients, "served client"),
             Err(reason) => return self.not_applicable(&[Liveness, Convergence], reason),
@@ -187,4 +250,20 @@ impl TableBuilder<'_> {
             self.not_observable(Convergence, "the responses do not show the state of more than one replica");
         }
     }
+}
+
+fn is_election(event: &EventKind) -> bool {
+    matches!(event, EventKind::Role { role: Role::Leader, term: 1.., .. })
+}
+
+fn is_commit(event: &EventKind) -> bool {
+    matches!(event, EventKind::Commit { .. })
+}
+
+fn is_configuration(event: &EventKind) -> bool {
+    matches!(event, EventKind::Members { .. })
+}
+
+fn is_state(event: &EventKind) -> bool {
+    matches!(event, EventKind::State { .. } | EventKind::SnapshotBuilt { .. })
 }

@@ -27,6 +27,11 @@ pub enum PropertyStatus {
         /// The explanation.
         reason: String,
     },
+    /// The check ran, but the run has none of the events that it examines. This does not prevent a pass.
+    NoEvidence {
+        /// The explanation and the remedy.
+        reason: String,
+    },
     /// The property cannot be observed for this kind of system.
     NotObservable {
         /// The explanation.

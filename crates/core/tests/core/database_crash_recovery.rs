@@ -3,7 +3,6 @@
 
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::Host;
-use schism_core::run::build_plan;
 use schism_core::scenario::Scenario;
 use schism_core::sim::simulate;
 use schism_core::systems::row_database::{Database, DatabaseOpenError, RowChange};
@@ -79,7 +78,8 @@ workload = {{ operations = 1 }}
 faults = [{faults}]
 "#
     );
-    simulate(&build_plan(&Scenario::parse("lives", &text).unwrap(), seed).spec, &Rc::new(node)).unwrap();
+    simulate(&RunPlan::new(&Scenario::parse("lives", &text).unwrap().generate(seed).unwrap()).spec, &Rc::new(node))
+        .unwrap();
     let observations = observations.lock().unwrap();
     observations.recovered.clone()
 }

@@ -80,7 +80,7 @@ fn each_disk_error_fails_its_own_operation() {
         scenario.nemesis = None;
         scenario.timing.duration_ms = 8000;
         let error = |n: &u64| DiskErrors { target: Target("n2".into()), at_operation: Some(*n) }.into();
-        let fault = |n: &u64| Fault { at_ms: 2000, for_ms: Some(6000), kind: error(n), when: None };
+        let fault = |n: &u64| Fault::new(2000, Some(6000), error(n));
         scenario.faults = operations.iter().map(fault).collect();
         let run = run(&scenario, RAFT, 2, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.violations.len(), 0);
@@ -108,8 +108,7 @@ fn membership_changes_and_reverts_by_joint_consensus() {
     scenario.nemesis = None;
     scenario.workload.operations = 400;
     let voters = ["n1", "n2", "n3"].map(|name| Target(name.into())).to_vec();
-    scenario.faults =
-        vec![Fault { at_ms: 4000, for_ms: Some(6000), kind: Membership::from_voters(voters).into(), when: None }];
+    scenario.faults = vec![Fault::new(4000, Some(6000), Membership::from_voters(voters))];
     let changed = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
     assert_eq!(changed.outcome.verdict, Verdict::Pass, "{:?}", changed.outcome.violations);
     assert!(changed.outcome.coverage[&CoveragePoint::MembersChanged] >= 2);

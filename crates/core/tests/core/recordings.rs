@@ -118,7 +118,7 @@ fn recording_loads_even_if_the_run_had_more_message_faults_than_a_file_can_list(
 fn patterns_add_no_more_faults_than_a_recording_can_list() {
     let mut scenario = load("small-cluster").unwrap();
     scenario.swarm = None;
-    let pause = |at_ms| Fault { at_ms, for_ms: Some(1), when: None, kind: Pause { target: "n3".into() }.into() };
+    let pause = |at_ms| Fault::new(at_ms, Some(1), Pause { target: "n3".into() });
     scenario.faults = (1000..).map(pause).take(MAX_FAULTS - 1).collect();
 
     // This pattern starts two faults at once.

@@ -15,7 +15,7 @@ use schism_core::scenario::recorded_inputs::RecordedInputs;
 use schism_core::scenario::{
     AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, ExplicitRun, LatencyConfig, Nemesis,
     RecordedVerdict, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SwarmConfig, SweepTolerance, SystemExpectation,
-    TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources, load, materialize,
+    TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources, load,
 };
 use schism_core::sim::SimulatorKind;
 use schism_core::trace::digest::Digest;
@@ -105,8 +105,8 @@ fn materialization_is_deterministic_and_fits_topology() {
     for (name, scenario) in builtin_scenarios() {
         let topology = scenario.topology();
         for seed in [0, 1, 42, u64::MAX] {
-            let run = materialize(&scenario, seed);
-            assert_eq!(run, materialize(&scenario, seed));
+            let run = scenario.generate(seed).unwrap();
+            assert_eq!(run, scenario.generate(seed).unwrap());
             assert!(run.message_faults.is_none());
             // Each seat is requested by one client at each of two sites.
             let sale = scenario.workload.sale.then_some(2 * scenario.workload.keys);
@@ -121,7 +121,7 @@ fn materialization_is_deterministic_and_fits_topology() {
             }
             assert_eq!(active, idle, "{name} should be healthy after its last fault");
         }
-        assert_ne!(materialize(&scenario, 1).script, materialize(&scenario, 2).script);
+        assert_ne!(scenario.generate(1).unwrap().script, scenario.generate(2).unwrap().script);
     }
 }
 
@@ -141,7 +141,7 @@ fn chaos_scenario_has_documented_size() {
     assert_eq!(chaos.sites.iter().map(|site| site.nodes).sum::<u16>(), 5);
     assert!(chaos.timing.duration_ms >= 60_000 && chaos.workload.operations >= 5_000);
     for seed in 0..50 {
-        let faults = materialize(&chaos, seed).schedule.faults;
+        let faults = chaos.generate(seed).unwrap().faults;
         let process_or_link = faults.iter().filter(|fault| !matches!(fault.kind, FaultKind::Messages { .. }));
         assert!(process_or_link.count() >= 8);
     }
@@ -150,7 +150,7 @@ fn chaos_scenario_has_documented_size() {
 #[test]
 fn large_recording_is_readable_and_round_trips() {
     let mut chaos = load("chaos").unwrap();
-    let run = materialize(&chaos, 7);
+    let run = chaos.generate(7).unwrap();
     let operations = run.script.len();
     chaos = chaos.to_explicit("raft", 7);
     chaos.explicit.as_mut().unwrap().seed = u64::MAX;
@@ -160,7 +160,7 @@ fn large_recording_is_readable_and_round_trips() {
     assert!(rows >= operations, "expected one short line per operation");
     assert_eq!(Scenario::parse("chaos-explicit", &text).unwrap(), chaos);
     // An explicit scenario no longer depends on the seed or the generators.
-    assert_eq!(materialize(&chaos, 99), run);
+    assert_eq!(chaos.generate(99).unwrap(), run);
 }
 
 #[test]
@@ -232,12 +232,8 @@ fn any_fault() -> impl Strategy<Value = Fault> {
             Messages { from: if all { Vec::new() } else { from }, to, kinds, chaos }.into()
         }),
     ];
-    (0u64..10_000, prop::option::of(1u64..10_000), kind).prop_map(|(at_ms, for_ms, kind)| Fault {
-        at_ms,
-        for_ms,
-        kind,
-        when: None,
-    })
+    (0u64..10_000, prop::option::of(1u64..10_000), kind)
+        .prop_map(|(at_ms, for_ms, kind)| Fault::new(at_ms, for_ms, kind))
 }
 
 fn any_script() -> impl Strategy<Value = Vec<ScriptedOp>> {

@@ -22,7 +22,7 @@ fn small_scenario(faults: Vec<Fault>) -> Scenario {
 }
 
 fn triggered_fault(at_ms: u64, (event, delay_ms): (TriggerEvent, u64), kind: impl Into<FaultKind>) -> Fault {
-    Fault { at_ms, for_ms: Some(600), kind: kind.into(), when: Some(Trigger { event, delay_ms }) }
+    Fault { when: Some(Trigger { event, delay_ms }), ..Fault::new(at_ms, Some(600), kind) }
 }
 
 fn trigger_host() -> Target {
@@ -144,7 +144,7 @@ fn every_trigger_event_is_reachable() {
         let mut scenario = load("every-fault").unwrap();
         scenario.timing.duration_ms = 12_000;
         let slow = schism_core::fault::kinds::SlowDisk { target: Target("n1".into()), extra_ms: 100 };
-        let timed = |at_ms, for_ms, kind: FaultKind| Fault { at_ms, for_ms: Some(for_ms), kind, when: None };
+        let timed = |at_ms, for_ms, kind: FaultKind| Fault::new(at_ms, Some(for_ms), kind);
         scenario.nemesis = None;
         scenario.faults = vec![
             timed(1500, 2000, slow.into()),

@@ -3,7 +3,7 @@
 use crate::course::{Course, CourseStep, LoadedStep, Trial};
 use clap::Args;
 use schism::scenario::name_suggestions::allowed_names_help;
-use schism_commands::{CliError, load_scenario};
+use schism_commands::{CliError, load_input};
 use schism_viewer::{command_name, shell_quote};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -53,8 +53,10 @@ impl CourseDirArg {
             return Err(unknown_name_error("trial", name, known.into_iter()));
         }
         let is_selected = |trial: &&Trial| trials.is_empty() || trials.contains(&trial.name);
-        let load =
-            |trial: &'a Trial| Ok((trial, load_scenario(&self.course.join(&trial.scenario).display().to_string())?));
+        let load = |trial: &'a Trial| {
+            let path = self.course.join(&trial.scenario).display().to_string();
+            Ok((trial, load_input(&path)?.into_scenario(&path)?))
+        };
         let mut loaded = Vec::new();
         for step in steps {
             let trials: Vec<_> = step.trials.iter().filter(is_selected).map(load).collect::<Result<_, CliError>>()?;

@@ -217,7 +217,7 @@ impl Grader {
             }
             _ => {
                 // Students see this message, so omit the grader's standard error, which may reveal a held-out seed.
-                let (status, _) = self.worker.kill();
+                let status = self.worker.kill().map_or_else(|error| error.to_string(), |status| status.to_string());
                 ("grader_ended", format!("the grader process exited ({status}); it may have run out of memory"))
             }
         })
@@ -230,8 +230,8 @@ fn check_sandbox() -> Result<(), String> {
     let mut worker = worker.map_err(|error| format!("cannot run `setpriv`: {error}"))?;
     worker.send(&GraderSetup { use_sandbox: true, jobs: 1, ..GraderSetup::default() });
     match worker.receive::<StartResponse>(OVERHEAD_TIMEOUT) {
-        Ok(ready) => ready.map_err(|reason| format!("{reason} {}", worker.kill().1).trim().to_owned()),
-        Err(_) => Err(worker.kill().1),
+        Ok(ready) => ready.map_err(|reason| format!("{reason} {}", worker.stderr_tail()).trim().to_owned()),
+        Err(_) => Err(worker.stderr_tail()),
     }
 }
 

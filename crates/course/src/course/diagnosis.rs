@@ -2,9 +2,8 @@
 
 use super::limits::Limits;
 use schism::check::{Certificate, CheckName, Violation};
-use schism::run::{CompletedRun, RunError, UnmetRequirement};
+use schism::run::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
 use schism::trace::{EventKind, Role};
-use schism_core::sim::SimulationError;
 use schism_node_protocol::abbreviate;
 use serde::{Deserialize, Serialize};
 
@@ -115,14 +114,13 @@ impl Diagnosis {
 
     /// Returns the diagnosis of a run that ended with `error`, or `None` if the error is not a timeout.
     pub(crate) fn from_timeout(error: &RunError) -> Option<Diagnosis> {
-        match error {
-            RunError::ExternalFailure(message) => Some(Diagnosis::new(FailureReason::NoResponse, message.clone())),
-            RunError::Simulation(SimulationError::Stopped) => {
+        match error.class {
+            ErrorClass::UnusableSystem => Some(Diagnosis::new(FailureReason::NoResponse, error.message.clone())),
+            ErrorClass::Cancelled => {
                 Some(Diagnosis::new(FailureReason::TooSlow, "the run exceeded its time limit".to_owned()))
             }
-            RunError::Simulation(SimulationError::TooManyEvents { after_s, .. }) => {
-                let message = format!("the run exceeded the limit on events after {after_s} simulated seconds");
-                Some(Diagnosis::new(FailureReason::TooSlow, message))
+            ErrorClass::TooManyEvents => {
+                Some(Diagnosis::new(FailureReason::TooSlow, "the run exceeded the limit on events".to_owned()))
             }
             _ => None,
         }

@@ -4,8 +4,10 @@ use super::diagnosis::{Diagnosis, FailureReason};
 use super::trial_runner::{FailedRun, TrialRunner};
 use schism::check::CheckName;
 use schism::run::{CompletedRun, RunError};
-use schism::scenario::Scenario;
-use schism::shrink::{ScenarioSize, ShrinkLimits, ShrinkOracle, TrialResult, shrink};
+use schism::scenario::RunSpec;
+use schism::scenario::shrink::Failure;
+use schism::shrink::{self, ShrinkLimits, ShrinkOracle, TRIAL_CAPTURE, TrialResult, to_trial};
+use schism_core::runner::RunSummary;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -26,8 +28,8 @@ pub(crate) struct RunSize {
     pub duration_ms: u64,
 }
 
-impl From<ScenarioSize> for RunSize {
-    fn from(ScenarioSize { faults, message_faults, operations, duration_ms, .. }: ScenarioSize) -> RunSize {
+impl From<shrink::RunSize> for RunSize {
+    fn from(shrink::RunSize { faults, message_faults, operations, duration_ms, .. }: shrink::RunSize) -> RunSize {
         RunSize { faults, message_faults, operations, duration_ms }
     }
 }
@@ -70,14 +72,13 @@ fn reduce(
     budget_ms: u64,
 ) -> Option<(Diagnosis, CompletedRun, Reduction)> {
     let FailureReason::Check(check) = original.reason else { return None };
-    let (recording, seed) = (run.to_recording(), run.outcome.seed);
-    let nodes = ScenarioSize::from_scenario(&recording).nodes;
+    let recording = run.to_recording();
+    let nodes = run.outcome.nodes;
     let max_events = count_events_until(run, check);
-    let oracle =
-        SameCauseOracle { runner, seed, original, check, nodes, max_events, has_timed_out: AtomicBool::new(false) };
+    let oracle = SameCauseOracle { runner, original, check, nodes, max_events, has_timed_out: AtomicBool::new(false) };
     let limits = ShrinkLimits { jobs: runner.jobs, simulated_ms: budget_ms };
-    let shrunk = shrink(&recording, check.name(), &oracle, &limits).ok()?;
-    let run = runner.run(&shrunk.scenario, seed, &|| true).ok()?;
+    let shrunk = shrink::shrink(&recording, Failure::Check(check), &oracle, &limits).ok()?;
+    let run = runner.run(&shrunk.recording.spec, &|| true).ok()?;
     let diagnosis = Diagnosis::from_run(&run, &runner.limits).filter(|diagnosis| diagnosis.has_same_cause(original))?;
     let faults = run.plan.faults().iter().map(ToString::to_string).collect();
     let (before, after) = (shrunk.before.into(), shrunk.after.into());
@@ -94,7 +95,6 @@ fn count_events_until(run: &CompletedRun, check: CheckName) -> usize {
 /// An oracle under which a candidate fails only if its diagnosis has the original cause.
 struct SameCauseOracle<'a> {
     runner: &'a TrialRunner<'a>,
-    seed: u64,
     original: &'a Diagnosis,
     check: CheckName,
     /// The size of the cluster, which is kept: a program may fail for another reason in a cluster that no trial has.
@@ -107,11 +107,11 @@ struct SameCauseOracle<'a> {
 }
 
 impl ShrinkOracle for SameCauseOracle<'_> {
-    fn run(&self, candidate: &Scenario) -> TrialResult {
-        if ScenarioSize::from_scenario(candidate).nodes != self.nodes {
+    fn run(&self, candidate: &RunSpec) -> TrialResult {
+        if candidate.settings.topology().node_count != self.nodes {
             return TrialResult::default();
         }
-        let run = match self.runner.run(candidate, self.seed, &|| true) {
+        let run = match self.runner.run(candidate, &|| true) {
             Ok(run) => run,
             Err(error) => {
                 self.has_timed_out.fetch_or(Diagnosis::from_timeout(&error).is_some(), Ordering::Relaxed);
@@ -121,7 +121,7 @@ impl ShrinkOracle for SameCauseOracle<'_> {
         let is_same = Diagnosis::from_run(&run, &self.runner.limits)
             .is_some_and(|diagnosis| diagnosis.has_same_cause(self.original));
         let is_accepted = is_same && count_events_until(&run, self.check) <= self.max_events;
-        let mut result = TrialResult::from(run);
+        let mut result = to_trial(candidate, Ok(RunSummary::new(run, TRIAL_CAPTURE))).unwrap_or_default();
         result.simulated_ms += STARTUP_COST_MS;
         if !is_accepted {
             result.failed.clear();

@@ -9,8 +9,8 @@ use schism::check::raft::check_reported;
 use schism::history::History;
 use schism::host::lock;
 use schism::rng;
-use schism::run::{CompletedRun, RunError, RunHooks, RunOptions, System, run_with_hooks};
-use schism::scenario::Scenario;
+use schism::run::{CompletedRun, RunError, RunHooks, RunOptions, System, execute_with_hooks, generate};
+use schism::scenario::{RunSpec, Scenario};
 use schism_core::report::html::render_html_report;
 use schism_core::sim::SimProgress;
 use schism_node_protocol::NodeService;
@@ -142,24 +142,19 @@ impl TrialRunner<'_> {
         seed: u64,
         is_needed: &dyn Fn() -> bool,
     ) -> Result<Option<(Diagnosis, Option<CompletedRun>)>, RunError> {
-        match self.run(&self.scenario, seed, is_needed) {
+        match generate(self.scenario.clone(), self.system, seed).and_then(|spec| self.run(&spec, is_needed)) {
             Ok(run) => Ok(Diagnosis::from_run(&run, &self.limits).map(|diagnosis| (diagnosis, Some(run)))),
             Err(error) => Ok(Some((Diagnosis::from_timeout(&error).ok_or(error)?, None))),
         }
     }
 
-    /// Runs `scenario` until it ends, breaks a Raft rule, exceeds a limit or is no longer needed.
-    pub(super) fn run(
-        &self,
-        scenario: &Scenario,
-        seed: u64,
-        is_needed: &dyn Fn() -> bool,
-    ) -> Result<CompletedRun, RunError> {
+    /// Runs `spec` until it ends, breaks a Raft rule, exceeds a limit or is no longer needed.
+    pub(super) fn run(&self, spec: &RunSpec, is_needed: &dyn Fn() -> bool) -> Result<CompletedRun, RunError> {
         let started = Instant::now();
         let should_continue = || started.elapsed() < self.timeout && is_needed();
         let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());
         let (limits, is_store, is_required) =
-            (self.limits.clone(), self.service == NodeService::LinKv, scenario.requires_raft_state);
+            (self.limits.clone(), self.service == NodeService::LinKv, spec.settings.requires_raft_state);
         let has_failed = move |progress: &SimProgress<'_>, history: &History, _| {
             let trace = &progress.trace();
             limits.find_excess(trace, progress.sim_state.network().bytes_between_nodes()).is_some()
@@ -170,7 +165,7 @@ impl TrialRunner<'_> {
             end_condition: Some(Box::new(has_failed)),
             ..RunHooks::default()
         };
-        let result = run_with_hooks(scenario, self.system, seed, &options, hooks);
+        let result = execute_with_hooks(spec, self.system, &options, hooks);
         (self.on_run)();
         result
     }

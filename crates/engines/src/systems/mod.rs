@@ -23,7 +23,7 @@ pub mod quorum;
 use engines::raft_rs::RaftRsCluster;
 use primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 use schism_core::run::{System, SystemDescriptor, SystemKind};
-use schism_core::scenario::{BUG_PREFIX, Scenario};
+use schism_core::scenario::{BUG_PREFIX, RunSettings};
 use schism_core::systems::Deployment;
 use schism_core::systems::registry::SystemInstance;
 
@@ -85,7 +85,7 @@ fn system_with_bug(
     name: &str,
     title: &'static str,
     expectations_from: &'static str,
-    factory: impl Fn(&Scenario, &Deployment) -> SystemInstance + Sync + 'static,
+    factory: impl Fn(&RunSettings, &Deployment) -> SystemInstance + Sync + 'static,
 ) -> System {
     let descriptor = SystemDescriptor {
         name: format!("{BUG_PREFIX}{name}").leak(),

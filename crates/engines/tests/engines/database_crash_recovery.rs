@@ -5,7 +5,6 @@ use schism_core::disk::block_device::BlockDevice;
 use schism_core::disk::sim_disk::DiskFile;
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::Host;
-use schism_core::run::build_plan;
 use schism_core::scenario::Scenario;
 use schism_core::sim::simulate;
 use std::rc::Rc;
@@ -73,7 +72,7 @@ faults = [{faults}]
 "#
     );
     let scenario = Scenario::parse("lives", &text).unwrap();
-    simulate(&build_plan(&scenario, seed).spec, &Rc::new(node)).unwrap();
+    simulate(&RunPlan::new(&scenario.generate(seed).unwrap()).spec, &Rc::new(node)).unwrap();
 }
 
 /// Returns the counter value that the node reads each time it starts. An element is `None` if the database failed

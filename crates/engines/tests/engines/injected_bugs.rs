@@ -185,12 +185,10 @@ fn single_disk_error_hits_snapshot_installation() {
     let crash = Crash { target: Target("n3".into()) }.into();
     let disk_errors = DiskErrors { target: Target("@there".into()), at_operation: Some(1) };
     scenario.faults = vec![
-        Fault { at_ms: 3000, for_ms: Some(4000), kind: crash, when: None },
+        Fault::new(3000, Some(4000), crash),
         Fault {
-            at_ms: 3500,
-            for_ms: Some(600),
-            kind: disk_errors.into(),
             when: Some(Trigger { event: TriggerEvent::SnapshotSent, delay_ms: 0 }),
+            ..Fault::new(3500, Some(600), disk_errors)
         },
     ];
     let verdicts = [RAFT, Bug::FailedInstallTaken.system()].map(|system| {

@@ -5,7 +5,7 @@ use schism_core::fault::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
 use schism_core::fault::nemesis::Nemesis;
 use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run_target};
+use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict};
 use schism_core::scenario::{Scenario, load};
 use schism_core::systems::Cluster;
 use schism_core::trace::{EventKind, Role};
@@ -40,7 +40,7 @@ fn nemesis_scenario(name: &str, without: &[FaultKindId]) -> Scenario {
 }
 
 fn fault(at_ms: u64, for_ms: u64, kind: FaultKind) -> Fault {
-    Fault { at_ms, for_ms: Some(for_ms), kind, when: None }
+    Fault::new(at_ms, Some(for_ms), kind)
 }
 
 fn n1() -> Target {
@@ -48,10 +48,10 @@ fn n1() -> Target {
 }
 
 fn run(scenario: &Scenario, policy: ReplicationPolicy, seed: u64) -> CompletedRun {
-    let deployment = build_deployment(scenario, &build_plan(scenario, seed));
+    let deployment = Deployment::new(&scenario.settings);
     let cluster: Box<dyn Cluster> = Box::new(PrimaryBackupCluster::new(&deployment, policy));
     let target = RunTarget { name: format!("{policy:?}"), cluster: cluster.into(), checker: None };
-    run_target(scenario, &target, seed, &RunOptions::default()).unwrap()
+    execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default()).unwrap()
 }
 
 fn is_safe(run: &CompletedRun) -> bool {

@@ -6,7 +6,7 @@ use schism_core::fault::nemesis::Nemesis;
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::fault::topology::TargetRole;
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run, run_target};
+use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, run};
 use schism_core::scenario::{Scenario, load};
 use schism_core::systems::Cluster;
 use schism_engines::systems::QUORUM;
@@ -115,18 +115,13 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
     assert_eq!(run_scenario(&run.to_recording()).outcome.verdict, Verdict::Pass, "replay of the recording");
 
     let leader_isolation = Isolate { target: Target("@leader".to_owned()), from_clients: false };
-    let harmless = Fault {
-        at_ms: 10_000,
-        for_ms: Some(2000),
-        kind: Isolate { target: Target("n1".to_owned()), from_clients: false }.into(),
-        when: None,
-    };
+    let harmless = Fault::new(10_000, Some(2000), Isolate { target: Target("n1".to_owned()), from_clients: false });
     assert_eq!(
         run_scenario(&Scenario { faults: vec![harmless], ..scenario.clone() }).outcome.verdict,
         Verdict::Pass,
         "n1 exists"
     );
-    let faults = vec![Fault { at_ms: 2000, for_ms: Some(500), kind: leader_isolation.into(), when: None }];
+    let faults = vec![Fault::new(2000, Some(500), leader_isolation)];
     assert_eq!(
         run_scenario(&Scenario { faults, ..scenario.clone() }).outcome.verdict,
         Verdict::Inconclusive,
@@ -144,10 +139,13 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
 fn non_blocking_read_repair_is_detected_before_a_stale_read() {
     let scenario = load("registers").unwrap();
     let failed = |awaits_repair, seed| {
-        let deployment = build_deployment(&scenario, &build_plan(&scenario, seed));
+        let deployment = Deployment::new(&scenario.settings);
         let cluster: Box<dyn Cluster> = Box::new(QuorumCluster::with_rules(&deployment, QuorumRules { awaits_repair }));
         let target = RunTarget { name: "quorum".to_owned(), cluster: cluster.into(), checker: None };
-        run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome.failed_checks()
+        execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default())
+            .unwrap()
+            .outcome
+            .failed_checks()
     };
     let seed = (0..10)
         .find(|seed| failed(false, *seed) == [CheckName::VersionQuorum])

@@ -5,7 +5,7 @@ use super::stderr_capture::describe_simulated_exit;
 use schism::host::Host;
 use schism::systems::ProcessFuture;
 use schism_core::fault::topology::{SiteSpec, Topology};
-use schism_core::sim::{SimulationSpec, SimulatorKind, simulate_while};
+use schism_core::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_while};
 use schism_process::{Child, Command, PipeReader, PipeWriter};
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -58,8 +58,9 @@ pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentEr
     };
     let simulated = simulate_while(&single_node_spec(), &Rc::new(node), &|| result.get().is_none());
     match result.get() {
+        // A limit of the simulator or of the machine is not an error in the command line. The first run reports it.
+        _ if matches!(simulated, Err(SimulationError::Aborted(..))) => Ok(()),
         Some(result) => result.clone().map_err(to_error),
-        // A limit of the simulator is not an error in the command line. The first run reports it.
         None if simulated.is_err() => Ok(()),
         None => Err(to_error(format!(
             "wrote nothing within {STARTUP_TIMEOUT_S} simulated seconds of `init`; check that it responds with \

@@ -2,14 +2,17 @@
 
 use crate::simulation::{Executable, Run, assert_passes, descendants, rerun, rerun_argument, stdout};
 use schism_sim::host::Host;
-use schism_sim::sim::SimulationError;
+use schism_sim::sim::{AbortCause, SimulationError};
 use std::path::Path;
 use std::process::Command;
 
 #[track_caller]
 fn assert_aborts(run: &Run, reason: &str) {
     let result = run.try_output();
-    assert!(matches!(&result, Err(SimulationError::Aborted(message)) if message.contains(reason)), "{result:?}");
+    assert!(
+        matches!(&result, Err(SimulationError::Aborted(AbortCause::SimulatorLimit, message)) if message.contains(reason)),
+        "{result:?}"
+    );
     assert_eq!(descendants(Path::new("/proc/thread-self")), [] as [&Path; 0]);
 }
 

@@ -1,12 +1,12 @@
-//! The search for a smaller failing scenario. Candidates run in parallel, with the same result as a sequential search.
+//! The search for a smaller failing run. Candidates run in parallel, with the same result as a sequential search.
 //!
 //! Each step accepts the first candidate that still fails, and charges the budget only for the candidates up to and
 //! including that one. Results of later candidates that ran in parallel are cached but not charged. The result, and the
 //! point at which the budget runs out, are therefore independent of the number of threads.
 
-use super::oracle::{ShrinkOracle, TrialResult};
+use super::oracle::{Failure, ShrinkOracle, TrialResult};
 use super::{NotReproducedError, ShrinkLimits};
-use crate::{ExplicitRun, Scenario};
+use crate::{Recording, RunSpec};
 use schism_check_core::CheckName;
 use schism_trace::rng;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,13 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The state of a search.
 pub(super) struct ShrinkSearch<'a> {
     oracle: &'a dyn ShrinkOracle,
-    check: &'a str,
+    check: Failure,
     /// Whether `check` was the most specific one that failed. It must then remain so, because a replay explains that one.
     must_fail_first: bool,
     /// Whether the failure must depend only on scripted operations.
     requires_scripted_evidence: bool,
     limits: ShrinkLimits,
-    best: Scenario,
+    best: Recording,
     trial: TrialResult,
     /// Results of other candidates, keyed by the hash of their serialized form.
     cache: BTreeMap<u64, CachedTrial>,
@@ -35,23 +35,22 @@ struct CachedTrial {
 }
 
 impl<'a> ShrinkSearch<'a> {
-    /// Runs the recorded scenario and starts the search from its explicit form, including the message faults that
-    /// occurred.
+    /// Replays `recorded`, and starts the search from that run, including the message faults that occurred.
     pub(super) fn new(
-        recorded: &Scenario,
-        check: &'a str,
+        recorded: &Recording,
+        check: Failure,
         oracle: &'a dyn ShrinkOracle,
         limits: &ShrinkLimits,
     ) -> Result<ShrinkSearch<'a>, NotReproducedError> {
-        let trial = oracle.run(recorded);
+        let trial = oracle.run(&recorded.spec);
         if trial.failure(check).is_none() {
-            return Err(NotReproducedError { check: check.to_owned(), verdict: trial.verdict });
+            return Err(NotReproducedError { check, verdict: trial.verdict });
         }
-        let best = trial.explicit.clone().unwrap_or_else(|| recorded.clone());
+        let best = trial.recording.clone().unwrap_or_else(|| recorded.clone());
         let spent_ms = trial.simulated_ms;
         let cites_operations = !trial.cited_operations(check).is_empty();
         let requires_scripted_evidence =
-            !oracle.is_slow() && cites_operations && cites_no_probe(&trial, check, recorded);
+            !oracle.is_slow() && cites_operations && cites_no_probe(&trial, check, &recorded.spec);
         let cache = BTreeMap::new();
         Ok(ShrinkSearch {
             oracle,
@@ -68,12 +67,17 @@ impl<'a> ShrinkSearch<'a> {
         })
     }
 
-    /// Returns the smallest failing scenario found so far.
-    pub(super) fn best(&self) -> &Scenario {
+    /// Returns the smallest failing run found so far.
+    pub(super) fn best(&self) -> &RunSpec {
+        &self.best.spec
+    }
+
+    /// Returns the recording of that run.
+    pub(super) fn best_recording(&self) -> &Recording {
         &self.best
     }
 
-    /// Returns the result of running the best scenario.
+    /// Returns the result of running the best run.
     pub(super) fn best_trial(&self) -> &TrialResult {
         &self.trial
     }
@@ -100,7 +104,7 @@ impl<'a> ShrinkSearch<'a> {
         self.oracle.is_cancelled()
     }
 
-    /// Returns `true` if the whole budget suffices for `runs` runs of the best scenario.
+    /// Returns `true` if the whole budget suffices for `runs` runs of the best run.
     pub(super) fn can_afford(&self, runs: u64) -> bool {
         runs * self.trial.simulated_ms <= self.limits.simulated_ms
     }
@@ -127,19 +131,19 @@ impl<'a> ShrinkSearch<'a> {
         self.requires_scripted_evidence = true;
     }
 
-    /// Returns `true` if the certificate of the best scenario cites only scripted operations, if any.
+    /// Returns `true` if the certificate of the best run cites only scripted operations, if any.
     pub(super) fn cites_no_probe(&self) -> bool {
-        cites_no_probe(&self.trial, self.check, &self.best)
+        cites_no_probe(&self.trial, self.check, self.best())
     }
 
     /// Tries `candidates` in order, accepts the first that reproduces the failure, and returns its index.
     ///
-    /// `None` entries, invalid scenarios and candidates equal to the current best are skipped at no cost.
-    pub(super) fn try_candidates(&mut self, candidates: impl IntoIterator<Item = Option<Scenario>>) -> Option<usize> {
+    /// `None` entries, invalid runs and candidates equal to the current best are skipped at no cost.
+    pub(super) fn try_candidates(&mut self, candidates: impl IntoIterator<Item = Option<RunSpec>>) -> Option<usize> {
         let mut candidates = candidates.into_iter().enumerate();
         let jobs = self.limits.jobs.max(1);
         loop {
-            let mut batch: Vec<(usize, Scenario, u64)> = Vec::new();
+            let mut batch: Vec<(usize, RunSpec, u64)> = Vec::new();
             while batch.len() < jobs {
                 let Some((index, candidate)) = candidates.next() else { break };
                 let valid = candidate.filter(|candidate| self.is_eligible(candidate));
@@ -177,7 +181,7 @@ impl<'a> ShrinkSearch<'a> {
 
     /// Accepts `candidate` if it reproduces the failure, even if the budget is exhausted. Returns whether it was
     /// accepted. Use sparingly.
-    pub(super) fn try_ignoring_budget(&mut self, candidate: Scenario) -> bool {
+    pub(super) fn try_ignoring_budget(&mut self, candidate: RunSpec) -> bool {
         if self.is_cancelled() || !self.is_eligible(&candidate) {
             return false;
         }
@@ -188,23 +192,23 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     /// Returns `true` if `candidate` is worth running.
-    fn is_eligible(&self, candidate: &Scenario) -> bool {
+    fn is_eligible(&self, candidate: &RunSpec) -> bool {
         // Even a correct cluster may never serve if a node fails while it is founded, which would be another failure.
-        let requires_service =
-            [CheckName::Liveness, CheckName::ConnectedMajority].map(CheckName::name).contains(&self.check);
+        let requires_service = matches!(self.check, Failure::Check(CheckName::Liveness | CheckName::ConnectedMajority));
         let disturbs_start_up =
-            requires_service && count_start_up_faults(candidate) > count_start_up_faults(&self.best);
+            requires_service && count_start_up_faults(candidate) > count_start_up_faults(self.best());
 
-        !disturbs_start_up && *candidate != self.best && candidate.validate().is_ok()
+        !disturbs_start_up && *candidate != self.best.spec && candidate.validate().is_ok()
     }
 
     /// Makes an already executed candidate the best one if it reproduces the failure.
-    fn accept_if_failing(&mut self, candidate: Scenario, key: u64) -> bool {
+    fn accept_if_failing(&mut self, candidate: RunSpec, key: u64) -> bool {
         if !self.cache.get(&key).is_some_and(|known| self.reproduces_failure(&known.trial, &candidate)) {
             return false;
         }
         let known = self.cache.remove(&key).expect("the cache entry was checked above");
-        self.best = known.trial.explicit.clone().unwrap_or(candidate);
+        self.best =
+            known.trial.recording.clone().unwrap_or_else(|| Recording::without_result(candidate, &self.best.system));
         self.trial = known.trial;
         self.accepted += 1;
         self.oracle.save_progress(&self.best);
@@ -212,7 +216,7 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     /// Runs `candidates` without accepting any, even if the budget is exhausted. Use sparingly.
-    pub(super) fn run_all(&mut self, candidates: Vec<Scenario>) -> Vec<&TrialResult> {
+    pub(super) fn run_all(&mut self, candidates: Vec<RunSpec>) -> Vec<&TrialResult> {
         let mut batch = Vec::new();
         for (index, candidate) in candidates.into_iter().enumerate() {
             let key = cache_key(&candidate);
@@ -233,7 +237,7 @@ impl<'a> ShrinkSearch<'a> {
     /// Every run ends with unscripted operations that can also expose the failure. However, a violation is easier to
     /// understand if scripted operations expose it. While `requires_scripted_evidence` is set, a candidate therefore
     /// counts only if its scripted operations expose the failure.
-    fn reproduces_failure(&self, trial: &TrialResult, candidate: &Scenario) -> bool {
+    fn reproduces_failure(&self, trial: &TrialResult, candidate: &RunSpec) -> bool {
         if self.must_fail_first && !trial.fails_first(self.check) {
             return false;
         }
@@ -252,7 +256,7 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     /// Runs the uncached candidates of a batch, each on its own thread.
-    fn run(&mut self, batch: &[(usize, Scenario, u64)]) {
+    fn run(&mut self, batch: &[(usize, RunSpec, u64)]) {
         let unknown: Vec<_> = batch.iter().filter(|(_, _, key)| !self.cache.contains_key(key)).collect();
         let (oracle, check) = (self.oracle, self.check);
         let trials: Vec<(u64, TrialResult)> = match unknown.as_slice() {
@@ -271,7 +275,7 @@ impl<'a> ShrinkSearch<'a> {
         for (key, mut trial) in trials {
             if trial.failure(check).is_none() {
                 // Only the verdict is needed, and the script is large.
-                trial.explicit = None;
+                trial.recording = None;
                 trial.probes = Vec::new();
             }
             self.cache.insert(key, CachedTrial { trial, is_charged: false });
@@ -279,35 +283,27 @@ impl<'a> ShrinkSearch<'a> {
     }
 }
 
-/// Returns the explicit run of `scenario`. Panics if there is none.
-pub(super) fn explicit_run(scenario: &Scenario) -> &ExplicitRun {
-    scenario.explicit.as_ref().expect("the shrinker requires a scenario in explicit form")
-}
-
-/// Returns a copy of `scenario` with `change` applied to its explicit run.
-pub(super) fn with_explicit(scenario: &Scenario, change: impl FnOnce(&mut ExplicitRun)) -> Scenario {
-    let mut scenario = scenario.clone();
-    change(scenario.explicit.as_mut().expect("the shrinker requires a scenario in explicit form"));
-    scenario
+/// Returns a copy of `base` with `change` applied to it.
+pub(super) fn edited(base: &RunSpec, change: impl FnOnce(&mut RunSpec)) -> RunSpec {
+    let mut candidate = base.clone();
+    change(&mut candidate);
+    candidate
 }
 
 /// Returns `true` if the first certificate of the failure refers only to scripted operations.
-fn cites_no_probe(trial: &TrialResult, check: &str, scenario: &Scenario) -> bool {
-    let script: BTreeSet<u32> = explicit_run(scenario).script.iter().map(|op| op.id).collect();
+fn cites_no_probe(trial: &TrialResult, check: Failure, spec: &RunSpec) -> bool {
+    let script: BTreeSet<u32> = spec.script.iter().map(|op| op.id).collect();
     trial.cited_operations(check).iter().all(|id| script.contains(id))
 }
 
 /// Counts the faults that start within the first election timeout.
-fn count_start_up_faults(scenario: &Scenario) -> usize {
-    explicit_run(scenario).schedule.iter().filter(|fault| fault.at_ms < scenario.timing.election_min_ms).count()
+fn count_start_up_faults(spec: &RunSpec) -> usize {
+    spec.faults.iter().filter(|fault| fault.at_ms < spec.settings.timing.election_min_ms).count()
 }
 
-fn cache_key(scenario: &Scenario) -> u64 {
-    // Exclude the verdict, which the candidate inherited from another run.
-    let text = serde_json::to_string(&(
-        (&scenario.sites, &scenario.latency, &scenario.timing, &scenario.workload, &scenario.messages),
-        (&scenario.expect, &scenario.nemesis),
-        scenario.explicit.as_ref().map(|explicit| (&explicit.schedule, &explicit.script, &explicit.message_faults)),
-    ));
-    rng::hash_bytes(0, text.expect("a scenario should serialize to JSON").as_bytes())
+fn cache_key(spec: &RunSpec) -> u64 {
+    // The recorded leaders are left out, because the candidate has inherited them from another run.
+    let RunSpec { settings, workload, faults, script, message_faults, .. } = spec;
+    let text = serde_json::to_string(&(settings, workload, faults, script, message_faults));
+    rng::hash_bytes(0, text.expect("a spec should serialize to JSON").as_bytes())
 }

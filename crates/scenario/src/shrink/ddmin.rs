@@ -1,17 +1,17 @@
 //! Delta debugging: removes as many list items as possible, starting with large chunks.
 
 use super::candidate_search::ShrinkSearch;
-use crate::Scenario;
+use crate::RunSpec;
 
-/// Removes items from the best scenario in chunks, halving the chunk size down to `min_chunk`. If `min_chunk` is 1, the
+/// Removes items from the best run in chunks, halving the chunk size down to `min_chunk`. If `min_chunk` is 1, the
 /// result is 1-minimal: no single remaining item can be removed.
 ///
 /// `items` returns the number of items, and `without` removes a half-open range of them.
 pub(super) fn ddmin(
     search: &mut ShrinkSearch<'_>,
     min_chunk: usize,
-    items: impl Fn(&Scenario) -> usize,
-    without: impl Fn(&Scenario, usize, usize) -> Option<Scenario>,
+    items: impl Fn(&RunSpec) -> usize,
+    without: impl Fn(&RunSpec, usize, usize) -> Option<RunSpec>,
 ) {
     let mut chunk_size = items(search.best());
     while chunk_size >= min_chunk.max(1) {

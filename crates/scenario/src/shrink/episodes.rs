@@ -3,9 +3,9 @@
 //! An *episode* is a group of faults that overlap, such as those of one pattern. Removing an earlier episode changes which
 //! node leads, so that the later faults would miss their roles. The candidates therefore also rotate the nodes.
 
-use super::candidate_search::{explicit_run, with_explicit};
+use super::candidate_search::edited;
 use super::time_reductions::{remove_interval, truncate};
-use crate::Scenario;
+use crate::RunSpec;
 use schism_sim::fault::schedule::Fault;
 use schism_trace::HostId;
 use std::ops::Range;
@@ -19,10 +19,10 @@ const MAX_LAST_EPISODES: usize = 3;
 
 /// Returns candidates of one to three episodes. `evidence` holds the operations in the certificate of the violation, and
 /// `at_ms` is the time at which it became certain.
-pub(super) fn candidates(base: &Scenario, evidence: &[u32], at_ms: u64) -> Vec<Option<Scenario>> {
-    let (run, duration_ms) = (explicit_run(base), base.timing.duration_ms);
-    let episodes = episodes(&run.schedule, duration_ms);
-    let times = run.script.iter().filter(|op| evidence.contains(&op.id)).map(|op| op.at_us / 1000);
+pub(super) fn candidates(base: &RunSpec, evidence: &[u32], at_ms: u64) -> Vec<Option<RunSpec>> {
+    let duration_ms = base.settings.timing.duration_ms;
+    let episodes = episodes(&base.faults, duration_ms);
+    let times = base.script.iter().filter(|op| evidence.contains(&op.id)).map(|op| op.at_us / 1000);
     // A write is usually lost in the episode that follows it, and a wrong response follows its cause.
     let following = times.rev().filter_map(|ms| episodes.iter().position(|episode| episode.end >= ms));
     let mut lasts = Vec::new();
@@ -34,7 +34,7 @@ pub(super) fn candidates(base: &Scenario, evidence: &[u32], at_ms: u64) -> Vec<O
     let ranges =
         (0..3).flat_map(|earlier| lasts.iter().filter_map(move |last| Some((last.checked_sub(earlier)?, *last))));
     let cuts = ranges.filter_map(|(first, last)| cut(base, episodes[first].start..episodes[last].end, evidence));
-    let nodes = base.topology().node_count as u16;
+    let nodes = base.settings.topology().node_count as u16;
     let rotations = cuts.flat_map(|cut| (0..nodes).map(move |by| Some(rotate_nodes(&cut, by, nodes))));
     [cut(base, at_ms.min(duration_ms)..at_ms.min(duration_ms), evidence)].into_iter().chain(rotations).collect()
 }
@@ -42,7 +42,7 @@ pub(super) fn candidates(base: &Scenario, evidence: &[u32], at_ms: u64) -> Vec<O
 /// Returns the time spans of the episodes, in milliseconds.
 fn episodes(schedule: &[Fault], duration_ms: u64) -> Vec<Range<u64>> {
     let mut episodes: Vec<Range<u64>> = Vec::new();
-    for fault in schedule.iter().filter(|fault| !is_background(fault, duration_ms)) {
+    for fault in schedule.iter().filter(|fault| !spans_run(fault, duration_ms)) {
         let end_ms = fault.end_ms().unwrap_or(duration_ms);
         match episodes.last_mut() {
             Some(last) if fault.at_ms <= last.end + MAX_GAP_MS => last.end = last.end.max(end_ms),
@@ -52,32 +52,33 @@ fn episodes(schedule: &[Fault], duration_ms: u64) -> Vec<Range<u64>> {
     episodes
 }
 
-/// Returns whether `fault` starts with the run and lasts for most of it, and so belongs to every episode.
-fn is_background(fault: &Fault, duration_ms: u64) -> bool {
+/// Returns whether `fault` starts with the run and lasts for most of it. It then belongs to every episode, whatever its
+/// origin, whereas a short fault of the background can be an episode of its own.
+fn spans_run(fault: &Fault, duration_ms: u64) -> bool {
     fault.at_ms == 0 && fault.for_ms.is_none_or(|ms| ms > duration_ms / 2)
 }
 
 /// Keeps the faults that start in `span`, and the operations that are near it or in `evidence`.
-fn cut(base: &Scenario, span: Range<u64>, evidence: &[u32]) -> Option<Scenario> {
+fn cut(base: &RunSpec, span: Range<u64>, evidence: &[u32]) -> Option<RunSpec> {
     let (from_ms, until_ms) = (span.start.saturating_sub(MARGIN_MS), span.end + MARGIN_MS);
-    let kept = with_explicit(base, |explicit| {
-        explicit.schedule.retain(|fault| span.contains(&fault.at_ms) || is_background(fault, base.timing.duration_ms));
-        explicit.script.retain(|op| op.at_us >= from_ms * 1000 || evidence.contains(&op.id));
+    let kept = edited(base, |spec| {
+        spec.faults.retain(|fault| span.contains(&fault.at_ms) || spans_run(fault, base.settings.timing.duration_ms));
+        spec.script.retain(|op| op.at_us >= from_ms * 1000 || evidence.contains(&op.id));
         // Message faults are identified by their position on a link.
-        explicit.message_faults = None;
+        spec.message_faults = None;
     });
     let kept = truncate(&kept, until_ms).unwrap_or(kept);
     if from_ms == 0 { Some(kept) } else { remove_interval(&kept, 0, from_ms) }
 }
 
 /// Replaces each node in the faults and the script by the one `by` places after it.
-fn rotate_nodes(base: &Scenario, by: u16, nodes: u16) -> Scenario {
-    let (topology, rotate) = (base.topology(), |node: HostId| HostId((node.0 - 1 + by) % nodes + 1));
+fn rotate_nodes(base: &RunSpec, by: u16, nodes: u16) -> RunSpec {
+    let (topology, rotate) = (base.settings.topology(), |node: HostId| HostId((node.0 - 1 + by) % nodes + 1));
     let rename = |name: &str| {
         topology.host_by_name(name).filter(|host| (1..=nodes).contains(&host.0)).map(|node| rotate(node).to_string())
     };
-    with_explicit(base, |explicit| {
-        explicit.schedule.iter_mut().for_each(|fault| fault.kind = fault.kind.with_renamed_targets(&rename));
-        explicit.script.iter_mut().for_each(|op| op.node = op.node.map(rotate));
+    edited(base, |spec| {
+        spec.faults.iter_mut().for_each(|fault| fault.kind = fault.kind.with_renamed_targets(&rename));
+        spec.script.iter_mut().for_each(|op| op.node = op.node.map(rotate));
     })
 }

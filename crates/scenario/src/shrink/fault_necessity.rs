@@ -1,7 +1,8 @@
-//! Necessity analysis: reruns the minimized scenario with each remaining fault removed.
+//! Necessity analysis: reruns the minimized run with each remaining fault removed.
 
-use super::candidate_search::{ShrinkSearch, explicit_run};
+use super::candidate_search::ShrinkSearch;
 use super::{FaultNecessity, list_reductions};
+use crate::shrink::Failure;
 use schism_sim::fault::format;
 
 /// The maximum number of message faults that the necessity table lists individually. If there are more, they are
@@ -10,15 +11,14 @@ const MAX_MESSAGE_FAULT_ROWS: usize = 24;
 
 /// Returns one row for each fault, each message fault, and the jitter. A fault is needed if `check` does not fail
 /// without it.
-pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>, check: &str) -> Vec<FaultNecessity> {
+pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>, check: Failure) -> Vec<FaultNecessity> {
     let base = search.best().clone();
-    let run = explicit_run(&base);
     let mut rows = Vec::new();
-    for (index, fault) in run.schedule.iter().enumerate() {
+    for (index, fault) in base.faults.iter().enumerate() {
         rows.push((fault.to_string(), list_reductions::without_faults(&base, index, index + 1)));
     }
-    let topology = base.topology();
-    match run.message_faults.as_deref().unwrap_or_default() {
+    let topology = base.settings.topology();
+    match base.message_faults.as_deref().unwrap_or_default() {
         message_faults if message_faults.len() <= MAX_MESSAGE_FAULT_ROWS => {
             for (index, message_fault) in message_faults.iter().enumerate() {
                 rows.push((
@@ -32,8 +32,8 @@ pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>, check: &str) -> Vec
             list_reductions::without_message_faults(&base),
         )),
     }
-    if base.messages.jitter_ms > 0 {
-        let description = format!("jitter of up to {} ms on every message", base.messages.jitter_ms);
+    if base.settings.messages.jitter_ms > 0 {
+        let description = format!("jitter of up to {} ms on every message", base.settings.messages.jitter_ms);
         rows.push((description, list_reductions::without_jitter(&base)));
     }
 

@@ -1,8 +1,6 @@
 //! Reductions that remove nodes, sites and clients, and renumber references to the remaining ones.
 
-use super::candidate_search::explicit_run;
-use super::list_reductions::sync_workload;
-use crate::Scenario;
+use crate::RunSpec;
 use crate::{ScriptedOp, SiteConfig};
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::schedule::{Fault, Target};
@@ -10,18 +8,18 @@ use schism_sim::fault::target_remapping::RemainingHosts;
 use schism_sim::fault::topology::Topology;
 use schism_trace::HostId;
 
-pub(super) fn node_count(scenario: &Scenario) -> usize {
-    scenario.sites.iter().map(|site| usize::from(site.nodes)).sum()
+pub(super) fn node_count(spec: &RunSpec) -> usize {
+    spec.settings.sites.iter().map(|site| usize::from(site.nodes)).sum()
 }
 
-pub(super) fn client_count(scenario: &Scenario) -> usize {
-    scenario.sites.iter().map(|site| usize::from(site.clients)).sum()
+pub(super) fn client_count(spec: &RunSpec) -> usize {
+    spec.settings.sites.iter().map(|site| usize::from(site.clients)).sum()
 }
 
 /// Removes a site.
-pub(super) fn without_site(base: &Scenario, site: usize) -> Option<Scenario> {
-    let topology = base.topology();
-    let client_sites = base.client_sites();
+pub(super) fn without_site(base: &RunSpec, site: usize) -> Option<RunSpec> {
+    let topology = base.settings.topology();
+    let client_sites = base.settings.client_sites();
     retain_hosts(
         base,
         |node| topology.site_index(HostId(node as u16 + 1)) != Some(site),
@@ -30,25 +28,25 @@ pub(super) fn without_site(base: &Scenario, site: usize) -> Option<Scenario> {
 }
 
 /// Removes the nodes with 0-based indices in `from..to`.
-pub(super) fn without_nodes(base: &Scenario, from: usize, to: usize) -> Option<Scenario> {
+pub(super) fn without_nodes(base: &RunSpec, from: usize, to: usize) -> Option<RunSpec> {
     retain_hosts(base, |node| !(from..to).contains(&node), |_| true)
 }
 
 /// Removes the clients in `from..to` and their operations.
-pub(super) fn without_clients(base: &Scenario, from: usize, to: usize) -> Option<Scenario> {
+pub(super) fn without_clients(base: &RunSpec, from: usize, to: usize) -> Option<RunSpec> {
     retain_hosts(base, |_| true, |client| !(from..to).contains(&client))
 }
 
 /// Removes clients that have no operations.
-pub(super) fn without_idle_clients(base: &Scenario) -> Option<Scenario> {
-    let script = &explicit_run(base).script;
+pub(super) fn without_idle_clients(base: &RunSpec) -> Option<RunSpec> {
+    let script = &base.script;
     retain_hosts(base, |_| true, |client| script.iter().any(|op| op.client as usize == client))
 }
 
 /// Reassigns the operations of client `removed` to client `into`, and removes client `removed`.
-pub(super) fn merge_clients(base: &Scenario, removed: usize, into: usize) -> Option<Scenario> {
-    let moved = super::candidate_search::with_explicit(base, |explicit| {
-        let script = explicit.script.iter_mut();
+pub(super) fn merge_clients(base: &RunSpec, removed: usize, into: usize) -> Option<RunSpec> {
+    let moved = super::candidate_search::edited(base, |spec| {
+        let script = spec.script.iter_mut();
         script.filter(|op| op.client as usize == removed).for_each(|op| op.client = into as u32);
     });
     without_clients(&moved, removed, removed + 1)
@@ -56,9 +54,9 @@ pub(super) fn merge_clients(base: &Scenario, removed: usize, into: usize) -> Opt
 
 /// Retains the nodes (0-based) and clients that match the predicates. A site left without nodes is removed along with
 /// its clients. Returns `None` if no node or no client would remain.
-fn retain_hosts(base: &Scenario, node: impl Fn(usize) -> bool, client: impl Fn(usize) -> bool) -> Option<Scenario> {
-    let old = base.topology();
-    let client_sites = base.client_sites();
+fn retain_hosts(base: &RunSpec, node: impl Fn(usize) -> bool, client: impl Fn(usize) -> bool) -> Option<RunSpec> {
+    let old = base.settings.topology();
+    let client_sites = base.settings.client_sites();
     let retained_nodes =
         |site: usize| old.sites[site].nodes.iter().filter(|host| node(host.index() - 1)).count() as u16;
     let is_retained = |index: usize| client(index) && retained_nodes(client_sites[index]) > 0;
@@ -68,28 +66,26 @@ fn retain_hosts(base: &Scenario, node: impl Fn(usize) -> bool, client: impl Fn(u
         SiteConfig { nodes: retained_nodes(index), clients: clients as u16, ..site.clone() }
     };
     let mut smaller = base.clone();
-    smaller.sites = base.sites.iter().enumerate().map(resize).filter(|site| site.nodes > 0).collect();
-    let has_clients = smaller.sites.iter().any(|site| site.clients > 0);
-    if !has_clients || smaller.sites.iter().all(|site| site.witness) {
+    smaller.settings.sites = base.settings.sites.iter().enumerate().map(resize).filter(|site| site.nodes > 0).collect();
+    let has_clients = smaller.settings.sites.iter().any(|site| site.clients > 0);
+    if !has_clients || smaller.settings.sites.iter().all(|site| site.witness) {
         return None;
     }
-    let named = |name: &String| smaller.sites.iter().any(|site| site.name == *name);
-    smaller.latency.between.retain(|between| named(&between.a) && named(&between.b));
+    let named = |name: &String| smaller.settings.sites.iter().any(|site| site.name == *name);
+    smaller.settings.latency.between.retain(|between| named(&between.a) && named(&between.b));
 
-    let new = smaller.topology();
+    let new = smaller.settings.topology();
     let mapping = HostMapping::new(&old, &new, &node);
     let new_client = |index: u32| (0..index as usize).filter(|client| is_retained(*client)).count() as u32;
-    let explicit = smaller.explicit.as_mut()?;
-    explicit.schedule = explicit.schedule.iter().filter_map(|fault| mapping.map_fault(fault)).collect();
-    let script = explicit.script.iter().filter(|op| is_retained(op.client as usize));
+    smaller.faults = smaller.faults.iter().filter_map(|fault| mapping.map_fault(fault)).collect();
+    let script = smaller.script.iter().filter(|op| is_retained(op.client as usize));
     let new_node = |op: &ScriptedOp| mapping.hosts[op.node?.index()];
-    explicit.script =
-        script.map(|op| ScriptedOp { client: new_client(op.client), node: new_node(op), ..*op }).collect();
-    if let Some(message_faults) = &mut explicit.message_faults {
+    smaller.script = script.map(|op| ScriptedOp { client: new_client(op.client), node: new_node(op), ..*op }).collect();
+    if let Some(message_faults) = &mut smaller.message_faults {
         *message_faults =
             message_faults.iter().filter_map(|message_fault| mapping.map_message_fault(message_fault)).collect();
     }
-    Some(sync_workload(&smaller))
+    Some(smaller)
 }
 
 /// A mapping from the hosts of one topology to those of another.

@@ -1,10 +1,9 @@
 //! The shrinker, which minimizes a failing run. It looks for a shorter run with fewer faults, message faults,
 //! operations and hosts that still fails the same check.
 //!
-//! The shrinker operates on the *explicit form* of a failing run. In this form, the faults, operations and message
-//! faults are plain lists, so removing one element does not affect the others. The seed stays fixed. Every candidate is
-//! a valid scenario and is actually run, so the verdict and digest in the result belong to the minimized scenario
-//! itself.
+//! The shrinker operates on a recording, in which the faults, operations and message faults are plain lists, so removing
+//! one element does not affect the others. The seed stays fixed. Every candidate is valid and is actually run, so the
+//! verdict and digest in the result belong to the minimized run itself.
 //!
 //! * `oracle`: runs a candidate and reports which checks failed.
 //! * `candidate_search`: runs candidates in parallel within a budget. The result does not depend on the number of
@@ -12,7 +11,7 @@
 //! * `ddmin`: removes chunks of a list, largest first.
 //! * `list_reductions`, `time_reductions`, `host_reductions`: the reductions.
 //! * `episodes`: cuts a long run of unmodified programs down to a few faults.
-//! * `random_restart`: samples small scenarios, for violations that depend on a race.
+//! * `random_restart`: samples small runs, for violations that depend on a race.
 //! * `script_rewrites`: lists the probes that a certificate cites, and makes IDs and values small.
 //! * `fault_necessity`: determines whether each remaining fault is needed.
 
@@ -29,10 +28,10 @@ mod script_rewrites;
 mod tests;
 mod time_reductions;
 
-pub use oracle::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
+pub use oracle::{FailedCheck, Failure, ShrinkOracle, TrialResult, join_check_names};
 
-use crate::Scenario;
-use candidate_search::{ShrinkSearch, explicit_run};
+use crate::{Recording, RunSpec};
+use candidate_search::{ShrinkSearch, edited};
 use ddmin::ddmin;
 use schism_trace::rng;
 
@@ -49,9 +48,9 @@ pub struct ShrinkLimits {
 /// operations, so they take about half as much CPU time per simulated second.
 pub const SLOW_BUDGET_RUNS: u64 = 90;
 
-/// The size of a scenario in explicit form.
+/// The size of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ScenarioSize {
+pub struct RunSize {
     /// The number of faults in the schedule.
     pub faults: usize,
     /// The number of message faults.
@@ -71,12 +70,12 @@ pub struct ScenarioSize {
 /// The result of shrinking a failing run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShrinkResult {
-    /// The smallest scenario found, in explicit form, with the verdict and the digest of its own run.
-    pub scenario: Scenario,
+    /// The smallest run found, with its own verdict and digest.
+    pub recording: Recording,
     /// The size of the original run.
-    pub before: ScenarioSize,
+    pub before: RunSize,
     /// The size of the minimized run.
-    pub after: ScenarioSize,
+    pub after: RunSize,
     /// A one-sentence explanation of the preserved failure, if there is one.
     pub explanation: Option<String>,
     /// The effect of removing each remaining fault, each message fault, and the jitter. Empty if the search was
@@ -88,7 +87,7 @@ pub struct ShrinkResult {
     pub finished: bool,
 }
 
-/// The result of rerunning a minimized scenario with one fault removed.
+/// The result of rerunning a minimized run with one fault removed.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct FaultNecessity {
     /// A description of the removed fault.
@@ -103,44 +102,40 @@ pub struct FaultNecessity {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot reproduce the {check} failure: the run {verdict}")]
 pub struct NotReproducedError {
-    /// The name of the check that was expected to fail.
-    pub check: String,
+    /// The failure that was expected.
+    pub check: Failure,
     /// The actual verdict.
     pub verdict: String,
 }
 
-impl ScenarioSize {
-    /// Measures `scenario`. If it is not in explicit form, the counts of faults, message faults and operations are 0.
-    pub fn from_scenario(scenario: &Scenario) -> ScenarioSize {
-        let explicit = scenario.explicit.as_ref();
-        ScenarioSize {
-            faults: explicit.map_or(0, |explicit| explicit.schedule.len()),
-            message_faults: explicit.and_then(|explicit| explicit.message_faults.as_ref()).map_or(0, Vec::len),
-            operations: explicit.map_or(0, |explicit| explicit.script.len()),
-            nodes: host_reductions::node_count(scenario),
-            clients: host_reductions::client_count(scenario),
-            keys: scenario.workload.keys as usize,
-            duration_ms: scenario.timing.duration_ms,
+impl RunSize {
+    /// Measures `spec`.
+    pub fn from_spec(spec: &RunSpec) -> RunSize {
+        RunSize {
+            faults: spec.faults.len(),
+            message_faults: spec.message_faults.as_ref().map_or(0, Vec::len),
+            operations: spec.script.len(),
+            nodes: host_reductions::node_count(spec),
+            clients: host_reductions::client_count(spec),
+            keys: spec.workload.keys as usize,
+            duration_ms: spec.settings.timing.duration_ms,
         }
     }
 }
 
-/// Minimizes a recorded run while preserving the failure of the check named `check`.
+/// Minimizes a recorded run while preserving the failure `check`.
 ///
 /// # Errors
 /// Returns an error if the recorded run does not fail that check.
-///
-/// # Panics
-/// Panics if `recorded` is not in explicit form.
 pub fn shrink(
-    recorded: &Scenario,
-    check: &str,
+    recorded: &Recording,
+    check: Failure,
     oracle: &dyn ShrinkOracle,
     limits: &ShrinkLimits,
 ) -> Result<ShrinkResult, NotReproducedError> {
     let mut search = ShrinkSearch::new(recorded, check, oracle, limits)?;
-    let before = ScenarioSize::from_scenario(search.best());
-    let title = format!("{check} under {}, shrunk from a run of {}", explicit_run(recorded).system, recorded.name);
+    let before = RunSize::from_spec(search.best());
+    let title = format!("{check} under {}, shrunk from a run of {}", recorded.system, recorded.spec.settings.name);
     reduce_initially(&mut search, &title);
     if search.is_slow() {
         reduce_to_episode(&mut search, check);
@@ -161,7 +156,7 @@ pub fn shrink(
 
 /// Makes the script list the operations that the certificate cites, with small IDs and values. This takes few runs, and
 /// ignores the budget.
-fn make_script_readable(search: &mut ShrinkSearch<'_>, check: &str) {
+fn make_script_readable(search: &mut ShrinkSearch<'_>, check: Failure) {
     search.require_scripted_evidence();
     if !search.cites_no_probe() && !list_cited_probes(search, check) {
         // Some failures show only in probes, such as those in the final reads of an eventually consistent service.
@@ -173,7 +168,7 @@ fn make_script_readable(search: &mut ShrinkSearch<'_>, check: &str) {
 }
 
 /// Adds the probes that expose the failure to the script. Returns `false` if the run then no longer fails.
-fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: &str) -> bool {
+fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: Failure) -> bool {
     let trial = search.best_trial();
     let candidates = script_rewrites::with_scripted_probes(search.best(), &trial.probes, trial.cited_operations(check));
     if !candidates.into_iter().any(|candidate| search.try_ignoring_budget(candidate)) {
@@ -181,52 +176,52 @@ fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: &str) -> bool {
     }
 
     // Not every probe that was added is needed.
-    let operations = explicit_run(search.best()).script.len();
+    let operations = search.best().script.len();
     for index in (0..operations).rev().take(MAX_READABLE_ITEMS) {
         search.try_ignoring_budget(list_reductions::without_operations(search.best(), index, index + 1));
     }
     true
 }
 
-/// Rebuilds the result of [`shrink`] for an already minimized scenario. `before` is the size of the original run.
+/// Rebuilds the result of [`shrink`] for an already minimized run. `before` is the size of the original run.
 ///
 /// # Errors
-/// Returns an error if the scenario no longer fails `check`.
+/// Returns an error if the run no longer fails `check`.
 pub fn recheck_minimized(
-    minimized: &Scenario,
-    before: ScenarioSize,
-    check: &str,
+    minimized: &Recording,
+    before: RunSize,
+    check: Failure,
     oracle: &dyn ShrinkOracle,
     limits: &ShrinkLimits,
 ) -> Result<ShrinkResult, NotReproducedError> {
     Ok(build_result(ShrinkSearch::new(minimized, check, oracle, limits)?, before, check, true))
 }
 
-fn build_result(mut search: ShrinkSearch<'_>, before: ScenarioSize, check: &str, finished: bool) -> ShrinkResult {
+fn build_result(mut search: ShrinkSearch<'_>, before: RunSize, check: Failure, finished: bool) -> ShrinkResult {
     let necessity =
         if can_test_each_fault(&search) { fault_necessity::necessity_table(&mut search, check) } else { Vec::new() };
-    let scenario = search.best().clone();
+    let recording = search.best_recording().clone();
     ShrinkResult {
         before,
-        after: ScenarioSize::from_scenario(&scenario),
+        after: RunSize::from_spec(&recording.spec),
         explanation: search.best_trial().failure(check).map(|failed| failed.explanation.clone()),
         necessity,
         trials: search.trial_count(),
         finished,
-        scenario,
+        recording,
     }
 }
 
 /// Returns whether a run for each remaining fault is affordable beyond the budget.
 fn can_test_each_fault(search: &ShrinkSearch<'_>) -> bool {
-    !search.is_cancelled() && (!search.is_slow() || explicit_run(search.best()).schedule.len() <= MAX_READABLE_ITEMS)
+    !search.is_cancelled() && (!search.is_slow() || search.best().faults.len() <= MAX_READABLE_ITEMS)
 }
 
 /// Tries the large reductions that usually succeed, for runs that are too slow to find them by bisection.
-fn reduce_to_episode(search: &mut ShrinkSearch<'_>, check: &str) {
+fn reduce_to_episode(search: &mut ShrinkSearch<'_>, check: Failure) {
     let (base, trial) = (search.best().clone(), search.best_trial());
     let evidence = trial.cited_operations(check).to_vec();
-    let at_ms = trial.at_ns.map_or(base.timing.duration_ms, |ns| ns / 1_000_000);
+    let at_ms = trial.at_ns.map_or(base.settings.timing.duration_ms, |ns| ns / 1_000_000);
     search.try_candidates(episodes::candidates(&base, &evidence, at_ms));
     let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
     search.try_candidates(selections.into_iter().map(Some));
@@ -237,7 +232,7 @@ fn reduce_to_episode(search: &mut ShrinkSearch<'_>, check: &str) {
 /// minimized run contributes to the failure. Costs at most two runs per remaining fault.
 fn remove_unnecessary_faults(search: &mut ShrinkSearch<'_>) {
     for _ in 0..2 {
-        let faults = explicit_run(search.best()).schedule.len();
+        let faults = search.best().faults.len();
         let before = search.accepted_count();
         // Iterate in reverse so that earlier indices stay valid.
         for index in (0..faults).rev() {
@@ -273,10 +268,10 @@ fn reduce_to_fixed_point(search: &mut ShrinkSearch<'_>) {
 fn reduce_initially(search: &mut ShrinkSearch<'_>, title: &str) {
     let bare = list_reductions::without_unused_fields(search.best(), title);
     // The expectations only decide whether liveness is required.
-    let without_expectations = Scenario { expect: Default::default(), ..bare.clone() };
+    let without_expectations = edited(&bare, |spec| spec.settings.expect.clear());
     let at_ms = search.best_trial().at_ns.map(|ns| ns / 1_000_000);
     for base in [without_expectations, bare] {
-        let truncated = time_reductions::candidate_end_times(base.timing.duration_ms, at_ms)
+        let truncated = time_reductions::candidate_end_times(base.settings.timing.duration_ms, at_ms)
             .into_iter()
             .map(|end| time_reductions::truncate(&base, end));
         if search.try_candidates(truncated.chain([Some(base.clone())])).is_some() {
@@ -293,11 +288,11 @@ const RESTARTS_PER_ROUND: u64 = 2;
 
 /// Applies every reduction once, splitting lists into at most `granularity` chunks.
 fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
-    let size = |search: &ShrinkSearch<'_>| ScenarioSize::from_scenario(search.best());
+    let size = |search: &ShrinkSearch<'_>| RunSize::from_spec(search.best());
     let min_chunk = |items: usize| (items / granularity).max(1);
 
     let reliable_network =
-        |base: &Scenario| list_reductions::without_message_faults(&list_reductions::without_jitter(base));
+        |base: &RunSpec| list_reductions::without_message_faults(&list_reductions::without_jitter(base));
     for without in [
         reliable_network,
         list_reductions::without_message_faults,
@@ -307,15 +302,10 @@ fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
         let without = without(search.best());
         search.try_candidates([Some(without)]);
     }
-    ddmin(
-        search,
-        1,
-        |scenario| explicit_run(scenario).schedule.len(),
-        |base, from, to| Some(list_reductions::without_faults(base, from, to)),
-    );
+    ddmin(search, 1, |spec| spec.faults.len(), |base, from, to| Some(list_reductions::without_faults(base, from, to)));
     let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
     search.try_candidates(selections.into_iter().map(Some));
-    // A scenario that is still large either depends on a race or is slow to shrink.
+    // A run that is still large either depends on a race or is slow to shrink.
     let can_restart = !search.is_slow() && search.can_afford(RESTARTS_PER_ROUND * random_restart::RUNS_PER_RESTART);
     let restarts = if can_restart { RESTARTS_PER_ROUND } else { 0 };
     for restart in 0..restarts {
@@ -329,7 +319,7 @@ fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
     ddmin(
         search,
         message_faults,
-        |scenario| ScenarioSize::from_scenario(scenario).message_faults,
+        |spec| RunSize::from_spec(spec).message_faults,
         |base, from, to| Some(list_reductions::without_message_fault_range(base, from, to)),
     );
     reduce_hosts_and_keys(search);
@@ -341,7 +331,7 @@ fn reduce_operations(search: &mut ShrinkSearch<'_>, min_chunk: usize) {
     ddmin(
         search,
         min_chunk,
-        |scenario| explicit_run(scenario).script.len(),
+        |spec| spec.script.len(),
         |base, from, to| Some(list_reductions::without_operations(base, from, to)),
     );
     if min_chunk > 1 {
@@ -351,8 +341,7 @@ fn reduce_operations(search: &mut ShrinkSearch<'_>, min_chunk: usize) {
     let mut start = 0;
     loop {
         let base = search.best().clone();
-        let simpler =
-            (start..explicit_run(&base).script.len()).map(|start| list_reductions::replace_cas_with_put(&base, start));
+        let simpler = (start..base.script.len()).map(|start| list_reductions::replace_cas_with_put(&base, start));
         match search.try_candidates(simpler) {
             Some(index) => start += index,
             None => return,
@@ -368,7 +357,7 @@ fn reduce_hosts_and_keys(search: &mut ShrinkSearch<'_>) {
     ddmin(
         search,
         1,
-        |scenario| scenario.sites.len(),
+        |spec| spec.settings.sites.len(),
         |base, from, to| {
             if to == from + 1 { host_reductions::without_site(base, from) } else { None }
         },
@@ -398,16 +387,16 @@ fn reduce_time(search: &mut ShrinkSearch<'_>, granularity: usize) {
     let slice_ms = search.min_interval_ms();
     let base = search.best().clone();
     let at_ms = search.best_trial().at_ns.map(|ns| ns / 1_000_000);
-    let end_times = time_reductions::candidate_end_times(base.timing.duration_ms, at_ms);
+    let end_times = time_reductions::candidate_end_times(base.settings.timing.duration_ms, at_ms);
     search.try_candidates(end_times.into_iter().map(|end| time_reductions::truncate(&base, end)));
-    let slices = |scenario: &Scenario| (scenario.timing.duration_ms / slice_ms) as usize;
+    let slices = |spec: &RunSpec| (spec.settings.timing.duration_ms / slice_ms) as usize;
     let min_chunk = (slices(search.best()) / granularity).max(1);
     ddmin(search, min_chunk, slices, |base, from, to| {
         time_reductions::remove_interval(base, from as u64 * slice_ms, to as u64 * slice_ms)
     });
     loop {
         let base = search.best().clone();
-        let faults = 0..explicit_run(&base).schedule.len();
+        let faults = 0..base.faults.len();
         let shorter = faults.flat_map(|fault| {
             [
                 time_reductions::simplify_partition(&base, fault),
@@ -422,6 +411,6 @@ fn reduce_time(search: &mut ShrinkSearch<'_>, granularity: usize) {
     let base = search.best().clone();
     search.try_candidates([100, 10, 1].map(|ms| Some(time_reductions::round_operations(&base, ms))));
     let base = search.best().clone();
-    let units = [100, 10, base.timing.tick_ms];
+    let units = [100, 10, base.settings.timing.tick_ms];
     search.try_candidates(units.map(|ms| Some(time_reductions::round_faults(&base, ms))));
 }

@@ -1,14 +1,15 @@
 //! The interface that the shrinker uses to test candidates.
 
-use crate::{Scenario, ScriptedOp};
-use schism_check_core::Violation;
-use serde::{Deserialize, Serialize};
+use crate::{Recording, RunSpec, ScriptedOp};
+use schism_check_core::{CheckName, Violation};
+use serde::{Serialize, Serializer};
 use std::collections::BTreeSet;
+use std::fmt;
 
 /// A runner of shrink candidates. Called from multiple threads concurrently.
 pub trait ShrinkOracle: Sync {
-    /// Runs `candidate`, which is always a valid scenario in explicit form. The result must be deterministic.
-    fn run(&self, candidate: &Scenario) -> TrialResult;
+    /// Runs `candidate`, which is always valid. The result must be deterministic.
+    fn run(&self, candidate: &RunSpec) -> TrialResult;
 
     /// Returns `true` to make the shrinker run no more candidates and return its best result so far.
     fn is_cancelled(&self) -> bool {
@@ -21,8 +22,8 @@ pub trait ShrinkOracle: Sync {
         false
     }
 
-    /// Called with each smaller scenario that still fails, so that an interruption does not lose it.
-    fn save_progress(&self, _best: &Scenario) {}
+    /// Called with each smaller run that still fails, so that an interruption does not lose it.
+    fn save_progress(&self, _best: &Recording) {}
 }
 
 /// The result of running one shrink candidate.
@@ -37,17 +38,51 @@ pub struct TrialResult {
     /// The cost of the trial in simulated milliseconds. Simulated time is used so that the shrinker's result does not
     /// depend on machine speed.
     pub simulated_ms: u64,
-    /// The run in explicit form, with its actual message faults and verdict, if available.
-    pub explicit: Option<Scenario>,
+    /// The recording, with the actual message faults and verdict, if the run has completed and failed.
+    pub recording: Option<Recording>,
     /// The requests that the clients of a failed run made outside the script, at the times at which they started.
     pub probes: Vec<ScriptedOp>,
 }
 
-/// A check that failed in a run.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The way in which a run has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failure {
+    /// The run completed, and violates this check.
+    Check(CheckName),
+    /// A panic or an exit ended the whole simulation, so that no check ran.
+    Aborted,
+    /// The simulation stopped making progress.
+    Hung,
+}
+
+impl Failure {
+    /// Returns the name that reports show. To a user, an aborted run is a panic like that of a single node.
+    pub fn name(self) -> &'static str {
+        match self {
+            Failure::Check(check) => check.name(),
+            Failure::Aborted => "panic",
+            Failure::Hung => "hang",
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl Serialize for Failure {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+/// A failure of a run, with a summary of its evidence.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedCheck {
-    /// The name of the check, or a pseudo-check such as [`PANIC_CHECK`].
-    pub check: String,
+    /// The failure.
+    pub check: Failure,
     /// A one-sentence explanation of the first violation. May be empty.
     pub explanation: String,
     /// The operation IDs in each certificate for this check.
@@ -61,8 +96,8 @@ impl FailedCheck {
     pub fn from_violations(violations: &[Violation]) -> Vec<FailedCheck> {
         let mut failed = Vec::<FailedCheck>::new();
         for violation @ Violation { check, certificate } in violations {
-            let index = failed.iter().position(|known| known.check == check.name()).unwrap_or_else(|| {
-                let first = FailedCheck::new(check.name(), certificate.to_string());
+            let index = failed.iter().position(|known| known.check == Failure::Check(*check)).unwrap_or_else(|| {
+                let first = FailedCheck::new(Failure::Check(*check), certificate.to_string());
                 failed.push(FailedCheck { symptoms: BTreeSet::new(), ..first });
                 failed.len() - 1
             });
@@ -73,33 +108,30 @@ impl FailedCheck {
     }
 
     /// Creates a failure without a certificate.
-    pub fn new(check: &str, explanation: impl Into<String>) -> FailedCheck {
-        let symptoms = [check.to_owned()].into();
-        FailedCheck { check: check.to_owned(), explanation: explanation.into(), operations: Vec::new(), symptoms }
+    pub fn new(check: Failure, explanation: impl Into<String>) -> FailedCheck {
+        let symptoms = [check.to_string()].into();
+        FailedCheck { check, explanation: explanation.into(), operations: Vec::new(), symptoms }
     }
 }
 
-/// The check name under which a panic is reported.
-pub const PANIC_CHECK: &str = "panic";
-
 /// Returns the names of the failed checks, separated by commas.
 pub fn join_check_names(failed: &[FailedCheck]) -> String {
-    failed.iter().map(|failed| failed.check.as_str()).collect::<Vec<_>>().join(", ")
+    failed.iter().map(|failed| failed.check.name()).collect::<Vec<_>>().join(", ")
 }
 
 impl TrialResult {
-    /// Returns the failure of the check named `check`, if any.
-    pub(super) fn failure(&self, check: &str) -> Option<&FailedCheck> {
+    /// Returns the evidence for `check`, if the run has that failure.
+    pub(super) fn failure(&self, check: Failure) -> Option<&FailedCheck> {
         self.failed.iter().find(|failed| failed.check == check)
     }
 
     /// Returns `true` if `check` is the most specific check that failed.
-    pub(super) fn fails_first(&self, check: &str) -> bool {
+    pub(super) fn fails_first(&self, check: Failure) -> bool {
         self.failed.first().is_some_and(|failed| failed.check == check)
     }
 
     /// Returns the IDs of the operations in the first certificate of `check`, which is the one that reports show.
-    pub(super) fn cited_operations(&self, check: &str) -> &[u32] {
+    pub(super) fn cited_operations(&self, check: Failure) -> &[u32] {
         self.failure(check).and_then(|failed| failed.operations.first()).map_or(&[], Vec::as_slice)
     }
 

@@ -3,16 +3,15 @@
 //! *Probes* are the requests that clients make outside their script, in the warm-up and after the last fault. A failure
 //! can shrink until only they expose it, and the file would then lack the operations that its certificate cites.
 
-use super::candidate_search::{explicit_run, with_explicit};
-use super::list_reductions::sync_workload;
-use crate::{Scenario, ScriptedOp};
+use super::candidate_search::edited;
+use crate::{RunSpec, ScriptedOp};
 use schism_trace::AttemptId;
 use schism_trace::kv::{Op, Value};
 use std::collections::BTreeMap;
 
 /// Returns candidates in which the `cited` probes are scripted, smallest first. The larger ones also have earlier probes,
 /// which can determine when and where the cited ones are served.
-pub(super) fn with_scripted_probes(base: &Scenario, probes: &[ScriptedOp], cited: &[u32]) -> Vec<Scenario> {
+pub(super) fn with_scripted_probes(base: &RunSpec, probes: &[ScriptedOp], cited: &[u32]) -> Vec<RunSpec> {
     let is_cited = |probe: &ScriptedOp| cited.contains(&probe.id);
     let Some(last) = probes.iter().rposition(is_cited) else { return Vec::new() };
 
@@ -27,35 +26,35 @@ pub(super) fn with_scripted_probes(base: &Scenario, probes: &[ScriptedOp], cited
     with_overwrite.push(ScriptedOp { id: u32::MAX, op: put, fixed_expectation: false, ..probes[last] });
 
     vec![
-        add_to_script(base, &only_cited, base.timing.attempt_timeout_ms),
-        add_to_script(base, &with_earlier, base.timing.attempt_timeout_ms),
-        add_to_script(base, &with_earlier, base.timing.operation_timeout_ms),
-        add_to_script(base, &with_overwrite, base.timing.operation_timeout_ms),
+        add_to_script(base, &only_cited, base.settings.timing.attempt_timeout_ms),
+        add_to_script(base, &with_earlier, base.settings.timing.attempt_timeout_ms),
+        add_to_script(base, &with_earlier, base.settings.timing.operation_timeout_ms),
+        add_to_script(base, &with_overwrite, base.settings.timing.operation_timeout_ms),
     ]
 }
 
 /// Adds `probes` to the script, and extends the run so that its own probes start at least `margin_ms` later.
-fn add_to_script(base: &Scenario, probes: &[ScriptedOp], margin_ms: u64) -> Scenario {
-    let mut scenario = with_explicit(base, |explicit| {
-        explicit.script = [probes, &explicit.script].concat();
-        explicit.script.sort_by_key(|op| op.at_us);
+fn add_to_script(base: &RunSpec, probes: &[ScriptedOp], margin_ms: u64) -> RunSpec {
+    let mut spec = edited(base, |spec| {
+        spec.script = [probes, &spec.script].concat();
+        spec.script.sort_by_key(|op| op.at_us);
     });
 
-    let timing = &mut scenario.timing;
+    let timing = &mut spec.settings.timing;
     let last_ms = probes.last().map_or(0, |probe| probe.at_us / 1000);
     timing.duration_ms = timing.duration_ms.max(last_ms + margin_ms);
 
-    sync_workload(&with_small_ids(&with_small_values(&scenario)))
+    with_small_ids(&with_small_values(&spec))
 }
 
 /// Makes each write store its position in the script, counted from 1.
-pub(super) fn with_small_values(base: &Scenario) -> Scenario {
-    let positions = explicit_run(base).script.iter().zip(1..);
+pub(super) fn with_small_values(base: &RunSpec) -> RunSpec {
+    let positions = base.script.iter().zip(1..);
     let small: BTreeMap<Value, Value> =
         positions.filter_map(|(scripted, position)| Some((scripted.op.written_value()?, position))).collect();
 
-    with_explicit(base, |explicit| {
-        for scripted in &mut explicit.script {
+    edited(base, |spec| {
+        for scripted in &mut spec.script {
             match &mut scripted.op {
                 Op::Put { value, .. } => *value = small[value],
                 Op::Cas { expected, new, .. } => {
@@ -69,15 +68,15 @@ pub(super) fn with_small_values(base: &Scenario) -> Scenario {
 }
 
 /// Numbers the operations from 1. The faults of their messages keep applying to them.
-pub(super) fn with_small_ids(base: &Scenario) -> Scenario {
-    with_explicit(base, |explicit| {
+pub(super) fn with_small_ids(base: &RunSpec) -> RunSpec {
+    edited(base, |spec| {
         let mut new_ids = BTreeMap::new();
-        for (scripted, id) in explicit.script.iter_mut().zip(1..) {
+        for (scripted, id) in spec.script.iter_mut().zip(1..) {
             new_ids.insert(scripted.id, id);
             scripted.id = id;
         }
 
-        for fault in explicit.message_faults.iter_mut().flatten() {
+        for fault in spec.message_faults.iter_mut().flatten() {
             if let Some(attempt) = AttemptId::from_message_number(fault.key.n)
                 && let Some(&operation) = new_ids.get(&attempt.operation)
             {

@@ -1,8 +1,8 @@
 //! Shrinker tests with fake oracles. Each failure condition is known, so the minimized result can be checked exactly.
 
-use super::candidate_search::with_explicit;
+use super::candidate_search::edited;
 use super::*;
-use crate::{ExplicitRun, RecordedVerdict, ScriptedOp, SiteConfig, SitePairLatency, materialize};
+use crate::{ExplicitRun, RecordedVerdict, Scenario, ScriptedOp, SiteConfig, SitePairLatency, materialize};
 use schism_check_core::{CheckName, Verdict};
 use schism_sim::fault::kinds::{Crash, MajoritiesRing, Messages, OneWay, Partition};
 use schism_sim::fault::message_chaos::{MessageChaos, MessageFault, MessageFaultKind, MessageKey};
@@ -17,8 +17,8 @@ mod candidate_sequence;
 /// An oracle that fails when the predicate holds, and panics on an invalid candidate.
 struct FakeOracle<F>(F);
 
-impl<F: Fn(&Scenario) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
-    fn run(&self, candidate: &Scenario) -> TrialResult {
+impl<F: Fn(&RunSpec) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
+    fn run(&self, candidate: &RunSpec) -> TrialResult {
         if let Err(error) = candidate.validate() {
             panic!("an invalid candidate was run: {}", error.to_plain_text());
         }
@@ -27,8 +27,8 @@ impl<F: Fn(&Scenario) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
             failed: fails.then(|| FailedCheck::new("broken", "")).into_iter().collect(),
             verdict: if fails { "broken" } else { "passes" }.to_owned(),
             at_ns: Some(20_000_000_000),
-            simulated_ms: candidate.timing.duration_ms,
-            explicit: Some(candidate.clone()),
+            simulated_ms: candidate.settings.timing.duration_ms,
+            spec: Some(candidate.clone()),
             probes: Vec::new(),
         }
     }
@@ -37,18 +37,18 @@ impl<F: Fn(&Scenario) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
 const LIMITS: ShrinkLimits = ShrinkLimits { jobs: 1, simulated_ms: u64::MAX };
 
 /// Returns one minute of `chaos` in explicit form, with a small script and a fault on every tenth message of one link.
-fn recorded(seed: u64) -> Scenario {
-    let mut scenario = Scenario::parse("chaos", include_str!("../../../../sims/chaos.toml")).unwrap();
-    scenario.workload.operations = 200;
-    let materialized = materialize(&scenario, seed);
+fn recorded(seed: u64) -> RunSpec {
+    let mut spec = Scenario::parse("chaos", include_str!("../../../../sims/chaos.toml")).unwrap();
+    spec.workload.operations = 200;
+    let materialized = materialize(&spec, seed);
     let message_fault = |n: u64| {
         let message_key = MessageKey { from: HostId(1), to: HostId(5), kind: MessageKind::AppendEntries, n: n * 10 };
         MessageFault { key: message_key, action: MessageFaultKind::Delay, us: 500 }
     };
-    scenario.explicit = Some(ExplicitRun {
+    spec.spec = Some(ExplicitRun {
         seed,
         system: "raft".into(),
-        schedule: materialized.schedule.faults,
+        schedule: materialized.faults.faults,
         script: materialized.script,
         message_faults: Some((0..30).map(message_fault).collect()),
         verdict: RecordedVerdict {
@@ -60,52 +60,50 @@ fn recorded(seed: u64) -> Scenario {
         leaders: Vec::new(),
         inputs: Default::default(),
     });
-    scenario
+    spec
 }
 
-fn has_kind(scenario: &Scenario, kind: &FaultKind) -> bool {
-    explicit_run(scenario).schedule.iter().any(|fault| fault.kind.name() == kind.name())
+fn has_kind(spec: &RunSpec, kind: &FaultKind) -> bool {
+    spec.faults.iter().any(|fault| fault.kind.name() == kind.name())
 }
 
-fn has_operation(scenario: &Scenario, id: u32) -> bool {
-    explicit_run(scenario).script.iter().any(|op| op.id == id)
+fn has_operation(spec: &RunSpec, id: u32) -> bool {
+    spec.script.iter().any(|op| op.id == id)
 }
 
 #[test]
 fn shrinking_keeps_exactly_the_necessary_elements() {
     let recorded = recorded(3);
-    let run = explicit_run(&recorded);
-    let (first, second) = (run.schedule[1].kind.clone(), run.schedule[4].kind.clone());
+    let run = &recorded;
+    let (first, second) = (run.faults[1].kind.clone(), run.faults[4].kind.clone());
     let op = run.script[50].id;
-    let delayed = |scenario: &Scenario| {
-        explicit_run(scenario).message_faults.iter().flatten().any(|message_fault| message_fault.key.n == 70)
-    };
-    let oracle = FakeOracle(|scenario: &Scenario| {
-        has_kind(scenario, &first) && has_kind(scenario, &second) && has_operation(scenario, op) && delayed(scenario)
+    let delayed = |spec: &RunSpec| spec.message_faults.iter().flatten().any(|message_fault| message_fault.key.n == 70);
+    let oracle = FakeOracle(|spec: &RunSpec| {
+        has_kind(spec, &first) && has_kind(spec, &second) && has_operation(spec, op) && delayed(spec)
     });
     let shrunk = shrink(&recorded, "broken", &oracle, &LIMITS).unwrap();
     assert!(shrunk.finished);
-    let ScenarioSize { faults, message_faults, operations, clients, keys, .. } = shrunk.after;
+    let RunSize { faults, message_faults, operations, clients, keys, .. } = shrunk.after;
     let kinds = if first.name() == second.name() { 1 } else { 2 };
-    assert_eq!((faults, message_faults, operations, clients, keys), (kinds, 1, 1, 1, 1), "{:?}", shrunk.scenario);
+    assert_eq!((faults, message_faults, operations, clients, keys), (kinds, 1, 1, 1, 1), "{:?}", shrunk.recording.spec);
     assert_eq!(shrunk.before.operations, 200);
     assert!(shrunk.necessity.iter().all(|row| row.needed && row.verdict_without == "passes"), "{:?}", shrunk.necessity);
     assert_eq!(shrunk.necessity.len(), kinds + 1, "expected one row per fault and message fault, and none for jitter");
-    assert_eq!(explicit_run(&shrunk.scenario).seed, 3, "the seed should be unchanged");
-    assert!(shrunk.scenario.expect.is_empty() && shrunk.scenario.nemesis.is_none());
+    assert_eq!(shrunk.recording.spec.seed, 3, "the seed should be unchanged");
+    assert!(shrunk.recording.spec.settings.expect.is_empty() && shrunk.recording.spec.nemesis.is_none());
     // The result round-trips through TOML.
-    let text = shrunk.scenario.to_toml();
-    assert_eq!(Scenario::parse("shrunk.toml", &text).unwrap(), shrunk.scenario);
+    let text = shrunk.recording.spec.to_toml();
+    assert_eq!(Scenario::parse("shrunk.toml", &text).unwrap(), shrunk.recording.spec);
 }
 
 #[test]
 fn unnecessary_faults_are_removed_when_budget_runs_out() {
     let recorded = recorded(3);
-    let run = explicit_run(&recorded);
-    let (kind, op) = (run.schedule[4].kind.clone(), run.script[50].id);
-    let oracle = FakeOracle(|scenario: &Scenario| has_kind(scenario, &kind) && has_operation(scenario, op));
+    let run = &recorded;
+    let (kind, op) = (run.faults[4].kind.clone(), run.script[50].id);
+    let oracle = FakeOracle(|spec: &RunSpec| has_kind(spec, &kind) && has_operation(spec, op));
     // A budget of two full runs is too small for any reduction.
-    let limits = ShrinkLimits { jobs: 1, simulated_ms: 2 * recorded.timing.duration_ms };
+    let limits = ShrinkLimits { jobs: 1, simulated_ms: 2 * recorded.settings.timing.duration_ms };
     let shrunk = shrink(&recorded, "broken", &oracle, &limits).unwrap();
     assert!(!shrunk.finished && shrunk.after.operations > 1, "{:?}", shrunk.after);
     assert_eq!((shrunk.before.faults > 1, shrunk.after.faults, shrunk.after.message_faults), (true, 1, 0));
@@ -116,9 +114,9 @@ fn unnecessary_faults_are_removed_when_budget_runs_out() {
 struct TwoChecksOracle;
 
 impl ShrinkOracle for TwoChecksOracle {
-    fn run(&self, candidate: &Scenario) -> TrialResult {
-        let mut trial = FakeOracle(|_: &Scenario| true).run(candidate);
-        if explicit_run(candidate).schedule.is_empty() {
+    fn run(&self, candidate: &RunSpec) -> TrialResult {
+        let mut trial = FakeOracle(|_: &RunSpec| true).run(candidate);
+        if candidate.faults.is_empty() {
             trial.failed.insert(0, FailedCheck::new("other", ""));
         }
         trial
@@ -142,9 +140,8 @@ fn fault_that_prevents_service_is_not_moved_into_the_start_up() {
     struct FailsWithAnyFault(&'static str);
 
     impl ShrinkOracle for FailsWithAnyFault {
-        fn run(&self, candidate: &Scenario) -> TrialResult {
-            let mut trial =
-                FakeOracle(|scenario: &Scenario| !explicit_run(scenario).schedule.is_empty()).run(candidate);
+        fn run(&self, candidate: &RunSpec) -> TrialResult {
+            let mut trial = FakeOracle(|spec: &RunSpec| !spec.faults.is_empty()).run(candidate);
             for failed in &mut trial.failed {
                 failed.check = self.0.into();
             }
@@ -153,20 +150,20 @@ fn fault_that_prevents_service_is_not_moved_into_the_start_up() {
     }
 
     for check in ["liveness", "connected_majority"] {
-        let shrunk = shrink(&recorded(3), check, &FailsWithAnyFault(check), &LIMITS).unwrap().scenario;
-        assert!(explicit_run(&shrunk).schedule[0].at_ms >= shrunk.timing.election_min_ms, "{check}");
+        let shrunk = shrink(&recorded(3), check, &FailsWithAnyFault(check), &LIMITS).unwrap().spec;
+        assert!(shrunk.faults[0].at_ms >= shrunk.timing.election_min_ms, "{check}");
     }
 }
 
 #[test]
 fn cancelled_search_returns_its_best_result_without_further_trials() {
-    /// An oracle for which every scenario with a fault fails, and which counts its trials.
+    /// An oracle for which every run with a fault fails, and which counts its trials.
     struct CancellingOracle(std::sync::Mutex<u64>);
 
     impl ShrinkOracle for CancellingOracle {
-        fn run(&self, candidate: &Scenario) -> TrialResult {
+        fn run(&self, candidate: &RunSpec) -> TrialResult {
             *self.0.lock().unwrap() += 1;
-            FakeOracle(|scenario: &Scenario| !explicit_run(scenario).schedule.is_empty()).run(candidate)
+            FakeOracle(|spec: &RunSpec| !spec.faults.is_empty()).run(candidate)
         }
 
         fn is_cancelled(&self) -> bool {
@@ -180,13 +177,13 @@ fn cancelled_search_returns_its_best_result_without_further_trials() {
     assert!(shrunk.after.faults > 0 && shrunk.after.duration_ms < shrunk.before.duration_ms, "{:?}", shrunk.after);
 }
 
-/// Returns a failure condition derived from `seed`. The condition holds only if the scenario retains certain faults,
+/// Returns a failure condition derived from `seed`. The condition holds only if the run retains certain faults,
 /// operations and nodes, and has a minimum duration.
-fn random_condition(seed: u64) -> impl Fn(&Scenario) -> bool + Sync {
-    move |scenario: &Scenario| {
+fn random_condition(seed: u64) -> impl Fn(&RunSpec) -> bool + Sync {
+    move |spec: &RunSpec| {
         let choose = |salt: u64, bound: u64| rng::scale_below(rng::hash(seed, &[salt]), bound);
-        let size = ScenarioSize::from_scenario(scenario);
-        let needs_operation = |salt| seed.is_multiple_of(3) || has_operation(scenario, 1 + choose(salt, 60) as u32);
+        let size = RunSize::from_spec(spec);
+        let needs_operation = |salt| seed.is_multiple_of(3) || has_operation(spec, 1 + choose(salt, 60) as u32);
         size.faults as u64 >= choose(1, 4)
             && size.nodes as u64 > choose(2, 5)
             && size.clients as u64 > choose(3, 3)
@@ -202,7 +199,7 @@ fn result_is_valid_failing_and_minimal_for_random_conditions() {
     for seed in 0..6 {
         let fails = random_condition(seed);
         let shrunk = shrink(&recorded(seed), "broken", &FakeOracle(&fails), &LIMITS).unwrap();
-        let minimized = &shrunk.scenario;
+        let minimized = &shrunk.recording.spec;
         assert!(shrunk.finished && fails(minimized), "seed {seed}: {:?}", shrunk.after);
         for fault in 0..shrunk.after.faults {
             assert!(
@@ -231,7 +228,7 @@ fn result_is_independent_of_job_count() {
         assert_eq!(shrunk(1, u64::MAX), shrunk(4, u64::MAX));
         // This also holds if the budget runs out partway.
         let (one, four) = (shrunk(1, 2_000_000), shrunk(4, 2_000_000));
-        assert_eq!(one.scenario, four.scenario);
+        assert_eq!(one.spec, four.spec);
         assert_eq!((one.trials, one.finished), (four.trials, four.finished));
     }
 }
@@ -240,12 +237,12 @@ fn result_is_independent_of_job_count() {
 fn result_still_fails_when_budget_runs_out() {
     let cost = AtomicU64::new(0);
     let fails = random_condition(4);
-    let oracle = FakeOracle(|scenario: &Scenario| {
-        cost.fetch_add(scenario.timing.duration_ms, Ordering::Relaxed);
-        fails(scenario)
+    let oracle = FakeOracle(|spec: &RunSpec| {
+        cost.fetch_add(spec.settings.timing.duration_ms, Ordering::Relaxed);
+        fails(spec)
     });
     let shrunk = shrink(&recorded(4), "broken", &oracle, &ShrinkLimits { jobs: 1, simulated_ms: 100_000 }).unwrap();
-    assert!(!shrunk.finished && fails(&shrunk.scenario));
+    assert!(!shrunk.finished && fails(&shrunk.recording.spec));
     // The necessity table is always built, at one trial per remaining element.
     let table = shrunk.after.duration_ms * shrunk.necessity.len() as u64;
     // The shrinker removes unnecessary elements even when the budget has run out. This takes at most two passes over
@@ -256,38 +253,42 @@ fn result_still_fails_when_budget_runs_out() {
 
 #[test]
 fn run_without_the_given_failure_is_rejected() {
-    let error = shrink(&recorded(1), "broken", &FakeOracle(|_: &Scenario| false), &LIMITS).unwrap_err();
+    let error = shrink(&recorded(1), "broken", &FakeOracle(|_: &RunSpec| false), &LIMITS).unwrap_err();
     assert_eq!(error.to_string(), "cannot reproduce the broken failure: the run passes");
-    assert!(shrink(&recorded(1), "split_brain", &FakeOracle(|_: &Scenario| true), &LIMITS).is_err());
+    assert!(shrink(&recorded(1), "split_brain", &FakeOracle(|_: &RunSpec| true), &LIMITS).is_err());
 }
 
 #[test]
 fn panic_is_shrunk_without_an_explicit_run() {
     struct Panics;
     impl ShrinkOracle for Panics {
-        fn run(&self, candidate: &Scenario) -> TrialResult {
+        fn run(&self, candidate: &RunSpec) -> TrialResult {
             let panics = has_operation(candidate, 5);
-            let failed = panics.then(|| FailedCheck::new(PANIC_CHECK, "")).into_iter().collect();
+            let failed = panics.then(|| FailedCheck::new(Failure::Aborted, "")).into_iter().collect();
             TrialResult { failed, verdict: "panics".into(), simulated_ms: 1, ..TrialResult::default() }
         }
     }
-    let recorded = with_explicit(&recorded(1), |explicit| explicit.message_faults = None);
-    let shrunk = shrink(&recorded, PANIC_CHECK, &Panics, &LIMITS).unwrap();
-    let ScenarioSize { faults, message_faults, operations, nodes, .. } = shrunk.after;
+    let recorded = edited(&recorded(1), |spec| spec.message_faults = None);
+    let shrunk = shrink(&recorded, Failure::Aborted, &Panics, &LIMITS).unwrap();
+    let RunSize { faults, message_faults, operations, nodes, .. } = shrunk.after;
     assert_eq!((faults, message_faults, operations, nodes), (0, 0, 1, 1));
-    assert_eq!(shrunk.scenario.messages, Default::default(), "hash-derived message faults should also be removed");
+    assert_eq!(
+        shrunk.recording.spec.settings.messages,
+        Default::default(),
+        "hash-derived message faults should also be removed"
+    );
 }
 
 #[test]
 fn first_failing_candidate_is_accepted_and_later_ones_are_not_charged() {
     let recorded = recorded(2);
-    let oracle = FakeOracle(|scenario: &Scenario| ScenarioSize::from_scenario(scenario).operations != 190);
+    let oracle = FakeOracle(|spec: &RunSpec| RunSize::from_spec(spec).operations != 190);
     for jobs in [1, 3] {
         let limits = ShrinkLimits { jobs, ..LIMITS };
         let mut search = ShrinkSearch::new(&recorded, "broken", &oracle, &limits).unwrap();
         let without = |count| Some(list_reductions::without_operations(&recorded, 0, count));
         assert_eq!(search.try_candidates([None, without(10), without(20), without(30)]), Some(2));
-        assert_eq!((ScenarioSize::from_scenario(search.best()).operations, search.trial_count()), (180, 3));
+        assert_eq!((RunSize::from_spec(search.best()).operations, search.trial_count()), (180, 3));
     }
 }
 
@@ -295,57 +296,57 @@ fn first_failing_candidate_is_accepted_and_later_ones_are_not_charged() {
 fn ddmin_finds_jointly_necessary_operations() {
     let recorded = recorded(2);
     let needed = [7, 8, 150];
-    let oracle = FakeOracle(|scenario: &Scenario| needed.iter().all(|id| has_operation(scenario, *id)));
+    let oracle = FakeOracle(|spec: &RunSpec| needed.iter().all(|id| has_operation(spec, *id)));
     let mut search = ShrinkSearch::new(&recorded, "broken", &oracle, &LIMITS).unwrap();
     ddmin(
         &mut search,
         1,
-        |scenario| explicit_run(scenario).script.len(),
+        |spec| spec.script.len(),
         |base, from, to| Some(list_reductions::without_operations(base, from, to)),
     );
     assert!(search.accepted_count() > 0);
-    let ids: Vec<u32> = explicit_run(search.best()).script.iter().map(|op| op.id).collect();
+    let ids: Vec<u32> = search.best().script.iter().map(|op| op.id).collect();
     assert_eq!(ids, needed);
     assert!(search.trial_count() < 100, "{} trials for 3 of 200", search.trial_count());
 }
 
-/// Returns a scenario with sites east (3 nodes, 2 clients) and west (2 nodes, 1 client). Hosts 1 to 5 are nodes, and 6
+/// Returns a run with sites east (3 nodes, 2 clients) and west (2 nodes, 1 client). Hosts 1 to 5 are nodes, and 6
 /// and 7 are client hosts.
-fn two_sites() -> Scenario {
-    let mut scenario = recorded(1);
-    scenario.sites[0].clients = 2;
-    scenario.sites[1].clients = 1;
+fn two_sites() -> RunSpec {
+    let mut spec = recorded(1);
+    spec.settings.sites[0].clients = 2;
+    spec.settings.sites[1].clients = 1;
     let group = |names: &[&str]| -> Vec<Target> { names.iter().map(|name| Target((*name).into())).collect() };
-    let fault = |at_ms, kind| Fault { at_ms, for_ms: Some(500), kind, when: None };
+    let fault = |at_ms, kind| Fault::new(at_ms, Some(500), kind);
     let op = |id, client, at_us, op| ScriptedOp { id, client, at_us, op, fixed_expectation: false, node: None };
     let message_fault = |from, to| {
         let message_key = MessageKey { from: HostId(from), to: HostId(to), kind: MessageKind::Request, n: 0 };
         MessageFault { key: message_key, action: MessageFaultKind::Lose, us: 0 }
     };
-    with_explicit(&scenario, |explicit| {
-        explicit.schedule = vec![
+    edited(&spec, |spec| {
+        spec.faults = vec![
             fault(1000, Partition { groups: vec![group(&["n2", "n4"]), group(&["n5"])] }.into()),
             fault(2000, Crash { target: Target("n2".into()) }.into()),
             fault(3000, OneWay { from: group(&["west"]), to: group(&["east.clients"]) }.into()),
             fault(4000, MajoritiesRing { order: group(&["n5", "n4", "n3", "n2", "n1"]) }.into()),
         ];
-        explicit.script = vec![
+        spec.script = vec![
             op(1, 0, 1_000_000, Op::Get { key: Key(2) }),
             op(4, 1, 2_000_000, Op::Put { key: Key(7), value: 4 }),
             op(9, 2, 5_000_000, Op::Cas { key: Key(2), expected: None, new: 9 }),
         ];
-        explicit.message_faults =
+        spec.message_faults =
             Some(vec![message_fault(2, 3), message_fault(3, 5), message_fault(6, 1), message_fault(7, 4)]);
     })
 }
 
-fn fault_descriptions(scenario: &Scenario) -> Vec<String> {
-    scenario.validate().unwrap();
-    explicit_run(scenario).schedule.iter().map(|fault| fault.kind.to_string()).collect()
+fn fault_descriptions(spec: &RunSpec) -> Vec<String> {
+    spec.validate().unwrap();
+    spec.faults.iter().map(|fault| fault.kind.to_string()).collect()
 }
 
-fn message_faults(scenario: &Scenario) -> Vec<(u16, u16)> {
-    let message_faults = explicit_run(scenario).message_faults.as_deref().unwrap();
+fn message_faults(spec: &RunSpec) -> Vec<(u16, u16)> {
+    let message_faults = spec.message_faults.as_deref().unwrap();
     message_faults.iter().map(|message_fault| (message_fault.key.from.0, message_fault.key.to.0)).collect()
 }
 
@@ -362,7 +363,7 @@ fn remaining_hosts_are_renumbered_everywhere() {
     let west_alone = host_reductions::without_site(&base, 0).unwrap();
     assert_eq!(fault_descriptions(&west_alone), ["partition n1 | n2"]);
     assert_eq!(message_faults(&west_alone), [(3, 1)]);
-    let script = &explicit_run(&west_alone).script;
+    let script = &west_alone.script;
     assert_eq!(script.iter().map(|op| (op.id, op.client)).collect::<Vec<_>>(), [(9, 0)]);
     assert_eq!((west_alone.workload.operations, west_alone.workload.cas), (1, 1));
 
@@ -383,31 +384,36 @@ fn remaining_hosts_are_renumbered_everywhere() {
 #[test]
 fn latency_is_kept_while_both_sites_remain() {
     let mut base = two_sites();
-    base.sites.push(SiteConfig { name: "north".into(), nodes: 1, clients: 0, ..base.sites[0].clone() });
+    base.settings.sites.push(SiteConfig {
+        name: "north".into(),
+        nodes: 1,
+        clients: 0,
+        ..base.settings.sites[0].clone()
+    });
     let between = |a: &str, b: &str| SitePairLatency { a: a.into(), b: b.into(), ms: 20 };
-    base.latency.between = vec![between("east", "west"), between("west", "north"), between("north", "east")];
+    base.settings.latency.between = vec![between("east", "west"), between("west", "north"), between("north", "east")];
     let fewer = host_reductions::without_site(&base, 2).unwrap();
-    assert_eq!(fewer.latency.between, [between("east", "west")]);
+    assert_eq!(fewer.settings.latency.between, [between("east", "west")]);
 }
 
 #[test]
 fn scheduled_message_faults_and_jitter_can_be_removed() {
     let base = two_sites();
     let count = fault_descriptions(&base).len();
-    let disturbed = with_explicit(&base, |explicit| {
+    let disturbed = edited(&base, |spec| {
         let chaos = MessageChaos { loss_ppm: 1000, ..MessageChaos::default() };
         let kind = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos }.into();
-        explicit.schedule.push(Fault { at_ms: 9000, for_ms: Some(500), kind, when: None });
-        explicit.message_faults = None;
+        spec.faults.push(Fault::new(9000, Some(500), kind));
+        spec.message_faults = None;
     });
     assert_eq!(fault_descriptions(&disturbed).len(), count + 1);
     assert_eq!(
         fault_descriptions(&list_reductions::without_scheduled_message_faults(&disturbed)),
         fault_descriptions(&base)
     );
-    let chaos = disturbed.messages;
+    let chaos = disturbed.settings.messages;
     assert!(chaos.jitter_ms > 0 && chaos.loss_ppm > 0);
-    assert_eq!(list_reductions::without_jitter(&disturbed).messages, MessageChaos { jitter_ms: 0, ..chaos });
+    assert_eq!(list_reductions::without_jitter(&disturbed).settings.messages, MessageChaos { jitter_ms: 0, ..chaos });
 }
 
 #[test]
@@ -415,29 +421,28 @@ fn keys_are_renumbered_or_unused_keys_removed() {
     let mut base = two_sites();
     base.workload.keys = 20;
     let [compact, lowered, middle] = list_reductions::fewer_keys(&base).try_into().unwrap();
-    let keys = |scenario: &Scenario| explicit_run(scenario).script.iter().map(|op| op.op.key().0).collect::<Vec<_>>();
+    let keys = |spec: &RunSpec| spec.script.iter().map(|op| op.op.key().0).collect::<Vec<_>>();
     assert_eq!((keys(&compact), compact.workload.keys), (vec![0, 1, 0], 2));
     assert_eq!((keys(&lowered), lowered.workload.keys), (vec![2, 7, 2], 8));
     assert_eq!(middle.workload.keys, 16);
     base.workload.keys = 16;
     assert_eq!(list_reductions::fewer_keys(&base).len(), 2, "a candidate must have strictly fewer keys");
     let put = list_reductions::replace_cas_with_put(&two_sites(), 2).unwrap();
-    assert_eq!(explicit_run(&put).script[2].op, Op::Put { key: Key(2), value: 9 });
+    assert_eq!(put.script[2].op, Op::Put { key: Key(2), value: 9 });
     assert_eq!(list_reductions::replace_cas_with_put(&put, 2), None);
 }
 
 #[test]
 fn time_reductions_truncate_remove_halve_and_round() {
     let base = list_reductions::without_unused_fields(&two_sites(), "short");
-    let times = |scenario: &Scenario| -> Vec<(u64, Option<u64>)> {
-        scenario.validate().unwrap();
-        explicit_run(scenario).schedule.iter().map(|fault| (fault.at_ms, fault.for_ms)).collect()
+    let times = |spec: &RunSpec| -> Vec<(u64, Option<u64>)> {
+        spec.validate().unwrap();
+        spec.faults.iter().map(|fault| (fault.at_ms, fault.for_ms)).collect()
     };
-    let scheduled_ms =
-        |scenario: &Scenario| explicit_run(scenario).script.iter().map(|op| op.at_us / 1000).collect::<Vec<_>>();
+    let scheduled_ms = |spec: &RunSpec| spec.script.iter().map(|op| op.at_us / 1000).collect::<Vec<_>>();
     let short = time_reductions::truncate(&base, 2200).unwrap();
     assert_eq!(times(&short), [(1000, Some(500)), (2000, Some(200))]);
-    assert_eq!((scheduled_ms(&short), short.timing.duration_ms), (vec![1000, 2000], 2200));
+    assert_eq!((scheduled_ms(&short), short.settings.timing.duration_ms), (vec![1000, 2000], 2200));
     let shorter = time_reductions::truncate(&base, 2000).unwrap();
     assert_eq!((times(&shorter), scheduled_ms(&shorter)), (vec![(1000, Some(500))], vec![1000]));
     assert_eq!(time_reductions::truncate(&base, 60_000), None);
@@ -450,17 +455,17 @@ fn time_reductions_truncate_remove_halve_and_round() {
     // From the middle of the second fault to the middle of the third.
     let excised = time_reductions::remove_interval(&base, 2300, 3100).unwrap();
     assert_eq!(times(&excised), [(1000, Some(500)), (2000, Some(300)), (2300, Some(400)), (3200, Some(500))]);
-    assert_eq!((scheduled_ms(&excised), excised.timing.duration_ms), (vec![1000, 2000, 4200], 59_200));
+    assert_eq!((scheduled_ms(&excised), excised.settings.timing.duration_ms), (vec![1000, 2000, 4200], 59_200));
     assert_eq!(
         (time_reductions::remove_interval(&base, 2000, 2000), time_reductions::remove_interval(&base, 0, 60_000)),
         (None, None)
     );
     assert_eq!(times(&time_reductions::halve_fault(&base, 0, false).unwrap())[0], (1000, Some(250)));
     assert_eq!(times(&time_reductions::halve_fault(&base, 0, true).unwrap())[0], (1250, Some(250)));
-    let unaligned = with_explicit(&base, |explicit| {
-        explicit.schedule[0].at_ms = 1013;
-        explicit.schedule[1].for_ms = Some(7);
-        explicit.script[0].at_us = 1_012_345;
+    let unaligned = edited(&base, |spec| {
+        spec.faults[0].at_ms = 1013;
+        spec.faults[1].for_ms = Some(7);
+        spec.script[0].at_us = 1_012_345;
     });
     assert_eq!(time_reductions::halve_fault(&unaligned, 1, false), None, "half the duration is less than one tick");
     assert_eq!(times(&time_reductions::round_faults(&unaligned, 10))[..2], [(1010, Some(500)), (2000, Some(7))]);

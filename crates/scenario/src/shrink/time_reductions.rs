@@ -1,25 +1,24 @@
 //! Time reductions: ending the run early, removing intervals, shortening faults and rounding times.
 
-use super::candidate_search::{explicit_run, with_explicit};
-use super::list_reductions::sync_workload;
-use crate::Scenario;
+use super::candidate_search::edited;
+use crate::RunSpec;
 use schism_sim::fault::schedule::Fault;
 
 /// Ends the run at `until_ms`, removing later faults and operations and shortening faults that extend past that time.
-pub(super) fn truncate(base: &Scenario, until_ms: u64) -> Option<Scenario> {
+pub(super) fn truncate(base: &RunSpec, until_ms: u64) -> Option<RunSpec> {
     let until_ms = floor_to_tick(base, until_ms);
-    if until_ms == 0 || until_ms >= base.timing.duration_ms {
+    if until_ms == 0 || until_ms >= base.settings.timing.duration_ms {
         return None;
     }
-    let mut shorter = with_explicit(base, |explicit| {
-        explicit.script.retain(|op| op.at_us < until_ms * 1000);
-        explicit.schedule.retain(|fault| fault.at_ms < until_ms);
-        for fault in &mut explicit.schedule {
+    let mut shorter = edited(base, |spec| {
+        spec.script.retain(|op| op.at_us < until_ms * 1000);
+        spec.faults.retain(|fault| fault.at_ms < until_ms);
+        for fault in &mut spec.faults {
             fault.for_ms = fault.for_ms.map(|length| length.min(until_ms - fault.at_ms));
         }
     });
-    shorter.timing.duration_ms = until_ms;
-    Some(sync_workload(&shorter))
+    shorter.settings.timing.duration_ms = until_ms;
+    Some(shorter)
 }
 
 /// Returns candidate end times, in ascending order, for a run whose violation became certain at `at_ms`. Some
@@ -40,57 +39,58 @@ pub(super) fn candidate_end_times(duration_ms: u64, at_ms: Option<u64>) -> Vec<u
 
 /// Removes the interval `from_ms..to_ms`. Events inside the interval move to its start, and later events shift earlier
 /// by its length.
-pub(super) fn remove_interval(base: &Scenario, from_ms: u64, to_ms: u64) -> Option<Scenario> {
-    let (from_ms, to_ms) = (floor_to_tick(base, from_ms), floor_to_tick(base, to_ms.min(base.timing.duration_ms)));
-    if from_ms >= to_ms || to_ms - from_ms >= base.timing.duration_ms {
+pub(super) fn remove_interval(base: &RunSpec, from_ms: u64, to_ms: u64) -> Option<RunSpec> {
+    let (from_ms, to_ms) =
+        (floor_to_tick(base, from_ms), floor_to_tick(base, to_ms.min(base.settings.timing.duration_ms)));
+    if from_ms >= to_ms || to_ms - from_ms >= base.settings.timing.duration_ms {
         return None;
     }
     let moved = |t: u64, unit: u64| t.min(from_ms * unit).max(t.saturating_sub((to_ms - from_ms) * unit));
-    let mut shorter = with_explicit(base, |explicit| {
-        explicit.script.iter_mut().for_each(|op| op.at_us = moved(op.at_us, 1000));
-        for fault in &mut explicit.schedule {
+    let mut shorter = edited(base, |spec| {
+        spec.script.iter_mut().for_each(|op| op.at_us = moved(op.at_us, 1000));
+        for fault in &mut spec.faults {
             let end_ms = fault.end_ms();
             fault.at_ms = moved(fault.at_ms, 1);
             fault.for_ms = end_ms.map(|end_ms| (moved(end_ms, 1) - fault.at_ms).max(1));
         }
     });
-    shorter.timing.duration_ms = moved(base.timing.duration_ms, 1);
-    Some(sync_workload(&shorter))
+    shorter.settings.timing.duration_ms = moved(base.settings.timing.duration_ms, 1);
+    Some(shorter)
 }
 
 /// Halves a fault's duration, keeping the second half if `late` is set and the first half otherwise.
-pub(super) fn halve_fault(base: &Scenario, fault: usize, late: bool) -> Option<Scenario> {
-    let Fault { at_ms, for_ms, .. } = explicit_run(base).schedule[fault];
+pub(super) fn halve_fault(base: &RunSpec, fault: usize, late: bool) -> Option<RunSpec> {
+    let Fault { at_ms, for_ms, .. } = base.faults[fault];
     let half = floor_to_tick(base, for_ms? / 2);
     let at_ms = if late { at_ms + for_ms? - half } else { at_ms };
     (half > 0).then(|| {
-        with_explicit(base, |explicit| {
-            explicit.schedule[fault].for_ms = Some(half);
-            explicit.schedule[fault].at_ms = at_ms;
-            explicit.schedule.sort_by_key(|fault| fault.at_ms);
+        edited(base, |spec| {
+            spec.faults[fault].for_ms = Some(half);
+            spec.faults[fault].at_ms = at_ms;
+            spec.faults.sort_by_key(|fault| fault.at_ms);
         })
     })
 }
 
 /// Replaces a flapping or bridged partition with a simple partition.
-pub(super) fn simplify_partition(base: &Scenario, fault: usize) -> Option<Scenario> {
-    let kind = explicit_run(base).schedule[fault].kind.simplified_partition()?;
-    Some(with_explicit(base, |explicit| explicit.schedule[fault].kind = kind))
+pub(super) fn simplify_partition(base: &RunSpec, fault: usize) -> Option<RunSpec> {
+    let kind = base.faults[fault].kind.simplified_partition()?;
+    Some(edited(base, |spec| spec.faults[fault].kind = kind))
 }
 
 /// Rounds the scheduled time of every operation down to a multiple of `ms`.
-pub(super) fn round_operations(base: &Scenario, ms: u64) -> Scenario {
-    sync_workload(&with_explicit(base, |explicit| {
-        explicit.script.iter_mut().for_each(|op| op.at_us -= op.at_us % (ms * 1000));
-    }))
+pub(super) fn round_operations(base: &RunSpec, ms: u64) -> RunSpec {
+    edited(base, |spec| {
+        spec.script.iter_mut().for_each(|op| op.at_us -= op.at_us % (ms * 1000));
+    })
 }
 
 /// Rounds the start time and duration of every fault down to a multiple of `ms`. Rounding never increases either value,
 /// so a loop that alternates between rounding and halving terminates.
-pub(super) fn round_faults(base: &Scenario, ms: u64) -> Scenario {
+pub(super) fn round_faults(base: &RunSpec, ms: u64) -> RunSpec {
     let floor = |t: u64| t - t % ms.max(1);
-    with_explicit(base, |explicit| {
-        for fault in &mut explicit.schedule {
+    edited(base, |spec| {
+        for fault in &mut spec.faults {
             fault.at_ms = floor(fault.at_ms);
             // A fault shorter than `ms` keeps its duration, which would otherwise round to 0.
             fault.for_ms = fault.for_ms.map(|length| if floor(length) == 0 { length } else { floor(length) });
@@ -99,6 +99,6 @@ pub(super) fn round_faults(base: &Scenario, ms: u64) -> Scenario {
 }
 
 /// Rounds `ms` down to a tick boundary. Nothing happens between ticks.
-fn floor_to_tick(base: &Scenario, ms: u64) -> u64 {
-    ms - ms % base.timing.tick_ms.max(1)
+fn floor_to_tick(base: &RunSpec, ms: u64) -> u64 {
+    ms - ms % base.settings.timing.tick_ms.max(1)
 }

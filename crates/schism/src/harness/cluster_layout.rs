@@ -1,7 +1,7 @@
 //! The nodes and timing of a run, as a service's nodes and clients can look them up.
 
 use crate::host::Host;
-use crate::scenario::Scenario;
+use crate::scenario::RunSettings;
 use crate::trace::HostId;
 use serde::Deserialize;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -78,16 +78,16 @@ pub struct ClusterLayout {
 }
 
 impl ClusterLayout {
-    /// Returns the layout of `scenario`.
-    pub fn new(scenario: &Scenario) -> ClusterLayout {
-        let sites = scenario.topology().sites.into_iter().map(|site| site.nodes);
+    /// Returns the layout of `settings`.
+    pub fn new(settings: &RunSettings) -> ClusterLayout {
+        let sites = settings.topology().sites.into_iter().map(|site| site.nodes);
         ClusterLayout {
             sites: sites.filter(|nodes| !nodes.is_empty()).collect(),
-            heartbeat_ms: scenario.timing.heartbeat_ms,
-            election_ms: scenario.timing.election_max_ms,
-            takeover_ms: scenario.takeover_timeout_ms(),
-            failover_ms: scenario.timing.failover_ms.unwrap_or(scenario.timing.election_max_ms),
-            attempt_timeout_ms: scenario.timing.attempt_timeout_ms,
+            heartbeat_ms: settings.timing.heartbeat_ms,
+            election_ms: settings.timing.election_max_ms,
+            takeover_ms: settings.takeover_timeout_ms(),
+            failover_ms: settings.timing.failover_ms.unwrap_or(settings.timing.election_max_ms),
+            attempt_timeout_ms: settings.timing.attempt_timeout_ms,
         }
     }
 

@@ -3,7 +3,7 @@
 //! A service can pass without ever having been exposed to a dangerous state. The summary is written directly to stderr,
 //! because libtest hides the `eprint!` output of passing tests.
 
-use super::isolated_runner::RunResult;
+use super::isolated_runner::TestRun;
 use super::site_coverage::SiteCoverage;
 use super::test_settings::TestSettings;
 use crate::scenario::CoveragePoint;
@@ -43,10 +43,10 @@ pub(super) struct CoverageSummary {
 
 impl CoverageSummary {
     /// Adds a run that passed.
-    pub(crate) fn add_run(&mut self, result: RunResult) {
-        self.add(&result.coverage);
-        self.sites.add(result.sites);
-        self.has_threads |= result.threads > 0;
+    pub(crate) fn add_run(&mut self, run: TestRun) {
+        self.add(&run.summary.outcome.coverage);
+        self.sites.add(run.details.sites);
+        self.has_threads |= run.threads > 0;
     }
 
     fn add(&mut self, coverage: &BTreeMap<CoveragePoint, u64>) {

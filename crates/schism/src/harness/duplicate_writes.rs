@@ -2,7 +2,7 @@
 
 use crate::check::{SearchBudget, linearizability};
 use crate::history::{History, Operation, OperationStatus};
-use crate::run::RunTarget;
+use crate::run::{RunError, RunTarget};
 
 /// Returns the ID of a write that makes `history` linearizable if it took effect twice, possibly along with other
 /// writes. Returns `None` if duplicates do not explain the violation.
@@ -13,8 +13,8 @@ pub(super) fn find_duplicate_write(
     candidates: &[Operation],
     target: &RunTarget,
     budget: SearchBudget,
-) -> Option<u32> {
-    let explains = |duplicates: &[Operation]| {
+) -> Result<Option<u32>, RunError> {
+    let explains = |duplicates: &[Operation]| -> Result<bool, RunError> {
         let mut history = history.clone();
         for (index, write) in (0..).zip(duplicates) {
             // The checker of a user's model looks up requests by ID. The key-value checker needs unique IDs.
@@ -23,15 +23,25 @@ pub(super) fn find_duplicate_write(
         }
         history.operations.sort_by_key(|operation| operation.start_ns);
         let linearizable = match &target.checker {
-            Some(checker) => checker.check(&history, budget).ok().and_then(|result| result.linearizable),
+            Some(checker) => checker.check(&history, budget).map_err(RunError::invalid_witness)?.linearizable,
             None => linearizability::check(&history, budget).is_linearizable(),
         };
-        linearizable == Some(true)
+        Ok(linearizable == Some(true))
     };
-    if candidates.is_empty() || !explains(candidates) {
-        return None;
+    if candidates.is_empty() || !explains(candidates)? {
+        return Ok(None);
     }
+
     // The last write of the shortest sufficient prefix is necessary.
-    let lengths: Vec<usize> = (1..candidates.len()).collect();
-    Some(candidates[lengths.partition_point(|length| !explains(&candidates[..*length]))].id)
+    let mut too_short = 0;
+    let mut sufficient = candidates.len();
+    while too_short + 1 < sufficient {
+        let length = usize::midpoint(too_short, sufficient);
+        if explains(&candidates[..length])? {
+            sufficient = length;
+        } else {
+            too_short = length;
+        }
+    }
+    Ok(Some(candidates[sufficient - 1].id))
 }

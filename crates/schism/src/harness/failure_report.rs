@@ -50,7 +50,7 @@ fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
 }
 
 fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
-    let (name, failed) = (test.libtest_name(), join_check_names(&failing.result.failed));
+    let (name, failed) = (test.libtest_name(), join_check_names(&failing.failed));
     let mut lines = vec![match &failing.origin {
         RunOrigin::Seed { seed, count, seeds } => {
             format!("{name} failed with seed {seed} ({count} of {seeds}): {failed}")
@@ -60,7 +60,7 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     }];
     let shrink_result = failing.minimized.as_ref().map(|minimized| &minimized.shrunk);
     if shrink_result.is_none_or(|shrunk| shrunk.explanation.as_ref().is_none_or(String::is_empty)) {
-        lines.extend(failing.result.failed.first().iter().flat_map(|failed| format_evidence(&failed.explanation)));
+        lines.extend(failing.failed.first().iter().flat_map(|failed| format_evidence(&failed.explanation)));
     }
     if let Some(shrunk) = shrink_result {
         let (before, after) = (&shrunk.before, &shrunk.after);
@@ -81,13 +81,13 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
         // Show the evidence from the minimized run, which is free of irrelevant operations.
         lines.extend(shrunk.explanation.iter().flat_map(|message| format_evidence(message)));
     }
-    lines.extend(failing.result.table.iter().cloned());
-    let attempts = failing.result.attempts.iter().take(MAX_RETRIES);
+    lines.extend(failing.details.table.iter().cloned());
+    let attempts = failing.details.attempts.iter().take(MAX_RETRIES);
     lines.extend(attempts.flat_map(|attempts| wrap_lines(attempts, MAX_EVIDENCE_LINES, 2)));
-    lines.extend(failing.result.sites.format_fired().iter().flat_map(|fired| wrap_lines(fired, 1, 2)));
+    lines.extend(failing.details.sites.format_fired().iter().flat_map(|fired| wrap_lines(fired, 1, 2)));
     if let Some(shrunk) = shrink_result {
         let shown =
-            (MAX_LINES - 4 - usize::from(failing.result.html_report.is_some())).saturating_sub(lines.len()).max(1);
+            (MAX_LINES - 4 - usize::from(failing.details.html_report.is_some())).saturating_sub(lines.len()).max(1);
         // List only the faults that the failure depends on.
         let needed: Vec<_> = shrunk.necessity.iter().filter(|row| row.needed).collect();
         for row in needed.iter().take(shown) {
@@ -124,7 +124,7 @@ fn format_next_steps(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
     if let Some(MinimizedRun { file, .. }) = &failing.minimized {
         lines.push(format!("minimized: {}", repro_command(test, REPLAY_VAR, &display_path(test, file))));
     }
-    lines.extend(failing.result.html_report.iter().map(|page| format!("report:    {}", display_path(test, page))));
+    lines.extend(failing.details.html_report.iter().map(|page| format!("report:    {}", display_path(test, page))));
     match &failing.saved {
         Some(Ok(file)) => lines.push(format!("saved:     {}", display_path(test, file))),
         Some(Err(error)) => lines.push(format!("not saved: {error}")),

@@ -5,6 +5,7 @@ use super::placeholder_definitions::PlaceholderDefinitions;
 use crate::host::Host;
 use crate::trace::HostId;
 use schism_core::fault::active_faults::ProcessState;
+use schism_core::sim::AbortCause;
 use schism_process::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, TEMP_DIR, last_lines};
 use serde::Deserialize;
 use std::cell::Cell;
@@ -237,7 +238,8 @@ impl Program {
         let command = program.env.iter().fold(command, |command, (name, value)| command.env(name, value));
         let command = program.files.iter().fold(command, |command, (name, contents)| command.file(name, contents));
         if !command.exists() {
-            abort_start(host, program.missing_message);
+            let reason = format!("{} could not start: {}", host.name(), program.missing_message);
+            host.sim_state().abort(AbortCause::MissingRequirement, reason);
             return None;
         }
         Some(command)

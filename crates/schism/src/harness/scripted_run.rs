@@ -7,8 +7,10 @@ use super::service_adapter::{TestInstance, adapt_service};
 use super::service_traits::Service;
 use crate::history::{History, Operation};
 use crate::host::Host;
-use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, build_plan};
-use crate::scenario::{Scenario, ScriptedOp, SystemExpectation, WorkloadConfig as Load};
+use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget};
+use crate::scenario::{
+    Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SystemExpectation, WorkloadConfig,
+};
 use crate::systems::{self, ProcessFuture};
 use schism_core::clients::ClientReport;
 use schism_core::executor::process_table::{NodePanic, PanicOrigin};
@@ -27,41 +29,31 @@ const DEFAULT_CLIENTS: u16 = 64;
 pub(super) type TestFn<S, F> = fn(Cluster<S>) -> F;
 
 /// Returns a single-site scenario with `nodes` nodes and per-message jitter.
-pub(super) fn single_site_scenario(nodes: u16, test: &str) -> Result<Scenario, String> {
+pub(super) fn single_site_scenario(nodes: u16, test: &str) -> Result<Scenario, ScenarioError> {
     let title = test.replace('_', " ");
     let text = format!(
         "version = 1\nname = \"lan\"\ntitle = \"{title}\"\nsites = [{{ name = \"lan\", nodes = {nodes}, clients = {DEFAULT_CLIENTS} }}]\n\
          latency = {{ local_ms = 1 }}\nmessages = {{ jitter_ms = 4 }}"
     );
-    Scenario::parse("nodes", &text).map_err(|error| error.to_plain_text())
+    Scenario::parse("nodes", &text)
 }
 
-/// Removes the workload, faults and expectations from `scenario`.
-pub(super) fn without_workload_and_faults(scenario: Scenario) -> Scenario {
-    Scenario {
-        sim: None,
-        names: Default::default(),
-        workload: Load { operations: 0, ..Load::default() },
-        faults: Vec::new(),
-        nemesis: None,
-        swarm: None,
-        coverage: Vec::new(),
-        required_leader: None,
-        expect: Default::default(),
-        explicit: None,
-        ..scenario
-    }
+/// Returns a scenario with `settings`, but without faults and expectations. A scripted test ignores its workload.
+pub(super) fn without_faults(settings: &RunSettings) -> Scenario {
+    let settings = RunSettings { sim: None, names: Default::default(), expect: Default::default(), ..settings.clone() };
+    Scenario::new(settings, WorkloadConfig { operations: 1, start_ms: 0, ..WorkloadConfig::default() })
 }
 
 /// Creates a test instance that runs `test_fn` against `service`.
-pub(super) fn instantiate<S, F>(name: &str, service: S, scenario: &Scenario, test_fn: TestFn<S, F>) -> TestInstance
+pub(super) fn instantiate<S, F>(name: &str, service: S, settings: &RunSettings, test_fn: TestFn<S, F>) -> TestInstance
 where
     S: Service,
     F: Future<Output: TestReturn> + 'static,
 {
-    let (adapter, target) = adapt_service(name, service, scenario);
-    let driver = move |scenario: &Scenario, target: &RunTarget, seed: u64, options: &RunOptions| {
-        let mut plan = build_plan(scenario, seed);
+    let (adapter, target) = adapt_service(name, service, settings);
+    let driver = move |spec: &RunSpec, target: &RunTarget, options: &RunOptions| {
+        let mut spec = RunSpec { script: Vec::new(), requirements: Requirements::for_scripted_test(), ..spec.clone() };
+        let mut plan = RunPlan::new(&spec);
         // The run ends when the test function returns.
         plan.spec.duration_ms = 0;
         let state = Rc::new(ScriptState::new(adapter, &plan));
@@ -72,10 +64,10 @@ where
         let (mut sim_output, history) = output?;
         sim_output.panics.extend(state.failure());
         plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
-        let scenario = reconstruct_scenario(scenario, target, &mut plan, &history, sim_output.ended_ns);
+        reconstruct_run(&mut spec.settings, target, &mut plan, &history, sim_output.ended_ns);
         let invalid_response = target.cluster.invalid_response();
-        let report = ClientReport { invalid_response, is_scripted: true, ..ClientReport::default() };
-        let run = check_run(&scenario, target, plan, (sim_output, history, report), options)?;
+        let report = ClientReport { invalid_response, ..ClientReport::default() };
+        let run = check_run(&spec, target, plan, (sim_output, history, report), options)?;
         Ok(CompletedRun { attempts: state.attempts.take(), ..run })
     };
     TestInstance { target, driver: Some(Box::new(driver)), tolerate: None }
@@ -141,20 +133,19 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
     }
 }
 
-/// Reconstructs the scenario and plan from what the test function did, for use by checks, metrics and the HTML report.
-fn reconstruct_scenario(
-    scenario: &Scenario,
+/// Reconstructs the settings and plan from what the test function did, for use by checks, metrics and the HTML report.
+fn reconstruct_run(
+    settings: &mut RunSettings,
     target: &RunTarget,
     plan: &mut RunPlan,
     history: &History,
     ended_ns: u64,
-) -> Scenario {
-    let mut scenario = scenario.clone();
+) {
     let last_end_ns = plan.spec.timeline().last_end_ns().unwrap_or(0);
     let duration_ms = ended_ns.max(last_end_ns).div_ceil(1_000_000).max(1);
-    (scenario.timing.duration_ms, plan.spec.duration_ms) = (duration_ms, duration_ms);
+    (settings.timing.duration_ms, plan.spec.duration_ms) = (duration_ms, duration_ms);
     // Omit unused clients.
-    if let [site] = &mut scenario.sites[..] {
+    if let [site] = &mut settings.sites[..] {
         let used_clients = history.operations.iter().map(|operation| operation.client as u16 + 1).max();
         site.clients = used_clients.unwrap_or(1);
         plan.load.clients = vec![site.clients];
@@ -165,8 +156,7 @@ fn reconstruct_scenario(
     };
     plan.load.script = history.operations.iter().map(scripted).collect();
     // A scripted test need not end its faults, so liveness is not required.
-    scenario
+    settings
         .expect
         .insert(target.name.clone(), SystemExpectation { live: Some(false), ..SystemExpectation::default() });
-    scenario
 }

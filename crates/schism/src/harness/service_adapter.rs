@@ -9,8 +9,8 @@ use crate::check::linearizability::sequential_model::Model;
 use crate::host::{Host, lock};
 use crate::kv::{self, Key};
 use crate::rng;
-use crate::run::{CompletedRun, ModelChecker, RunError, RunOptions, RunTarget, System, create_target};
-use crate::scenario::{Scenario, SweepTolerance};
+use crate::run::{CompletedRun, ErrorClass, ModelChecker, RunError, RunOptions, RunTarget, System};
+use crate::scenario::{RunSettings, RunSpec, SweepTolerance};
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{
     AttemptFuture, AttemptResult, Cluster, FaultAssumptions, KnownFailure, OperationAttempt, OperationText,
@@ -29,12 +29,12 @@ use std::sync::{Arc, Mutex, OnceLock};
 /// A type that can be tested: a [`Service`], a named [`System`] such as an external program, or a `Result` of either.
 #[diagnostic::on_unimplemented(message = "`{Self}` cannot be tested: implement `Service` for it, or return a `System`")]
 pub trait TestTarget: 'static {
-    /// Creates an instance for one run of `scenario` with `seed`. `name` is the name of the test.
+    /// Creates an instance for one run with `settings`. `name` is the name of the test.
     ///
     /// # Errors
     /// Returns an error if the target cannot be instantiated. This indicates a problem with the test, not with the
     /// system under test.
-    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError>;
+    fn instantiate(self, name: &str, settings: &RunSettings) -> Result<TestInstance, RunError>;
 }
 
 /// An instance of a test target for one run.
@@ -46,33 +46,29 @@ pub struct TestInstance {
     pub(super) tolerate: Option<SweepTolerance>,
 }
 
-/// A function that runs a scripted test for a given scenario, target and seed.
-pub(super) type ScriptDriver =
-    Box<dyn FnOnce(&Scenario, &RunTarget, u64, &RunOptions) -> Result<CompletedRun, RunError>>;
+/// A function that runs a scripted test for a given run and target.
+pub(super) type ScriptDriver = Box<dyn FnOnce(&RunSpec, &RunTarget, &RunOptions) -> Result<CompletedRun, RunError>>;
 
 impl<S: Service> TestTarget for S {
-    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
-        Ok(TestInstance {
-            target: run_target_for_service(name, self, &scenario.sample_for_seed(seed)),
-            driver: None,
-            tolerate: None,
-        })
+    fn instantiate(self, name: &str, settings: &RunSettings) -> Result<TestInstance, RunError> {
+        Ok(TestInstance { target: run_target_for_service(name, self, settings), driver: None, tolerate: None })
     }
 }
 
 impl TestTarget for System {
-    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
-        let target = RunTarget { name: name.to_owned(), ..create_target(scenario, self, seed) };
-        let mut scenario = scenario.clone();
-        self.add_expectation(&mut scenario);
-        Ok(TestInstance { target, driver: None, tolerate: find_tolerance(&scenario, self).cloned() })
+    fn instantiate(self, name: &str, settings: &RunSettings) -> Result<TestInstance, RunError> {
+        let target = RunTarget { name: name.to_owned(), ..System::instantiate(self, settings) };
+        let mut settings = settings.clone();
+        self.add_expectation(&mut settings);
+        Ok(TestInstance { target, driver: None, tolerate: find_tolerance(&settings, self).cloned() })
     }
 }
 
 /// An error, such as an invalid system file, ends the test without a verdict.
 impl<T: TestTarget, E: Debug + 'static> TestTarget for Result<T, E> {
-    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
-        self.map_err(|error| RunError::ExternalFailure(format!("{error:?}")))?.instantiate(name, scenario, seed)
+    fn instantiate(self, name: &str, settings: &RunSettings) -> Result<TestInstance, RunError> {
+        self.map_err(|error| RunError::new(ErrorClass::UnusableSystem, format!("{error:?}")))?
+            .instantiate(name, settings)
     }
 }
 
@@ -294,16 +290,16 @@ fn method_failure(method: &str, t_ns: u64, panic: CaughtPanic) -> NodePanic {
     NodePanic { host: HostId::WORLD, t_ns, message: format!("`{method}` panicked at {panic}"), origin: panic.origin }
 }
 
-/// Wraps `service` in a target for one run of `scenario`.
-pub fn run_target_for_service<S: Service>(name: &str, service: S, scenario: &Scenario) -> RunTarget {
-    adapt_service(name, service, scenario).1
+/// Wraps `service` in a target for one run with `settings`.
+pub fn run_target_for_service<S: Service>(name: &str, service: S, settings: &RunSettings) -> RunTarget {
+    adapt_service(name, service, settings).1
 }
 
 /// Like [`run_target_for_service`], but also returns the typed adapter.
 pub(super) fn adapt_service<S: Service>(
     name: &str,
     service: S,
-    scenario: &Scenario,
+    settings: &RunSettings,
 ) -> (Arc<ServiceCluster<S>>, RunTarget) {
     let (model, calls) = (Arc::new(service.model()), CallLog::<S::Model>::default());
     let (consistency, final_reads) = (service.consistency(), FinalReads::default());
@@ -324,7 +320,7 @@ pub(super) fn adapt_service<S: Service>(
         model,
         calls,
         context: Rc::new(ServiceContext {
-            layout: ClusterLayout::new(scenario),
+            layout: ClusterLayout::new(settings),
             has_served: false.into(),
             outputs: Default::default(),
         }),

@@ -12,7 +12,7 @@ use super::test_failure::TestFailure;
 use super::test_settings::{Isolation, REPLAY_VAR, TestSettings};
 use crate::rng::seed_range::SEED_ENV_VAR;
 use crate::run::RunError;
-use crate::scenario::{self, Scenario};
+use crate::scenario::{self, RunInput, RunSettings};
 use schism_scenario::override_nemesis;
 use std::future::Future;
 use std::path::Path;
@@ -25,7 +25,7 @@ impl TestSettings {
     /// Panics if the test fails, after printing a report to stderr.
     pub fn run<T: TestTarget>(&self, factory: fn() -> T) {
         let name = self.qualified_name();
-        self.run_with_factory(move |scenario, seed| factory().instantiate(&name, scenario, seed));
+        self.run_with_factory(move |settings| factory().instantiate(&name, settings));
     }
 
     /// Runs the scripted test `test_fn`, calling `factory` to create the service for each run.
@@ -38,56 +38,52 @@ impl TestSettings {
         F: Future<Output: TestReturn> + 'static,
     {
         let name = self.qualified_name();
-        self.run_with_factory(move |scenario, _| Ok(scripted_run::instantiate(&name, factory(), scenario, test_fn)));
+        self.run_with_factory(move |settings| Ok(scripted_run::instantiate(&name, factory(), settings, test_fn)));
     }
 
     fn run_with_factory(
         &self,
-        factory: impl Fn(&Scenario, u64) -> Result<TestInstance, RunError> + Send + Sync + 'static,
+        factory: impl Fn(&RunSettings) -> Result<TestInstance, RunError> + Send + Sync + 'static,
     ) {
         let shows_output = [SEED_ENV_VAR, REPLAY_VAR].iter().any(|variable| std::env::var_os(variable).is_some());
         // Capturing the output of a single run requires a separate process.
         let isolation = if shows_output { Isolation::Process } else { self.isolation };
-        let scenario = match self.load_scenario() {
-            Ok(scenario) => scenario,
-            Err(error) => return failure_report::fail(self, &TestFailure::Harness(error)),
-        };
-        let (settings, factory) = (TestSettings { isolation, ..self.clone() }, Box::new(factory));
         let runner = Arc::new(IsolatedRunner {
-            settings,
-            scenario,
-            profile: Default::default(),
-            factory,
+            settings: TestSettings { isolation, ..self.clone() },
+            factory: Box::new(factory),
             output_dir: output_dir(),
             needs_mounts: false.into(),
         });
         if runner.run_as_child() {
             return;
         }
-        if let Err(failure) = (TestDriver { runner, progress: ProgressLine::default() }).run() {
+
+        let run = |input| TestDriver { runner, input, progress: ProgressLine::default() }.run_test();
+        if let Err(failure) = self.load_input().and_then(run) {
             failure_report::fail(self, &failure);
         }
     }
 
     /// Loads the scenario and applies the test's nemesis overrides.
-    fn load_scenario(&self) -> Result<Scenario, String> {
-        let TestSettings { location, scenario: scenario_name, nemesis, nodes, is_scripted, .. } = self;
-        if scenario_name.is_empty() {
-            return scripted_run::single_site_scenario(*nodes, location.function);
+    fn load_input(&self) -> Result<RunInput, TestFailure> {
+        let input = if self.scenario.is_empty() {
+            scripted_run::single_site_scenario(self.nodes, self.location.function)?.into()
+        } else {
+            let is_built_in = scenario::built_in_sources().iter().any(|(name, _)| *name == self.scenario);
+            let path = Path::new(self.location.manifest_dir).join(self.scenario).display().to_string();
+            scenario::load_input(if is_built_in { self.scenario } else { &path }, None)?
+        };
+
+        if self.is_scripted {
+            return Ok(scripted_run::without_faults(input.settings()).into());
         }
-        let is_built_in = scenario::built_in_sources().iter().any(|(name, _)| name == scenario_name);
-        let path = Path::new(location.manifest_dir).join(scenario_name).display().to_string();
-        let mut scenario =
-            scenario::load(if is_built_in { scenario_name } else { &path }).map_err(|error| error.to_plain_text())?;
-        if *is_scripted {
-            return Ok(scripted_run::without_workload_and_faults(scenario));
+        if self.nemesis.is_empty() {
+            return Ok(input);
         }
-        if !nemesis.is_empty() {
-            // An adaptive scenario would replace what the test has chosen.
-            scenario.swarm.take_if(|swarm| swarm.adaptive);
-            scenario.nemesis = Some(override_nemesis(scenario.nemesis.unwrap_or_default(), self.nemesis)?);
-            scenario.validate().map_err(|error| error.to_plain_text())?;
-        }
-        Ok(scenario)
+
+        let mut scenario = input.into_scenario(self.scenario)?;
+        override_nemesis(&mut scenario, self.nemesis).map_err(TestFailure::Harness)?;
+        scenario.validate()?;
+        Ok(scenario.into())
     }
 }

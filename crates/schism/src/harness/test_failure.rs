@@ -1,7 +1,9 @@
 //! The reasons for which a test can fail. The `failure_report` module formats them.
 
-use super::isolated_runner::RunResult;
-use crate::shrink::ShrinkResult;
+use super::isolated_runner::RunDetails;
+use crate::run::RunError;
+use crate::scenario::ScenarioError;
+use crate::shrink::{FailedCheck, ShrinkResult};
 use schism_core::sweep::SeedReport;
 use std::path::PathBuf;
 
@@ -15,11 +17,25 @@ pub(super) enum TestFailure {
     Harness(String),
 }
 
+impl From<RunError> for TestFailure {
+    fn from(error: RunError) -> TestFailure {
+        TestFailure::Harness(error.message)
+    }
+}
+
+impl From<ScenarioError> for TestFailure {
+    fn from(error: ScenarioError) -> TestFailure {
+        TestFailure::Harness(error.to_plain_text())
+    }
+}
+
 /// The details of a failing run.
 pub(super) struct FailingRun {
     pub origin: RunOrigin,
-    /// The result of the run. `table`, `attempts` and `sites` come from the minimized run, if there is one.
-    pub result: RunResult,
+    /// The failures, most specific first.
+    pub failed: Vec<FailedCheck>,
+    /// The details of the minimized run, or of the original one if there is none.
+    pub details: RunDetails,
     /// The minimized run, if shrinking succeeded.
     pub minimized: Option<MinimizedRun>,
     /// The path of the saved regression file, if saving was requested.

@@ -16,7 +16,7 @@ use schism::harness::{
 use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::kv::{Command, Op, Response};
-use schism::run::{CompletedRun, RunOptions, run_target};
+use schism::run::{CompletedRun, RunOptions};
 use schism::scenario::Scenario;
 use schism::trace::EventKind;
 use schism_kv::kv::{DEFAULT_MAX_SESSIONS, KvStore};
@@ -93,7 +93,7 @@ async fn serve<Q: DeserializeOwned, R: Serialize>(host: &Host, port: u16, respon
 /// Runs one seed on the current thread, without the harness of `#[schism::test]`.
 pub(crate) fn run_service(service: impl Service, scenario: &Scenario, seed: u64) -> CompletedRun {
     let target = run_target_for_service("test", service, scenario);
-    run_target(scenario, &target, seed, &RunOptions::default()).unwrap()
+    execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default()).unwrap()
 }
 
 impl Service for SingleServer {

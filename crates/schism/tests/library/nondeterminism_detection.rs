@@ -4,7 +4,6 @@
 use crate::harness::DropRecorder;
 use schism::host::Host;
 use schism::kv::{Command, Key, Value};
-use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
 use schism::systems::{
@@ -166,7 +165,7 @@ faults = [{ fault = "crash", at_ms = 500, for_ms = 200, target = "n3" }]
 "#;
 
 fn simulate_with(leak: NondeterminismSource, seed: u64) -> Trace {
-    let plan = build_plan(&Scenario::parse("leaks", SCENARIO).unwrap(), seed);
+    let plan = RunPlan::new(&Scenario::parse("leaks", SCENARIO).unwrap().generate(seed).unwrap());
     let nodes = plan.spec.topology.node_ids().collect();
     let cluster = LeakyCluster { leak, nodes, store: Arc::default(), started: Instant::now() };
     let clients = ClusterSimulation::new(&plan.spec, &plan.load, Arc::new(cluster), None);

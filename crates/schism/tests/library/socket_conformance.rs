@@ -24,7 +24,6 @@ mod simulated {
 
     use schism::host::Host;
     use schism::net;
-    use schism::run::build_plan;
     use schism::scenario::Scenario;
     use schism_core::executor::host_task::ProcessFuture;
     use schism_core::sim::simulate;
@@ -36,7 +35,7 @@ mod simulated {
     fn run(case: impl AsyncFn() + Copy + 'static) {
         let text =
             "version = 1\nname = \"one\"\ntitle = \"One node\"\nsites = [{ name = \"a\", nodes = 1, clients = 1 }]";
-        let mut spec = build_plan(&Scenario::parse("one", text).unwrap().prefer_fast(), 0).spec;
+        let mut spec = RunPlan::new(&Scenario::parse("one", text).unwrap().prefer_fast().generate(0).unwrap()).spec;
         for latency_ms in [0, 5] {
             spec.latency_ns.fill(latency_ms * 1_000_000);
             let has_finished = Rc::new(Cell::new(false));

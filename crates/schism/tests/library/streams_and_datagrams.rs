@@ -1,7 +1,6 @@
 //! Tests that byte streams and datagrams between hosts behave like TCP and UDP under faults.
 
 use schism::host::Host;
-use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::trace::HostId;
 use schism_core::executor::host_task::ProcessFuture;
@@ -48,7 +47,8 @@ workload = {{ operations = 1, start_ms = 100 }}
 
 fn observe(faults: &str, server: Program, client: Program) -> Vec<(u64, String)> {
     let log = Log::default();
-    simulate(&build_plan(&scenario(faults), 3).spec, &Rc::new(two_nodes([server, client], &log))).unwrap();
+    simulate(&RunPlan::new(&scenario(faults).generate(3).unwrap()).spec, &Rc::new(two_nodes([server, client], &log)))
+        .unwrap();
     let log = log.lock().unwrap();
     log.clone()
 }
@@ -233,7 +233,7 @@ fn slow_reader_applies_backpressure() {
 #[test]
 fn duplication_on_streams_is_reported_as_ineffective() {
     let ineffective = |messages: &str| {
-        let spec = build_plan(&scenario(messages), 3).spec;
+        let spec = RunPlan::new(&scenario(messages).generate(3).unwrap()).spec;
         let (output, ()) = simulate(&spec, &Rc::new(two_nodes([listener, counter], &Log::default()))).unwrap();
         let reasons = schism_core::verdict::inconclusive::inapplicable_faults::check(&spec, &output.trace, false);
         reasons.into_iter().map(|reason| reason.message).collect::<Vec<String>>()
@@ -281,8 +281,11 @@ fn runtime_tasks_pause_and_crash_with_their_node() {
     let observations = |fault: &str| -> Vec<(u64, String)> {
         let log = Log::default();
         let faults = format!(r#"faults = [{{ fault = "{fault}", at_ms = 1200, for_ms = 2000, target = "n1" }}]"#);
-        simulate(&build_plan(&scenario(&faults), 3).spec, &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log))))
-            .unwrap();
+        simulate(
+            &RunPlan::new(&scenario(&faults).generate(3).unwrap()).spec,
+            &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log))),
+        )
+        .unwrap();
         let observations = log.lock().unwrap();
         observations.iter().filter(|(_, text)| text.ends_with(" ms")).take(4).cloned().collect()
     };
@@ -298,7 +301,7 @@ fn runtime_tasks_pause_and_crash_with_their_node() {
 fn tick_larger_than_latency_adds_no_delay() {
     let observations = |tick_ms| {
         let log = Log::default();
-        let mut spec = build_plan(&scenario(""), 3).spec;
+        let mut spec = RunPlan::new(&scenario("").generate(3).unwrap()).spec;
         spec.tick_ms = tick_ms;
         simulate(&spec, &Rc::new(RuntimePerHost(two_nodes([listener, counter], &log)))).unwrap();
         let observations = log.lock().unwrap();

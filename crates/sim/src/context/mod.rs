@@ -8,7 +8,7 @@ pub mod event_recorder;
 mod livelock_detection;
 
 use crate::fault::active_faults::ActiveFaults;
-use crate::fault::schedule::IneffectiveFault;
+use crate::fault::schedule::{FaultSubject, IneffectiveFault};
 use crate::mutex::lock;
 use event_recorder::EventRecorder;
 use schism_trace::HostId;
@@ -29,7 +29,7 @@ pub(crate) struct RunContext {
     disk_failures: Mutex<Vec<(u64, HostId)>>,
     /// The time, host and description of each piece of data that a power loss has discarded.
     pub(crate) lost_data: Mutex<Vec<(u64, HostId, String)>>,
-    abort_reason: OnceLock<String>,
+    abort_reason: OnceLock<(AbortCause, String)>,
 }
 
 impl RunContext {
@@ -80,18 +80,18 @@ impl RunContext {
     }
 
     /// Ends the run without a verdict, because the simulator cannot continue. Only the first reason is kept.
-    pub(crate) fn abort(&self, reason: String) {
-        self.abort_reason.get_or_init(|| reason);
+    pub(crate) fn abort(&self, cause: AbortCause, reason: String) {
+        self.abort_reason.get_or_init(|| (cause, reason));
     }
 
     /// Returns the reason why the run was aborted, if it was.
-    pub(crate) fn abort_reason(&self) -> Option<&String> {
+    pub(crate) fn abort_reason(&self) -> Option<&(AbortCause, String)> {
         self.abort_reason.get()
     }
 
     /// Records that a fault could not take effect. The run then does not show whether the system tolerates that fault.
-    pub(crate) fn report_ineffective_fault(&self, ineffective: IneffectiveFault) {
-        lock(&self.ineffective).insert(ineffective);
+    pub(crate) fn report_ineffective_fault(&self, subject: FaultSubject, reason: String) {
+        lock(&self.ineffective).insert(IneffectiveFault { subject, reason });
     }
 
     /// Returns the faults that could not take effect.
@@ -117,4 +117,19 @@ impl RunContext {
     pub(crate) fn disk_failures(&self) -> Vec<(u64, HostId)> {
         lock(&self.disk_failures).clone()
     }
+}
+
+/// The kind of problem for which a run is ended without a verdict.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AbortCause {
+    /// The system does something that is not simulated.
+    SimulatorLimit,
+    /// The machine lacks a program, a device or a permission.
+    MissingRequirement,
+    /// A node needs a data directory, but this process may not mount file systems.
+    NoMountNamespace,
+    /// The system's programs or its client do not start, or do not work even without faults.
+    UnusableSystem,
+    /// The user has ended the run.
+    Cancelled,
 }

@@ -10,10 +10,6 @@ const NAMESPACE_ARGS: [&str; 6] = ["--pid", "--fork", "--kill-child=KILL", "--mo
 /// The `unshare` options for a user namespace, in which the current user is root and may create the other namespaces.
 const USER_NAMESPACE_ARGS: [&str; 2] = ["--user", "--map-root-user"];
 
-/// The error message for a test that requests a data directory while its runs share one process.
-pub const NEEDS_PROCESS_ISOLATION: &str =
-    "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
-
 /// Returns a command that runs `program` with the argument `role` in new PID, mount and network namespaces.
 ///
 /// The command leaves no process behind: `setpriv` kills `unshare` when the spawning thread exits, `--kill-child` then

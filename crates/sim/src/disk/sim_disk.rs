@@ -21,7 +21,7 @@ use crate::context::RunContext;
 use crate::executor::process_table::ProcessTable;
 use crate::fault::active_faults::DiskState;
 use crate::fault::kinds::CorruptFile;
-use crate::fault::schedule::IneffectiveFault;
+use crate::fault::schedule::FaultSubject;
 use crate::mutex::lock;
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::{DiskOperationCounter, IoOutcome};
@@ -181,15 +181,15 @@ impl Disk {
 
     /// Restores power before a process starts. `damage` lists the `corrupt_file` faults that have started since the
     /// last process did.
-    pub(crate) fn power_on(&self, damage: Vec<CorruptFile>) {
+    pub(crate) fn power_on(&self, damage: Vec<(FaultSubject, CorruptFile)>) {
         self.damage(damage);
         lock(&self.state).is_off = false;
         self.data_dir.power_on();
     }
 
     /// Applies `corrupt_file` faults.
-    fn damage(&self, faults: Vec<CorruptFile>) {
-        for (index, CorruptFile { file, truncate, .. }) in (0..).zip(faults) {
+    fn damage(&self, faults: Vec<(FaultSubject, CorruptFile)>) {
+        for (index, (fault, CorruptFile { file, truncate, .. })) in (0..).zip(faults) {
             let random = rng::hash(
                 self.context.seed(),
                 &[0x6461_6d61, self.host.0.into(), self.context.recorder().now_ns(), index],
@@ -198,7 +198,7 @@ impl Disk {
             if !self.data_dir.damage(&file, random, truncate) && !damage_device() {
                 let reason =
                     format!("corrupt_file has no effect: no file of {} that has data matches `{file}`", self.host);
-                self.context.report_ineffective_fault(IneffectiveFault::new::<CorruptFile>(reason));
+                self.context.report_ineffective_fault(fault, reason);
             }
         }
     }

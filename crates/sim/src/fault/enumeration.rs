@@ -8,6 +8,7 @@
 //! order of their IDs. The schedules thus cover the same cases whichever node is elected first.
 
 use super::trigger::TriggerEvent;
+use crate::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::iter::once;
@@ -52,7 +53,7 @@ pub struct ScheduleBound {
 }
 
 /// One phase of a schedule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Phase {
     /// The links that drop messages throughout the phase.
     pub connectivity: Connectivity,
@@ -63,7 +64,7 @@ pub struct Phase {
 }
 
 /// The directed links between positions that drop messages, as one bit each.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Connectivity(u32);
 
 impl Connectivity {
@@ -102,6 +103,16 @@ fn pairs(nodes: usize) -> impl Iterator<Item = (usize, usize)> {
 }
 
 impl ScheduleBound {
+    /// Returns `true` if some schedule has a fault of `kind`.
+    pub fn uses(&self, kind: FaultKindId) -> bool {
+        match kind {
+            FaultKindId::Partition => true,
+            FaultKindId::OneWay => self.links != LinkFailures::Partitions,
+            FaultKindId::Crash => self.restarts,
+            _ => false,
+        }
+    }
+
     fn connectivities(&self) -> Vec<Connectivity> {
         let mut all = vec![Connectivity(0)];
         for (from, to) in pairs(self.nodes) {

@@ -24,7 +24,7 @@ pub fn to_timed_fault(fault: &Fault, firing: TriggerFiring, topology: &Topology,
     let for_ms = fault.for_ms.or(fault.kind.default_duration_ms().filter(|length| *length > remaining_ms));
     let for_ms = for_ms.map(|length| length.min(remaining_ms));
     let node_name = topology.host_name(firing.node);
-    Fault { at_ms: firing.at_ms, for_ms, kind: fault.kind.with_role(TargetRole::There, node_name), when: None }
+    Fault::new(firing.at_ms, for_ms, fault.kind.with_role(TargetRole::There, node_name)).with_origin(fault.origin)
 }
 
 /// Returns the schedule as executed, sorted by start time and without the faults whose triggers never fired.
@@ -140,15 +140,13 @@ mod tests {
     #[test]
     fn fired_trigger_becomes_timed_fault() {
         let trigger = Trigger { event: TriggerEvent::LeaderElected, delay_ms: 20 };
-        let triggered =
-            Fault { at_ms: 1000, for_ms: Some(900), kind: Crash { target: there() }.into(), when: Some(trigger) };
+        let triggered = Fault { when: Some(trigger), ..Fault::new(1000, Some(900), Crash { target: there() }) };
         assert_eq!(
             triggered.to_string(),
             "crash of @there, for 0.900 s, when a node becomes leader, 20 ms later, not before 1.000 s"
         );
         let converted = to_timed_fault(&triggered, TriggerFiring { at_ms: 1500, node: HostId(2) }, &two_sites(), 2000);
-        let timed =
-            Fault { at_ms: 1500, for_ms: Some(500), kind: Crash { target: Target("n2".into()) }.into(), when: None };
+        let timed = Fault::new(1500, Some(500), Crash { target: Target("n2".into()) });
         assert_eq!(converted, timed, "the fault ends with the load");
         // The trigger of the first fault never fired.
         let early = Fault { at_ms: 100, ..timed.clone() };

@@ -16,6 +16,7 @@ use super::schedule::{Fault, FaultKind};
 use super::topology::Topology;
 use super::trigger::{Trigger, TriggerEvent, is_zero};
 use crate::fault::kinds::FaultKindId;
+use crate::fault::schedule::Origin;
 use serde::{Deserialize, Serialize};
 
 /// A generator of fault schedules.
@@ -225,13 +226,9 @@ impl Nemesis {
 
     /// Returns the final isolation of the leader, if enabled.
     fn final_isolation(&self) -> Option<Fault> {
-        let kind = Isolate { target: FaultParameterSampler::leader_target(), from_clients: false }.into();
-        (self.failover_ms > 0).then_some(Fault {
-            at_ms: self.until_ms,
-            for_ms: Some(self.failover_ms),
-            kind,
-            when: None,
-        })
+        let isolation = Isolate { target: FaultParameterSampler::leader_target(), from_clients: false };
+        let fault = Fault::new(self.until_ms, Some(self.failover_ms), isolation).with_origin(Origin::Generated);
+        (self.failover_ms > 0).then_some(fault)
     }
 
     /// Adds triggers to some faults. A separate random stream keeps the other faults unchanged.
@@ -283,7 +280,7 @@ impl Nemesis {
                 FaultKindId::Crash if guaranteed => Crash { target: sampler.random_node() }.into(),
                 kind => FaultKind::sample(kind, &mut sampler),
             };
-            let mut fault = Fault { at_ms: 0, for_ms: None, kind, when: None };
+            let mut fault = Fault::new(0, None, kind).with_origin(Origin::Generated);
             if targets_leader && faults.is_empty() {
                 let length = sampler.uniform_between(shortest, self.max_ms);
                 fault.at_ms =

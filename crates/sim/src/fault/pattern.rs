@@ -98,7 +98,7 @@ impl FaultPattern {
 }
 
 /// The patterns of a run. They run one at a time, in an order that the seed determines, for as long as time remains.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PatternSchedule {
     /// The patterns. The cluster must have their [`FaultPattern::min_nodes`].
     pub patterns: Vec<FaultPattern>,
@@ -138,6 +138,12 @@ pub struct PatternSchedule {
 }
 
 impl PatternSchedule {
+    /// Returns the schedule for a replay, which lists the faults that this one has started.
+    #[must_use]
+    pub fn for_replay(&self) -> PatternSchedule {
+        PatternSchedule { may_affect_disks: self.may_affect_disks, ..PatternSchedule::default() }
+    }
+
     /// Returns `true` if there are neither patterns nor phases.
     pub fn is_empty(&self) -> bool {
         self.patterns.is_empty() && self.phases.is_empty()

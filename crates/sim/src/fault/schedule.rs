@@ -5,8 +5,8 @@ pub use super::message_chaos::MessageChaos;
 pub use super::topology::Target;
 pub use super::trigger::{Trigger, TriggerEvent};
 
-use super::definition::FaultDefinition;
 use super::format::format_ms_as_seconds;
+use crate::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -32,9 +32,44 @@ pub struct Fault {
     /// The kind of fault and its parameters.
     #[serde(flatten)]
     pub kind: FaultKind,
+    /// The source of the fault, which has no effect on the simulation.
+    #[serde(default, skip_serializing_if = "Origin::is_listed")]
+    pub origin: Origin,
+}
+
+/// The source of a fault. It determines whether a run must exercise the fault in order to pass.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Origin {
+    /// A scenario or a scripted test names the fault.
+    #[default]
+    Listed,
+    /// A nemesis or a pattern has chosen it.
+    Generated,
+    /// It is one of the conditions in which a search tests other faults, such as slow disks.
+    Background,
+    /// It is part of one of all schedules within a bound.
+    Enumerated,
+}
+
+impl Origin {
+    fn is_listed(&self) -> bool {
+        *self == Origin::Listed
+    }
 }
 
 impl Fault {
+    /// Creates a listed fault without a trigger.
+    pub fn new(at_ms: u64, for_ms: Option<u64>, kind: impl Into<FaultKind>) -> Fault {
+        Fault { at_ms, for_ms, when: None, kind: kind.into(), origin: Origin::Listed }
+    }
+
+    /// Sets the origin.
+    #[must_use]
+    pub fn with_origin(self, origin: Origin) -> Fault {
+        Fault { origin, ..self }
+    }
+
     /// Returns the end time, in milliseconds, or `None` if the fault lasts until the end of the run.
     pub fn end_ms(&self) -> Option<u64> {
         self.for_ms.or(self.kind.default_duration_ms()).map(|length| self.at_ms.saturating_add(length))
@@ -57,17 +92,21 @@ impl fmt::Display for Fault {
 /// fault.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct IneffectiveFault {
-    /// A sentence that explains why the fault had no effect.
+    /// The faults that the report concerns.
+    pub subject: FaultSubject,
+    /// A sentence that explains why they had no effect.
     pub reason: String,
-    /// The name of the fault kind.
-    pub kind: String,
 }
 
-impl IneffectiveFault {
-    /// Creates a report for a fault of kind `K`.
-    pub fn new<K: FaultDefinition>(reason: impl Into<String>) -> IneffectiveFault {
-        IneffectiveFault { reason: reason.into(), kind: K::DESCRIPTOR.name.to_owned() }
-    }
+/// The faults that an [`IneffectiveFault`] concerns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum FaultSubject {
+    /// The fault with this index in the schedule.
+    Scheduled(u32),
+    /// The faults for which the admin client changes the members. It acts on their combined effect.
+    Reconfigurations,
+    /// The faults of this kind that a pattern could not start.
+    Pattern(FaultKindId),
 }
 
 #[cfg(test)]
@@ -79,10 +118,10 @@ mod tests {
     fn faults_display_as_readable_text() {
         let group = |names: &[&str]| names.iter().map(|name| Target((*name).into())).collect();
         let kind = Partition { groups: vec![group(&["n1", "n2"]), group(&["west"])] }.into();
-        let fault = Fault { at_ms: 6000, for_ms: Some(500), kind, when: None };
+        let fault = Fault::new(6000, Some(500), kind);
         assert_eq!(fault.to_string(), "partition n1, n2 | west, from 6.000 s to 6.500 s");
         let kind = Isolate { target: Target("@leader".into()), from_clients: true }.into();
-        let fault = Fault { at_ms: 0, for_ms: None, kind, when: None };
+        let fault = Fault::new(0, None, kind);
         assert_eq!(fault.to_string(), "isolation of @leader, from clients too, from 0.000 s to the end");
     }
 }

@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn fault_times_are_validated() {
         let crash: FaultKind = Crash { target: Target("n1".into()) }.into();
-        let fault = |at_ms, for_ms| Fault { at_ms, for_ms, kind: crash.clone(), when: None };
+        let fault = |at_ms, for_ms| Fault::new(at_ms, for_ms, crash.clone());
         let error =
             |at_ms, for_ms| validate_schedule(&[fault(at_ms, for_ms)], &two_sites(), 10_000).unwrap_err().to_string();
         assert!(error(10_000, None).contains("allowed: 0 to 9999"));

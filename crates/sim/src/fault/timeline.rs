@@ -124,7 +124,7 @@ mod tests {
     }
 
     fn fault(at_ms: u64, for_ms: Option<u64>, kind: FaultKind) -> Fault {
-        Fault { at_ms, for_ms, kind, when: None }
+        Fault::new(at_ms, for_ms, kind)
     }
 
     fn crash() -> FaultKind {

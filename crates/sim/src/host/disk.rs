@@ -1,6 +1,7 @@
 //! The methods of [`Host`] for its disk.
 
 use super::Host;
+use crate::context::AbortCause;
 use crate::disk::block_device::MemoryDevice;
 use crate::disk::sim_disk::DiskFile;
 use schism_trace::EventKind;
@@ -75,7 +76,10 @@ impl Host {
     /// Makes everything that this host has written durable, regardless of faults.
     pub fn make_disk_durable(&self) {
         if let Some(Err(error)) = self.programs().map(|programs| programs.write_back()) {
-            self.sim_state().abort(format!("cannot sync the data directory of {}: {error}", self.name()));
+            self.sim_state().abort(
+                AbortCause::SimulatorLimit,
+                format!("cannot sync the data directory of {}: {error}", self.name()),
+            );
         }
         self.inner.disk.make_durable();
     }

@@ -10,8 +10,8 @@ use crate::executor::process_table::ProcessStateChange;
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::combined_effects::ProcessState;
 use crate::fault::effect::TargetResolver;
-use crate::fault::kinds::{Command, CrashProcess, PauseProcess, Reset};
-use crate::fault::schedule::{Fault, FaultKind, IneffectiveFault};
+use crate::fault::kinds::{Command, CrashProcess, PauseProcess};
+use crate::fault::schedule::{Fault, FaultKind, FaultSubject};
 use crate::fault::schedule_validation::ScheduleError;
 use crate::fault::timeline::{FaultTransition, TransitionKind};
 use crate::fault::topology::{RoleHolders, TargetRole};
@@ -24,7 +24,7 @@ impl SimState {
     /// # Errors
     /// Returns an error if the fault is invalid for this topology.
     pub fn inject_fault(&self, kind: FaultKind) -> Result<u32, ScheduleError> {
-        let fault = Fault { at_ms: self.now_ms(), for_ms: None, when: None, kind };
+        let fault = Fault::new(self.now_ms(), None, kind);
         let fault = self.with_active_faults(|active| active.register(fault))?;
         let role_holders = self.record_fault_start(fault);
         self.update_faults(|active| active.start(fault, role_holders));
@@ -49,31 +49,33 @@ impl SimState {
             let nodes = kind.effect(&TargetResolver { topology: active.topology(), role_holders }).nodes();
             (kind, nodes)
         });
-        nodes.iter().for_each(|node| self.apply_once(&kind, node, role_holders));
+        for node in nodes.iter() {
+            self.apply_once(FaultSubject::Scheduled(fault), &kind, node, role_holders);
+        }
         role_holders
     }
 
     /// Applies the part of a fault that acts once.
-    fn apply_once(&self, kind: &FaultKind, node: HostId, role_holders: RoleHolders) {
+    fn apply_once(&self, fault: FaultSubject, kind: &FaultKind, node: HostId, role_holders: RoleHolders) {
         match kind {
-            FaultKind::ElectionTimeout(_) => self.expire_election_timer(node),
-            FaultKind::LeadershipTransfer(_) => self.transfer_leadership(node),
+            FaultKind::ElectionTimeout(_) => self.expire_election_timer(fault, node),
+            FaultKind::LeadershipTransfer(_) => self.transfer_leadership(fault, node),
             FaultKind::Reset(_) if self.network().reset_connections(node) == 0 => {
                 let reason = format!("reset has no effect: {} has no TCP connections", self.host_name(node));
-                self.report_ineffective_fault(IneffectiveFault::new::<Reset>(reason));
+                self.report_ineffective_fault(fault, reason);
             }
             FaultKind::Command(Command { name, peer, .. }) => {
                 let resolve = |active: &mut ActiveFaults| {
                     TargetResolver { topology: active.topology(), role_holders }.resolve_all(peer.as_slice())
                 };
                 let peer = self.with_active_faults(resolve).iter().next().unwrap_or(node);
-                drop(self.start_command(kind.name(), node, name, peer));
+                drop(self.start_command(fault, node, name, peer));
             }
             FaultKind::CrashProcess(CrashProcess { process, .. })
             | FaultKind::PauseProcess(PauseProcess { process, .. }) => {
-                self.check_process_name(kind.name(), node, process)
+                self.check_process_name(fault, kind.id(), node, process)
             }
-            FaultKind::CorruptFile(damage) => lock(&self.pending_damage).push((node, damage.clone())),
+            FaultKind::CorruptFile(damage) => lock(&self.pending_damage).push((node, (fault, damage.clone()))),
             _ => {}
         }
     }

@@ -2,7 +2,7 @@
 
 use super::Host;
 use super::sim_state::SimState;
-use crate::fault::schedule::IneffectiveFault;
+use crate::fault::schedule::{FaultSubject, IneffectiveFault};
 use crate::mutex::lock;
 use schism_trace::{EventKind, HostId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,8 +26,8 @@ pub(super) struct OperatorCommands {
     nodes: BTreeMap<HostId, (BTreeSet<String>, mpsc::UnboundedSender<CommandRequest>)>,
     /// The number of times that each declared command has succeeded.
     successes: BTreeMap<String, u64>,
-    /// For each command that was requested, the kind of fault that did so and the reason for its last failure.
-    failures: BTreeMap<String, (&'static str, String)>,
+    /// For each command that was requested, the faults that did so and the reason for its last failure.
+    failures: BTreeMap<String, (BTreeSet<FaultSubject>, String)>,
 }
 
 impl Host {
@@ -72,9 +72,15 @@ impl Host {
 }
 
 impl SimState {
-    /// Starts the command `name` on `node`, for a fault of `kind`. The receiver gets whether the command has succeeded, and
+    /// Starts the command `name` on `node`, for `fault`. The receiver gets whether the command has succeeded, and
     /// is closed if the node is down or crashes first.
-    pub fn start_command(&self, kind: &'static str, node: HostId, name: &str, peer: HostId) -> oneshot::Receiver<bool> {
+    pub fn start_command(
+        &self,
+        fault: FaultSubject,
+        node: HostId,
+        name: &str,
+        peer: HostId,
+    ) -> oneshot::Receiver<bool> {
         let (mut commands, (reply, result)) = (lock(&self.commands), oneshot::channel());
         let (names, channel) = commands.nodes.get(&node).map(|(names, channel)| (names, channel)).unzip();
         let reason = match names.filter(|names| !names.is_empty()) {
@@ -85,7 +91,8 @@ impl SimState {
             Some(names) => format!("{node} accepts only: {}", Vec::from_iter(names.iter().cloned()).join(", ")),
             None => format!("{node} accepts no commands; a system file declares them under [commands]"),
         };
-        commands.failures.entry(name.to_owned()).or_insert((kind, reason));
+        let (faults, _) = commands.failures.entry(name.to_owned()).or_insert((BTreeSet::new(), reason));
+        faults.insert(fault);
         result
     }
 
@@ -104,14 +111,16 @@ impl SimState {
         lock(&self.commands).successes.clone()
     }
 
-    /// Returns a report for each command that was requested and has never succeeded.
+    /// Returns a report for each fault whose command has never succeeded.
     pub(super) fn untested_commands(&self) -> Vec<IneffectiveFault> {
         let OperatorCommands { successes, failures, .. } = &*lock(&self.commands);
         let untested = failures.iter().filter(|(name, _)| successes.get(*name).is_none_or(|count| *count == 0));
-        let report = |(name, (kind, reason)): (&String, &(&str, String))| IneffectiveFault {
-            reason: format!("the command `{name}` was not tested, because it never succeeded: {reason}"),
-            kind: (*kind).to_owned(),
-        };
-        untested.map(report).collect()
+
+        let mut reports = Vec::new();
+        for (name, (faults, failure)) in untested {
+            let reason = format!("the command `{name}` was not tested, because it never succeeded: {failure}");
+            reports.extend(faults.iter().map(|subject| IneffectiveFault { subject: *subject, reason: reason.clone() }));
+        }
+        reports
     }
 }

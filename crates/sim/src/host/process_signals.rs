@@ -3,7 +3,8 @@
 use super::Host;
 use super::sim_state::SimState;
 use crate::fault::combined_effects::ProcessState;
-use crate::fault::schedule::IneffectiveFault;
+use crate::fault::kinds::FaultKindId;
+use crate::fault::schedule::FaultSubject;
 use crate::mutex::lock;
 use schism_trace::HostId;
 use tokio::sync::watch;
@@ -66,7 +67,7 @@ impl SimState {
     }
 
     /// Reports a fault of `kind` as ineffective unless `node` has a process called `name`.
-    pub(super) fn check_process_name(&self, kind: &str, node: HostId, name: &str) {
+    pub(super) fn check_process_name(&self, fault: FaultSubject, kind: FaultKindId, node: HostId, name: &str) {
         let names =
             Vec::from_iter(self.process_names().into_iter().filter(|(host, _)| *host == node).map(|(_, name)| name));
         if !names.iter().any(|known| known == name) {
@@ -76,7 +77,7 @@ impl SimState {
                 format!("it has: {}", names.join(", "))
             };
             let reason = format!("{kind} has no effect: {node} has no process `{name}`; {help}");
-            self.report_ineffective_fault(IneffectiveFault { reason, kind: kind.to_owned() });
+            self.report_ineffective_fault(fault, reason);
         }
     }
 

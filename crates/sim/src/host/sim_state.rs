@@ -9,6 +9,7 @@ use super::program_inputs::ProgramInputs;
 use super::program_output::{OutputLine, ProgramOutput};
 use super::sdk_assertions::SdkAssertions;
 use crate::clock::local_clock::Clocks;
+use crate::context::AbortCause;
 use crate::context::RunContext;
 use crate::context::event_recorder::EventRecorder;
 use crate::disk::sim_disk::Disk;
@@ -16,7 +17,7 @@ use crate::executor::process_table::{PanicOrigin, ProcessTable, SimulatorLimits}
 use crate::fault::active_faults::{ActiveFaults, ProcessState};
 use crate::fault::kinds::CorruptFile;
 use crate::fault::message_chaos::MessageFault;
-use crate::fault::schedule::IneffectiveFault;
+use crate::fault::schedule::{FaultSubject, IneffectiveFault};
 use crate::mutex::lock;
 use crate::network::rpc_transport::RpcTransport;
 use crate::network::sim_network::Network;
@@ -60,7 +61,7 @@ pub struct SimState {
     output: Mutex<ProgramOutput>,
     assertions: Mutex<SdkAssertions>,
     /// The files to damage before their nodes restart.
-    pub(super) pending_damage: Mutex<Vec<(HostId, CorruptFile)>>,
+    pub(super) pending_damage: Mutex<Vec<(HostId, (FaultSubject, CorruptFile))>>,
     pub(super) commands: Mutex<OperatorCommands>,
     /// The state that the active faults require of each process that has a name.
     pub(super) named_processes: Mutex<BTreeMap<(HostId, String), watch::Sender<ProcessState>>>,
@@ -166,7 +167,7 @@ impl SimState {
     }
 
     /// Takes the `corrupt_file` faults that wait for `host` to restart.
-    pub(super) fn take_pending_damage(&self, host: HostId) -> Vec<CorruptFile> {
+    pub(super) fn take_pending_damage(&self, host: HostId) -> Vec<(FaultSubject, CorruptFile)> {
         lock(&self.pending_damage).extract_if(.., |(node, _)| *node == host).map(|(_, damage)| damage).collect()
     }
 
@@ -188,8 +189,8 @@ impl SimState {
     }
 
     /// Ends the run without a verdict, because the simulator cannot continue. Only the first reason is kept.
-    pub fn abort(&self, reason: String) {
-        self.context.abort(reason);
+    pub fn abort(&self, cause: AbortCause, reason: String) {
+        self.context.abort(cause, reason);
     }
 
     /// Like [`SimState::abort`], for programs that do not work. Adds the system calls that the simulator has refused them.
@@ -198,7 +199,7 @@ impl SimState {
         let calls = Some(Vec::from_iter(calls).join(", ")).filter(|calls| !calls.is_empty());
         let note = calls
             .map(|calls| format!("\nthe simulator refused these system calls, which it does not implement: {calls}"));
-        self.abort(reason + &note.unwrap_or_default());
+        self.abort(AbortCause::UnusableSystem, reason + &note.unwrap_or_default());
     }
 
     /// Declares that faults may affect the disks in this run. Call this before the first external program starts.
@@ -217,8 +218,8 @@ impl SimState {
     }
 
     /// Records that a fault could not take effect. The run then does not show whether the system tolerates that fault.
-    pub fn report_ineffective_fault(&self, ineffective: IneffectiveFault) {
-        self.context.report_ineffective_fault(ineffective);
+    pub fn report_ineffective_fault(&self, subject: FaultSubject, reason: impl Into<String>) {
+        self.context.report_ineffective_fault(subject, reason.into());
     }
 
     /// Returns the faults that could not take effect.
@@ -274,7 +275,7 @@ impl SimState {
     /// Records a line of an Antithesis SDK on `host`. One that cannot be read ends the run without a verdict.
     pub fn record_sdk_line(&self, host: HostId, line: &str) {
         let result = lock(&self.assertions).read_line(host, self.recorder().scenario_ns(), line);
-        result.unwrap_or_else(|reason| self.abort(reason));
+        result.unwrap_or_else(|reason| self.abort(AbortCause::UnusableSystem, reason));
     }
 
     pub(crate) fn assertions(&self) -> SdkAssertions {

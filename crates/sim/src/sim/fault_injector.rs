@@ -11,7 +11,7 @@ use crate::executor::host_task::RESTART_DELAY;
 use crate::executor::process_table::NodePanic;
 use crate::fault::active_faults::{ActiveFaults, FaultTimeline, FaultTransition, ProcessState};
 use crate::fault::executed_schedule;
-use crate::fault::schedule::FaultSchedule;
+use crate::fault::schedule::{Fault, FaultSchedule, FaultSubject, IneffectiveFault};
 use crate::fault::timeline::TransitionKind;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
@@ -166,22 +166,36 @@ impl FaultInjector {
             .sort_by_key(|transition| std::cmp::Reverse((transition.t_ns, transition.kind, rank(transition.fault))));
     }
 
-    /// Returns the schedule as executed, and renumbers the fault events in `trace` to match that schedule's indices.
-    pub(crate) fn executed_schedule(&self, trace: &mut Trace) -> FaultSchedule {
+    /// Returns the schedule as executed, and renumbers the faults in `trace` and `reports` to match it.
+    pub(crate) fn executed_schedule(&self, trace: &mut Trace, reports: &mut [IneffectiveFault]) -> FaultSchedule {
         if !self.is_dynamic {
             return self.sim_state.with_active_faults(|active| active.schedule().clone());
         }
         let (executed, new_index) =
             self.sim_state.with_active_faults(|active| executed_schedule::resolve_triggers(active.schedule()));
+        let renumber = |fault: u32| new_index[fault as usize].expect("a started fault should be in the schedule");
+
         for event in &mut trace.events {
             if let EventKind::FaultStart { fault, .. }
             | EventKind::FollowerResolved { fault, .. }
             | EventKind::FaultEnd { fault } = &mut event.kind
             {
-                *fault = new_index[*fault as usize].expect("a started fault should be in the schedule");
+                *fault = renumber(*fault);
+            }
+        }
+        for report in reports {
+            if let FaultSubject::Scheduled(fault) = &mut report.subject {
+                *fault = renumber(*fault);
             }
         }
         executed
+    }
+
+    /// Returns the faults that still wait for their triggers.
+    pub(crate) fn untriggered_faults(&self) -> Vec<Fault> {
+        self.sim_state.with_active_faults(|active| {
+            active.schedule().faults.iter().filter(|fault| fault.when.is_some()).cloned().collect()
+        })
     }
 
     /// Returns all panics of the run, including those of its last step.

@@ -30,6 +30,7 @@ mod trigger_watcher;
 mod turmoil_simulator;
 pub mod workload;
 
+pub use crate::context::AbortCause;
 pub use hang_detection::StepCounter;
 pub use simulation_error::SimulationError;
 pub use simulation_spec::{SimulationSpec, SimulatorKind};
@@ -39,7 +40,7 @@ use crate::clock::interpose;
 use crate::context::event_recorder::EventRecorder;
 use crate::executor::process_table::{NodeExit, NodePanic, SimulatorLimits};
 use crate::fault::message_chaos::MessageFault;
-use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
+use crate::fault::schedule::{Fault, FaultSchedule, IneffectiveFault};
 use crate::host::Host;
 use crate::host::program_inputs::ProgramInputs;
 use crate::host::program_output::ProgramOutput;
@@ -63,6 +64,8 @@ pub struct SimOutput {
     pub trace: Trace,
     /// The faults as executed. A triggered fault is listed at the time it fired, and is omitted if it never fired.
     pub schedule: FaultSchedule,
+    /// The faults whose triggers never fired.
+    pub untriggered: Vec<Fault>,
     /// The individual message faults that were applied.
     pub message_faults: Vec<MessageFault>,
     /// The faults that could not take effect. The run does not show whether the system tolerates them.
@@ -181,8 +184,10 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     let hosts: Vec<Host> =
         (0..spec.topology.host_count() as u16).map(|id| Host::new(HostId(id), sim_state.clone())).collect();
     let progress = StepCounter::current();
-    let check_aborted =
-        || sim_state.context().abort_reason().cloned().map(SimulationError::Aborted).map_or(Ok(()), Err);
+    let check_aborted = || match sim_state.context().abort_reason() {
+        Some((cause, reason)) => Err(SimulationError::Aborted(*cause, reason.clone())),
+        None => Ok(()),
+    };
     let check_continue = || {
         check_aborted()?;
         if !should_continue() {
@@ -219,13 +224,16 @@ fn finish<W: SimWorkload>(
     sim_state.network().links.drop_undelivered(DELIVERY_GRACE_PERIOD);
     let record = workload.finish(sim_state.recorder());
     let (mut trace, message_faults) = (sim_state.recorder().take_trace(), sim_state.network().take_message_faults());
-    let schedule = injector.executed_schedule(&mut trace);
+    let mut ineffective = sim_state.ineffective_faults();
+    let schedule = injector.executed_schedule(&mut trace, &mut ineffective);
+
     let output = SimOutput {
         simulator,
         trace,
         schedule,
         message_faults,
-        ineffective: sim_state.ineffective_faults(),
+        untriggered: injector.untriggered_faults(),
+        ineffective,
         disk_failures: sim_state.context().disk_failures(),
         commands: sim_state.command_successes(),
         has_named_processes: !sim_state.process_names().is_empty(),

@@ -4,7 +4,7 @@
 
 use crate::fault::kinds::Crash;
 use crate::fault::pattern::PatternSchedule;
-use crate::fault::schedule::{Fault, FaultKind, Target};
+use crate::fault::schedule::{Fault, FaultKind, Origin, Target};
 use crate::fault::timeline::{FaultTransition, TransitionKind};
 use crate::fault::topology::Topology;
 use crate::fault::trigger::TriggerEvent;
@@ -77,7 +77,8 @@ impl PatternContext {
             return FaultGuard { context: self, fault: None, at_ms };
         }
 
-        let fault = Fault { at_ms, for_ms: None, when: None, kind };
+        let origin = if self.schedule.phases.is_empty() { Origin::Generated } else { Origin::Enumerated };
+        let fault = Fault::new(at_ms, None, kind).with_origin(origin);
         let index = self.sim_state.with_active_faults(|active| active.register(fault));
         let index = index.expect("a pattern's faults are valid in a cluster that is large enough for it");
         self.push_transition(index, TransitionKind::Start, at_ms);

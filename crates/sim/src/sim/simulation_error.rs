@@ -1,10 +1,10 @@
 //! The errors that end a simulation.
 
+use crate::context::AbortCause;
 use schism_trace::MAX_EVENTS;
 
 /// An error that prevents a simulation from completing.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum SimulationError {
     /// The crate was built without `--cfg tokio_unstable`, and libc interposition is unavailable.
     #[error(
@@ -32,8 +32,8 @@ pub enum SimulationError {
     #[error("the run was stopped")]
     Stopped,
     /// The run met a limit of the simulator or the machine, such as a system call that is not supported.
-    #[error("{0}")]
-    Aborted(String),
+    #[error("{1}")]
+    Aborted(AbortCause, String),
     /// A host returned an error.
     #[error("the simulation failed: {0}")]
     Host(String),

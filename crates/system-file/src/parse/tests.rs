@@ -24,7 +24,7 @@ fn parse(text: &str) -> Checked<SystemSpec> {
 }
 
 fn expand(spec: &SystemSpec, node: u16) -> schism::harness::ExpandedProgram {
-    let layout = ClusterLayout::new(&find_built_in("split-brain").unwrap());
+    let layout = ClusterLayout::new(&find_built_in("split-brain").unwrap().settings);
     spec.programs(HostId(node), &layout, &spec.definitions)[0]
         .expand(HostId(node), &layout, |node| format!("/data/{node}"))
         .unwrap()
@@ -36,7 +36,7 @@ fn every_system_file_of_the_repository_is_embedded_and_valid() {
         let entries = std::fs::read_dir(format!("{}/../../sims/{directory}", env!("CARGO_MANIFEST_DIR"))).unwrap();
         entries.map(|entry| entry.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned())
     };
-    let built_in = built_in_scenarios().into_iter().map(|scenario| scenario.name);
+    let built_in = built_in_scenarios().into_iter().map(|scenario| scenario.settings.name);
     let scenarios: Vec<String> = built_in.chain(names_in("stores")).collect();
     for name in names_in("stores/systems") {
         let spec = SystemSpec::load(&name).unwrap();

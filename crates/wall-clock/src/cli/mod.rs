@@ -5,9 +5,9 @@ mod real_command;
 use crate::{NamedStore, RealRun, supervisor};
 use clap::Subcommand;
 use real_command::{RealRunArgs, RealSubcommand};
-use schism::run::{RunOptions, System, build_plan};
-use schism::scenario::Scenario;
+use schism::run::{RunOptions, System};
 use schism::scenario::is_program;
+use schism::scenario::{DeclaredSystem, FaultAssumptions, Generator, RunInput, RunSpec};
 use schism_commands::help::example;
 use schism_commands::{ArgsOrSubcommand, CliError, CliExtension, CommandStatus, Terminal};
 use schism_system_file::spec::SystemSpec;
@@ -46,14 +46,38 @@ fn resolve_system(name: &str) -> Result<NamedStore, CliError> {
     Ok(NamedStore { argument: name.to_owned(), spec: SystemSpec::load(name)? })
 }
 
-/// Returns an error if the run has a disk fault, because real processes keep their data in plain memory.
-fn ensure_no_disk_faults(scenario: &Scenario, seed: u64) -> Result<(), CliError> {
-    let plan = build_plan(scenario, seed);
-    let Some(fault) = plan.spec.schedule.faults.iter().find(|fault| fault.kind.is_disk_fault()) else { return Ok(()) };
+/// Returns the run of `seed` for each of `stores`. It is the one that the simulator would execute.
+fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result<Vec<RunSpec>, CliError> {
+    let mut excluded = Vec::new();
+    for store in stores {
+        store.spec.add_expectation(input.settings_mut());
+        excluded.extend(&store.spec.assumptions.excluded_faults);
+    }
+
+    let mut specs = Vec::new();
+    for store in stores {
+        let assumptions = FaultAssumptions { excluded_faults: excluded.clone(), ..store.spec.assumptions.clone() };
+        let declared = DeclaredSystem { assumptions, ..DeclaredSystem::default() };
+        let spec = Generator::without_measurement(input.clone(), declared)?.generate(seed)?;
+
+        ensure_supported(&spec)?;
+        specs.push(spec);
+    }
+    Ok(specs)
+}
+
+/// Returns an error if the run has phases, or a disk fault. Real processes keep their data in plain memory.
+fn ensure_supported(spec: &RunSpec) -> Result<(), CliError> {
+    let name = &spec.settings.name;
+    if !spec.reactions.phases.is_empty() {
+        return Err(CliError::Usage(format!("only the simulator can enumerate the schedules of {name}; use `sweep`")));
+    }
+
+    let Some(fault) = spec.faults.iter().find(|fault| fault.kind.is_disk_fault()) else { return Ok(()) };
     Err(CliError::Usage(format!(
-        "seed {seed} of {} has the disk fault `{}`, which only the simulator can inject; use `run` or `compare`, or \
+        "seed {} of {name} has the disk fault `{}`, which only the simulator can inject; use `run` or `compare`, or \
          remove the disk faults from the scenario and its nemesis",
-        scenario.name,
+        spec.seed,
         fault.kind.name()
     )))
 }
@@ -61,16 +85,15 @@ fn ensure_no_disk_faults(scenario: &Scenario, seed: u64) -> Result<(), CliError>
 /// Performs one run in real time, showing a progress indicator.
 fn run_with_progress(
     options: &RunOptions,
-    scenario: &Scenario,
+    spec: &RunSpec,
     system: &NamedStore,
-    seed: u64,
     terminal: &Terminal,
 ) -> Result<RealRun, CliError> {
-    ensure_no_disk_faults(scenario, seed)?;
-    let bar = terminal
-        .progress_bar(None, &format!("{}: {} s in real time", system.spec.name, scenario.timing.duration_ms / 1000));
+    let seconds = spec.settings.timing.duration_ms / 1000;
+    let bar = terminal.progress_bar(None, &format!("{}: {seconds} s in real time", system.spec.name));
     bar.enable_steady_tick(std::time::Duration::from_millis(500));
-    let result = crate::run_on_real_processes(scenario, system, seed, options);
+
+    let result = crate::run_on_real_processes(spec, system, options);
     bar.finish_and_clear();
-    result.map_err(|error| CliError::Harness(error.to_string()))
+    Ok(result?)
 }

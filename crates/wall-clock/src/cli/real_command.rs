@@ -1,6 +1,6 @@
 //! The `real` command, which runs a scenario against real processes.
 
-use super::{resolve_system, run_with_progress};
+use super::{generate, resolve_system, run_with_progress};
 use crate::{DeliveryLag, RealRun};
 use clap::{Args, Subcommand};
 use schism_commands::help::example;
@@ -94,7 +94,8 @@ impl RealRunArgs {
             &[("--html", &self.html)],
         )?;
         let seed = self.seed.resolve(&scenario);
-        let real = run_with_progress(&self.scenario.run_options(), &scenario, &system, seed, terminal)?;
+        let spec = generate(scenario, std::slice::from_ref(&system), seed)?.remove(0);
+        let real = run_with_progress(&self.scenario.run_options(), &spec, &system, terminal)?;
         let run = &real.run;
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&RunReport(run));
@@ -115,21 +116,20 @@ impl RealRunArgs {
 
 impl RealCompareArgs {
     pub(super) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let mut scenario = self.scenario.load()?;
+        let scenario = self.scenario.load()?;
         let names = self.parameters.apply_to_names(&self.systems.iter().map(String::as_str).collect::<Vec<_>>())?;
         let systems = names.iter().map(|name| resolve_system(name)).collect::<Result<Vec<_>, _>>()?;
         let files = systems.iter().filter_map(|system| system.spec.path.clone());
         ensure_no_overwrite(files.chain([self.scenario.scenario.clone().into()]), &[("--html", &self.html)])?;
         let (mut runs, seed) = (Vec::new(), self.seed.resolve(&scenario));
-        for system in &systems {
-            scenario = system.spec.with_expectations(&scenario);
-            let real = run_with_progress(&self.scenario.run_options(), &scenario, system, seed, terminal)?;
+        for (system, spec) in systems.iter().zip(generate(scenario, &systems, seed)?) {
+            let real = run_with_progress(&self.scenario.run_options(), &spec, system, terminal)?;
             let version = real.run.outcome.system_version.as_deref().unwrap_or_default();
             terminal.print_note(&format!("{}: {version}", system.spec.name));
             print_skipped_faults(&real, terminal);
             runs.push(real.run);
         }
-        let comparison = compare_runs(&scenario, runs);
+        let comparison = compare_runs(runs);
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose });
         if let Some(path) = &self.html {

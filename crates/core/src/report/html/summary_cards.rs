@@ -12,10 +12,15 @@ use schism_viewer::terminal_style::pluralize;
 /// Renders the header and one card per run.
 pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemComparison>, command: &str) -> String {
     let Some(first) = runs.first() else { return String::new() };
-    let (scenario, outcome) = (&first.scenario, &first.outcome);
+    let (scenario, outcome) = (&first.spec, &first.outcome);
     let cards: String = runs.iter().map(render_card).collect();
-    let paragraphs: String =
-        scenario.description.trim().split("\n\n").map(|text| format!("<p>{}</p>", escape_html(text))).collect();
+    let paragraphs: String = scenario
+        .settings
+        .description
+        .trim()
+        .split("\n\n")
+        .map(|text| format!("<p>{}</p>", escape_html(text)))
+        .collect();
     let description = if paragraphs.is_empty() {
         String::new()
     } else {
@@ -23,7 +28,7 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
     };
     let compared = runs.iter().filter(|run| comparison.is_some() && has_expectation(run));
     let notes: String = compared
-        .flat_map(|run| unmet_expectations(&run.scenario, &run.outcome))
+        .flat_map(|run| unmet_expectations(&run.spec.settings, &run.outcome))
         .map(|reason| format!("<p class=\"note\">{}</p>", escape_html(&format!("Not as expected: {reason}"))))
         .collect();
     format!(
@@ -35,7 +40,7 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
         escape_html(&outcome.scenario),
         outcome.seed,
         &outcome.schedule_digest.to_string()[..12],
-        escape_html(if scenario.title.is_empty() { &outcome.scenario } else { &scenario.title }),
+        escape_html(if scenario.settings.title.is_empty() { &outcome.scenario } else { &scenario.settings.title }),
         escape_html(command),
         schedule = outcome.schedule_digest,
     )
@@ -52,10 +57,10 @@ fn render_card(run: &CompletedRun) -> String {
     let expected = match outcome.verdict {
         Verdict::Inconclusive => "",
         _ if !has_expectation(run) => "",
-        _ if unmet_expectations(&run.scenario, outcome).is_empty() => ", as expected",
+        _ if unmet_expectations(&run.spec.settings, outcome).is_empty() => ", as expected",
         _ => ", not as expected",
     };
-    let because = run.scenario.expect.get(&outcome.system).map_or("", |expectation| expectation.because.as_str());
+    let because = run.spec.settings.expect.get(&outcome.system).map_or("", |expectation| expectation.because.as_str());
     let because = if because.is_empty() { String::new() } else { format!("<p>{}</p>", escape_html(because)) };
     // A card with a safety violation needs the room for its witness.
     let availability = if outcome.violations.iter().any(|violation| violation.check.is_safety()) {
@@ -67,7 +72,7 @@ fn render_card(run: &CompletedRun) -> String {
         format!(
             "<blockquote><b>Witness ({}).</b> {}.</blockquote>",
             violation.check.name().replace('_', " "),
-            escape_html(run.scenario.names.substitute(&violation.certificate.to_string()).trim_end_matches('.'))
+            escape_html(run.spec.settings.names.substitute(&violation.certificate.to_string()).trim_end_matches('.'))
         )
     });
     format!(
@@ -92,7 +97,7 @@ fn render_properties(outcome: &RunOutcome) -> String {
 
 /// Returns `true` if the scenario has an expectation for the run's system. Without one, no result is unexpected.
 fn has_expectation(run: &CompletedRun) -> bool {
-    run.scenario.expect.contains_key(&run.outcome.system)
+    run.spec.settings.expect.contains_key(&run.outcome.system)
 }
 
 /// Renders all certificates except the first, which the card already shows.
@@ -101,8 +106,10 @@ fn render_other_certificates(run: &CompletedRun) -> String {
     if all.len() < 2 {
         return String::new();
     }
-    let items: String =
-        all[1..].iter().map(|text| format!("<li>{}</li>", escape_html(&run.scenario.names.substitute(text)))).collect();
+    let items: String = all[1..]
+        .iter()
+        .map(|text| format!("<li>{}</li>", escape_html(&run.spec.settings.names.substitute(text))))
+        .collect();
     format!(
         "<details><summary>{}</summary><ol class=\"certificates\">{items}</ol></details>",
         pluralize(all.len() as u64 - 1, "more certificate")

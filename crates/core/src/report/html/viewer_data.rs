@@ -19,7 +19,7 @@ use crate::report::explanation::Explanation;
 use crate::report::request_span_encoding::RequestSpanTable;
 use crate::report::violation_text;
 use crate::run::{CompletedRun, OperationDifference, RunPlan, SystemComparison};
-use crate::scenario::Scenario;
+use crate::scenario::RunSettings;
 use crate::trace::{Event, EventKind, HostId, MessageId};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -57,16 +57,16 @@ pub fn compress_to_base64(text: &str) -> String {
 /// Returns the viewer data for `runs` as JSON.
 pub fn runs_to_json(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> Value {
     let Some(first) = runs.first() else { return Value::Null };
-    let (scenario, plan) = (&first.scenario, &first.plan);
+    let (scenario, plan) = (&first.spec, &first.plan);
     json!({
         "format": 1,
         "scenario": {
-            "name": scenario.name,
-            "title": scenario.title,
-            "description": scenario.description,
-            "duration_ns": scenario.timing.duration_ms * 1_000_000,
-            "sites": sites_to_json(scenario, &plan.spec.topology),
-            "names": scenario.names,
+            "name": scenario.settings.name,
+            "title": scenario.settings.title,
+            "description": scenario.settings.description,
+            "duration_ns": scenario.settings.timing.duration_ms * 1_000_000,
+            "sites": sites_to_json(&scenario.settings, &plan.spec.topology),
+            "names": scenario.settings.names,
             "sale": scenario.workload.sale,
         },
         "faults": faults_to_json(plan),
@@ -83,8 +83,8 @@ fn difference_to_json(difference: &OperationDifference) -> Value {
     json!({ "operation": difference.operation, "sentence": violation_text::describe_system_difference(difference) })
 }
 
-fn sites_to_json(scenario: &Scenario, topology: &Topology) -> Vec<Value> {
-    let client_sites = scenario.client_sites();
+fn sites_to_json(settings: &RunSettings, topology: &Topology) -> Vec<Value> {
+    let client_sites = settings.client_sites();
     let clients = |index| client_sites.iter().enumerate().filter(move |(_, site)| **site == index).map(|(id, _)| id);
     let site = |(index, site): (usize, &crate::fault::topology::SiteHosts)| {
         json!({
@@ -93,7 +93,7 @@ fn sites_to_json(scenario: &Scenario, topology: &Topology) -> Vec<Value> {
             "client_host": site.client_host,
             "clients": clients(index).collect::<Vec<_>>(),
             "witness": site.is_witness,
-            "standby": scenario.sites[index].standby,
+            "standby": settings.sites[index].standby,
         })
     };
     topology.sites.iter().enumerate().map(site).collect()
@@ -140,8 +140,8 @@ fn run_to_json(run: &CompletedRun) -> Value {
     });
     json!({
         "outcome": run.outcome,
-        "because": run.scenario.expect.get(&run.outcome.system).map(|expected| &expected.because),
-        "as_expected": unmet_expectations(&run.scenario, &run.outcome).is_empty(),
+        "because": run.spec.settings.expect.get(&run.outcome.system).map(|expected| &expected.because),
+        "as_expected": unmet_expectations(&run.spec.settings, &run.outcome).is_empty(),
         "safety_checks": run.outcome.violations.iter().map(|violation| violation.check.is_safety()).collect::<Vec<_>>(),
         "names": run.trace.names,
         "nodes": run.trace.nodes,

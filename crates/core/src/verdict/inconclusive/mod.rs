@@ -3,12 +3,13 @@
 //!
 //! * `reason`: the kinds of reason.
 //! * `too_few_acks`: too few operations were acknowledged.
-//! * [`inapplicable_faults`]: faults that cannot affect this system.
-//! * `no_effect_faults`: faults that started but had no effect.
-//! * `unexercised_faults`: faults that no client operation could expose.
+//! * `fault_status`: what became of each fault, using `inapplicable_faults`, `no_effect_faults` and `unexercised_faults`.
+//! * `fault_policy`: the statuses that prevent a pass.
 //! * `required_leader`: faults that assume another leader.
 
-pub mod inapplicable_faults;
+mod fault_policy;
+pub(super) mod fault_status;
+mod inapplicable_faults;
 mod no_effect_faults;
 mod reason;
 pub(super) mod required_leader;
@@ -17,15 +18,15 @@ mod unexercised_faults;
 
 pub use reason::{InconclusiveReason, UnmetRequirement};
 
-use crate::check::CheckName;
+use crate::check::{CheckName, format_seconds};
 use crate::clients::ClientReport;
-use crate::history::{History, Operation};
+use crate::history::History;
 use crate::plan::RunPlan;
-use crate::scenario::{CoveragePoint, Scenario, ScriptedOp};
+use crate::scenario::{AckScope, CoveragePoint, FailoverRule, RunSpec};
 use crate::sim::SimOutput;
 use crate::systems::target_and_checker::RunTarget;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency, SystemProperties};
-use crate::trace::EventKind;
+use fault_status::{FaultEvidence, FaultResult};
 use std::collections::BTreeMap;
 
 const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search exhausted its budget of steps or memory; raise check_steps or \
@@ -33,7 +34,7 @@ const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search 
 
 /// The inputs and outputs of a completed simulation, as needed by the checks.
 pub(super) struct CheckInput<'a> {
-    pub scenario: &'a Scenario,
+    pub spec: &'a RunSpec,
     pub target: &'a RunTarget,
     pub properties: SystemProperties,
     pub plan: &'a RunPlan,
@@ -48,21 +49,75 @@ impl CheckInput<'_> {
         self.target.checker.as_ref().map_or(CheckName::Linearizability, |checker| checker.property())
     }
 
-    /// Returns the operations of which enough must be acknowledged. Many enumerated schedules leave no quorum at all, so
-    /// only the operations before their first fault count.
-    fn required_operations(&self) -> &[ScriptedOp] {
-        let (script, first) =
-            (&self.plan.load.script, self.scenario.enumerate.as_ref().and(self.plan.faults().first()));
-        &script[..script.partition_point(|op| first.is_none_or(|fault| op.at_us < fault.at_ms * 1000))]
+    pub(super) fn fault_evidence(&self) -> FaultEvidence<'_> {
+        FaultEvidence {
+            spec: self.spec,
+            simulation: &self.plan.spec,
+            output: self.output,
+            history: self.history,
+            capabilities: self.properties.capabilities,
+            uses_node_protocol: self.uses_node_protocol(),
+            is_key_value: self.target.checker.is_none(),
+        }
     }
 
-    /// Returns `true` if the run is conclusive only with a change of leader. A seed of a search needs none if other seeds
-    /// have a long outage, or if the search gave it two nodes, of which one is no majority.
+    /// Returns `true` if the run is conclusive only with a change of leader.
     fn must_fail_over(&self) -> bool {
-        let (scenario, SystemProperties { must_fail_over, availability, .. }) = (self.scenario, self.properties);
         let nodes = self.output.trace.nodes;
-        let is_exempt = scenario.is_sampled && (availability == PromisedAvailability::WithMajority || nodes == 2);
-        must_fail_over && scenario.nemesis.is_some() && nodes > 1 && !is_exempt
+        let applies = match self.spec.requirements.failover {
+            FailoverRule::None => false,
+            FailoverRule::IfElected => nodes > 1,
+            FailoverRule::UnlessPromised => {
+                nodes > 2 && self.properties.availability != PromisedAvailability::WithMajority
+            }
+        };
+        applies && self.properties.must_fail_over
+    }
+
+    /// Returns a reason for each way in which the responses to the clients are too few.
+    fn find_missing_responses(&self) -> Vec<InconclusiveReason> {
+        let RunSpec { script, faults, requirements, .. } = self.spec;
+        let required = match requirements.acknowledgements {
+            AckScope::None => return Vec::new(),
+            AckScope::SentOnly => 0,
+            AckScope::WholeScript => script.len(),
+            AckScope::BeforeFirstFault => {
+                script.partition_point(|op| faults.first().is_none_or(|fault| op.at_us < fault.at_ms * 1000))
+            }
+        };
+
+        let params = too_few_acks::AckRequirements {
+            planned: required,
+            last_planned: script[..required].last().map_or(u32::MAX, |op| op.id),
+            last_fault_end_ns: self.plan.spec.timeline().last_end_ns().unwrap_or(0),
+            needs_two_leaders: self.must_fail_over(),
+        };
+        let mut reasons = too_few_acks::check(self.history, &params);
+
+        if self.properties.consistency != PromisedConsistency::Linearizable && !self.plan.spec.schedule.all_faults_end()
+        {
+            let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
+            reasons.push(InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Convergence), message.into()));
+        }
+
+        if requirements.acknowledgements != AckScope::SentOnly {
+            for message in self.find_untested_requests() {
+                reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
+            }
+        }
+        reasons
+    }
+
+    /// Describes each kind of request that was never acknowledged.
+    fn find_untested_requests(&self) -> Vec<String> {
+        let cluster = &self.target.cluster;
+        let mut untested = cluster.find_untested();
+
+        // An external program reports these itself, under the names of its requests.
+        if !self.uses_node_protocol() {
+            untested.extend(too_few_acks::find_unacknowledged_kinds(self.history, &|op| cluster.operation_name(op)));
+        }
+        untested
     }
 
     /// Returns a reason if a node does not serve because it is still outside the cluster. The command that should add it
@@ -85,80 +140,43 @@ impl CheckInput<'_> {
 pub(super) fn find_reasons(
     input: &CheckInput<'_>,
     is_checked: bool,
+    faults: &[FaultResult],
     coverage: &BTreeMap<CoveragePoint, u64>,
 ) -> Vec<InconclusiveReason> {
-    let CheckInput { scenario, target, properties, plan, output, history, clients } = *input;
-    let mut reasons = Vec::from_iter(
-        (!is_checked)
-            .then(|| InconclusiveReason::new(UnmetRequirement::CheckerBudget, BUDGET_EXHAUSTED_MESSAGE.into())),
-    );
-    // A recorded violation is replayed only to see whether it recurs. A minimized recording may contain just one or two
-    // operations.
-    let is_replay = scenario.explicit.as_ref().is_some_and(|explicit| explicit.verdict.is_violation());
-    let script = if is_replay { &[][..] } else { input.required_operations() };
-    let params = too_few_acks::AckRequirements {
-        planned: script.len(),
-        last_planned: script.last().map_or(u32::MAX, |op| op.id),
-        last_fault_end_ns: plan.spec.timeline().last_end_ns().unwrap_or(0),
-        needs_two_leaders: input.must_fail_over(),
-    };
-    reasons.extend(too_few_acks::check(history, &params));
-    if properties.consistency != PromisedConsistency::Linearizable && !plan.spec.schedule.all_faults_end() {
-        let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
-        reasons.push(InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Convergence), message.into()));
-    }
-    let mut untested = target.cluster.find_untested();
-    // An external program reports these itself, under the names of its requests.
-    if !input.uses_node_protocol() {
-        untested.extend(too_few_acks::find_unacknowledged_kinds(history, &|operation| {
-            target.cluster.operation_name(operation)
-        }));
-    }
-    let untested = untested.into_iter().filter(|_| !is_replay);
-    reasons.extend(untested.map(|message| InconclusiveReason::new(UnmetRequirement::Acknowledgements, message)));
+    let requirements = &input.spec.requirements;
 
-    let reported = output
-        .ineffective
-        .iter()
-        .map(|fault| InconclusiveReason::from_fault(UnmetRequirement::FaultEffective, fault.clone()));
-    let is_external = input.uses_node_protocol();
-    // Without roles, the last writer is the leader. A generated fault may just have started while there was none.
-    let infers_leader = scenario.nemesis.as_ref().is_some_and(|nemesis| !nemesis.patterns.is_empty())
-        && history.operations.iter().any(Operation::is_acknowledged_write)
-        && !output.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
-    let mut inapplicable = inapplicable_faults::check(&plan.spec, &output.trace, is_external);
-    // A program may keep its data in a mapped file, whose writes reach the simulated disk only when it syncs them.
-    let is_power_loss = |reason: &InconclusiveReason| {
-        reason.requirement == UnmetRequirement::FaultEffective && reason.fault_kind.as_deref() == Some("power_loss")
-    };
-    inapplicable.retain(|reason| !output.inputs.has_processes() || !is_power_loss(reason));
-    inapplicable.retain(|reason| !(infers_leader && reason.requirement == UnmetRequirement::RoleReported));
-    let faults = reported.chain(inapplicable);
-    let capabilities = properties.capabilities;
-    reasons.extend(
-        faults.filter(|reason| !inapplicable_faults::is_excused(reason, scenario, plan.faults(), capabilities)),
-    );
-    if !is_replay {
-        let not_fired = no_effect_faults::find(&plan.spec, output, is_external);
-        reasons.extend(unexercised_faults::check(scenario, plan, history, target.checker.is_none(), &not_fired));
+    let mut reasons = Vec::new();
+    if !is_checked {
+        reasons.push(InconclusiveReason::new(UnmetRequirement::CheckerBudget, BUDGET_EXHAUSTED_MESSAGE.into()));
     }
-    let wrong_leader = required_leader::check(input).or_else(|| required_leader::check_replay(input));
-    reasons.extend(wrong_leader.into_iter().chain(input.find_absent_node()));
+    reasons.extend(input.find_missing_responses());
+    reasons.extend(fault_policy::unmet_requirements(faults, requirements));
+    reasons.extend(required_leader::check(input).or_else(|| required_leader::check_replay(input)));
+    reasons.extend(input.find_absent_node());
 
-    for point in scenario.coverage.iter().filter(|point| coverage.get(*point).is_none_or(|hits| *hits == 0)) {
+    for point in requirements.coverage.iter().filter(|point| coverage.get(*point).is_none_or(|hits| *hits == 0)) {
         let message = format!("required coverage point {} was not hit", point.name());
         reasons.push(InconclusiveReason::new(UnmetRequirement::Coverage(*point), message));
     }
-    let nondeterminism = target.cluster.find_nondeterminism();
-    reasons.extend(nondeterminism.map(|message| InconclusiveReason::new(UnmetRequirement::Determinism, message)));
-    if clients.is_scripted {
-        let is_started = |kind: &String| plan.faults().iter().any(|fault| fault.kind.name() == kind);
-        reasons.retain(|reason| match reason.requirement {
-            UnmetRequirement::RoleReported | UnmetRequirement::FaultEffective => {
-                reason.fault_kind.as_ref().is_none_or(is_started)
-            }
-            requirement => requirement == UnmetRequirement::CheckerBudget,
-        });
+
+    if let Some(message) = input.target.cluster.find_nondeterminism() {
+        reasons.push(InconclusiveReason::new(UnmetRequirement::Determinism, message));
     }
+    reasons
+}
+
+/// Like [`find_reasons`], for a run that has ended early.
+pub(super) fn reasons_for_early_end(input: &CheckInput<'_>, is_checked: bool) -> Vec<InconclusiveReason> {
+    let ended = format_seconds(input.output.ended_ns);
+    let reason = |subject: &str, check| {
+        let message = format!("{subject} was not checked, because the run ended early, at {ended}");
+        InconclusiveReason::new(UnmetRequirement::Evidence(check), message)
+    };
+
+    let mut reasons = Vec::new();
+    if !is_checked {
+        reasons.push(reason("the history", input.model_property()));
+    }
+    reasons.push(reason("recovery", CheckName::Liveness));
     reasons
 }

@@ -3,18 +3,21 @@
 //! This happens if a fault waits for a disk operation that never occurs, if a probabilistic fault never fires, or if
 //! the fault is redundant, such as a clock offset on a crashed node.
 
+use super::fault_status::{Cause, FaultEvidence, FaultStatus};
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::combined_effects::{ClockSkew, DiskState};
+use crate::fault::definition::FaultTiming;
 use crate::fault::effect::{FaultEffect, TargetResolver};
+use crate::fault::schedule::Fault;
 use crate::fault::topology::RoleHolders;
 use crate::metrics::fault_spans::{FaultSpan, fault_spans};
-use crate::sim::{SimOutput, SimulationSpec, SimulatorKind};
+use crate::sim::{SimulationSpec, SimulatorKind};
 use crate::trace::{Event, EventKind, HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the faults that started but had no effect, as a map from schedule index to reason. `is_external`
-/// is `true` for [`Observability::NodeProtocol`](crate::systems::Observability::NodeProtocol).
-pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool) -> BTreeMap<usize, &'static str> {
+/// Returns the status of each fault that started but had no effect, by its index in the schedule.
+pub(super) fn find(evidence: &FaultEvidence<'_>) -> BTreeMap<usize, FaultStatus> {
+    let FaultEvidence { simulation: spec, output, uses_node_protocol, .. } = *evidence;
     let started = fault_spans(&output.trace);
     let powered_off = output.trace.events.iter().filter(|event| matches!(event.kind, EventKind::PowerOff { .. }));
     let powered_off: Vec<(u64, HostId)> = powered_off.map(|event| (event.t_ns, event.host)).collect();
@@ -41,33 +44,43 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool)
                     _ => false,
                 };
                 output.message_faults.iter().any(|fault| links.contains(&(fault.key.from, fault.key.to)))
-                    || is_external && !output.trace.events.iter().any(uses_link)
+                    || uses_node_protocol && !output.trace.events.iter().any(uses_link)
             }
             _ => true,
         }
     };
-    let not_fired =
-        started.iter().filter(|started| !has_fired(*started)).map(|(fault, _)| (*fault, "never took effect"));
+
     let redundant = redundant_faults(spec, &started);
-    let has_role = |fault: usize| spec.schedule.faults[fault].kind.role().is_some();
-    let reason = |fault: usize| match has_role(fault) && started[&fault].role_holders == RoleHolders::default() {
-        true => (fault, "had no effect because no node held the role"),
-        false => (fault, "had no effect"),
-    };
-    let mut reasons: BTreeMap<usize, &str> = not_fired.chain(redundant.iter().map(|fault| reason(*fault))).collect();
-    // turmoil changes its links only between ticks.
-    let is_within_tick = |fault: &&usize| {
-        let flaps = spec.schedule.faults[**fault].kind.flap_intervals();
-        output.simulator == Some(SimulatorKind::Turmoil) && flaps.is_some_and(|flaps| flaps.down_ms < spec.tick_ms)
-    };
-    let too_short = "`down_ms` is shorter than a tick of turmoil; lower `tick_ms`, or use `--sim fast`";
-    reasons.extend(started.keys().filter(is_within_tick).map(|fault| (*fault, too_short)));
-    // It depends on the seed whether any node holds a role when a fault starts. A fault that found no node in its
-    // target role is therefore reported only if no other fault took effect.
-    if reasons.len() < started.len() {
-        reasons.retain(|fault, _| !(redundant.contains(fault) && has_role(*fault)));
+    let mut statuses = BTreeMap::new();
+    for (index, span) in &started {
+        let fault = &spec.schedule.faults[*index];
+
+        // turmoil changes its links only between ticks.
+        let is_within_tick = output.simulator == Some(SimulatorKind::Turmoil)
+            && fault.kind.flap_intervals().is_some_and(|flaps| flaps.down_ms < spec.tick_ms);
+
+        let (cause, reason) = if is_within_tick {
+            (Cause::TooShort, "`down_ms` is shorter than a tick of turmoil; lower `tick_ms`, or use `--sim fast`")
+        } else if redundant.contains(index) {
+            explain_redundancy(fault, span)
+        } else if !has_fired((index, span)) {
+            (Cause::NoEffect, "never took effect")
+        } else {
+            continue;
+        };
+        statuses.insert(*index, FaultStatus::Untested(cause, format!("{reason}: {fault}")));
     }
-    reasons
+    statuses
+}
+
+fn explain_redundancy(fault: &Fault, span: &FaultSpan) -> (Cause, &'static str) {
+    if fault.kind.role().is_none() {
+        (Cause::NoEffect, "had no effect")
+    } else if span.role_holders == RoleHolders::default() {
+        (Cause::VacantRole, "had no effect because no node held the role")
+    } else {
+        (Cause::VacantRole, "had no effect")
+    }
 }
 
 /// Returns the faults that add nothing to the effects of faults that started earlier.
@@ -76,7 +89,7 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
     // A fault that acts once changes no state. The simulator reports if it has no effect on its node.
     let has_acted_once = |fault: usize| {
         let kind = &spec.schedule.faults[fault].kind;
-        kind.default_duration_ms().is_some()
+        kind.id().timing() == FaultTiming::Once
             && (kind.role().is_none() || started[&fault].role_holders != RoleHolders::default())
     };
     let mut redundant: BTreeSet<usize> = started.keys().copied().filter(|fault| !has_acted_once(*fault)).collect();

@@ -1,7 +1,6 @@
 //! The reasons for which a run is inconclusive.
 
 use crate::check::CheckName;
-use crate::fault::schedule::IneffectiveFault;
 use crate::scenario::CoveragePoint;
 use serde::{Deserialize, Serialize};
 
@@ -12,22 +11,12 @@ pub struct InconclusiveReason {
     pub requirement: UnmetRequirement,
     /// A one-sentence explanation.
     pub message: String,
-    /// The name of the fault kind that the reason concerns, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fault_kind: Option<String>,
 }
 
 impl InconclusiveReason {
-    /// Creates a reason that is not about a fault.
+    /// Creates a reason.
     pub fn new(requirement: UnmetRequirement, message: String) -> InconclusiveReason {
-        InconclusiveReason { requirement, message, fault_kind: None }
-    }
-
-    pub(super) fn from_fault(
-        requirement: UnmetRequirement,
-        IneffectiveFault { reason, kind }: IneffectiveFault,
-    ) -> InconclusiveReason {
-        InconclusiveReason { requirement, message: reason, fault_kind: Some(kind) }
+        InconclusiveReason { requirement, message }
     }
 }
 

@@ -10,7 +10,11 @@ use crate::trace::{HostSet, Trace};
 
 /// Returns a reason if the scenario requires a leader and the run had another one, or none.
 pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
-    let required = input.scenario.required_leader.as_ref().filter(|_| input.properties.capabilities.leader)?;
+    let required = input.spec.requirements.required_leader.as_ref()?;
+    if !input.properties.capabilities.leader {
+        return None;
+    }
+
     let at_ns = fault_spans(&input.output.trace).values().map(|span| span.from_ns).min()?;
     let resolver = TargetResolver { topology: &input.plan.spec.topology, role_holders: Default::default() };
     let leaders = leaders_at(input, at_ns);
@@ -27,13 +31,15 @@ pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
 
 /// Returns a reason if a run replays a violation, and a fault started under another leader than in the recording.
 pub(super) fn check_replay(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
-    let (explicit, faults) = (input.scenario.explicit.as_ref()?, input.plan.faults());
+    let recorded = input.spec.requirements.recorded_leaders.as_ref()?;
+    let faults = input.plan.faults();
+
     // The leaders say nothing about another system, or about a schedule that has been edited or shrunk.
-    if explicit.system != input.target.name || explicit.leaders.len() != faults.len() {
+    if recorded.system != input.target.name || recorded.nodes.len() != faults.len() {
         return None;
     }
     let leaders = reported_leaders(faults, &input.output.trace, u64::MAX);
-    let mut rows = faults.iter().zip(explicit.leaders.iter().zip(&leaders));
+    let mut rows = faults.iter().zip(recorded.nodes.iter().zip(&leaders));
     let (fault, (recorded, actual)) =
         rows.find(|(_, (recorded, actual))| !recorded.is_empty() && recorded != actual)?;
     let actual = if actual.is_empty() { "no node" } else { actual };

@@ -8,21 +8,17 @@
 //!    disks are detected only by a timeout, so they must last for at least the minimum election timeout.
 //! 3. Clients issued operations that could expose an error. A single response cannot contradict anything, and a write
 //!    is verified only by reading it.
-//!
-//! Every fault that the scenario specifies must be exercised. Of the faults that a nemesis generates, one is enough.
 
-use super::reason::{InconclusiveReason, UnmetRequirement};
-use crate::fault::kinds::FaultKind;
+use super::fault_status::{Cause, FaultEvidence, FaultStatus};
+use crate::fault::definition::FaultTiming;
 use crate::fault::schedule::Fault;
-use crate::fault::trigger::TriggerEvent;
 use crate::history::{History, Operation};
 use crate::kv::{Key, Op};
-use crate::plan::RunPlan;
-use crate::scenario::{Scenario, TimingConfig};
+use crate::scenario::TimingConfig;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The context for deciding whether a fault was exercised.
-struct ExerciseCheck<'a> {
+pub(super) struct ExerciseCheck<'a> {
     timing: &'a TimingConfig,
     history: &'a History,
     /// Whether the service is a key-value store, in which only written data can be lost and only a read can reveal the
@@ -51,84 +47,36 @@ struct KeyActivity {
     overwritten_ns: Option<u64>,
 }
 
-/// Returns a reason for each fault that was not exercised. `not_fired` describes the faults that had no effect, keyed
-/// by schedule index.
-pub(super) fn check(
-    scenario: &Scenario,
-    plan: &RunPlan,
-    history: &History,
-    is_key_value: bool,
-    not_fired: &BTreeMap<usize, &str>,
-) -> Vec<InconclusiveReason> {
-    if scenario.faults.is_empty() && scenario.nemesis.is_none() {
-        return Vec::new();
-    }
-    let mut first_write_ns = BTreeMap::new();
-    for operation in history.operations.iter().filter(|operation| operation.op.written_value().is_some()) {
-        first_write_ns.entry(operation.key()).or_insert(operation.start_ns);
-    }
-    let has_multiple_clients = plan.load.client_count() > 1;
-    let context =
-        ExerciseCheck { timing: &scenario.timing, history, is_key_value, has_multiple_clients, first_write_ns };
-    let faults = plan.faults();
-    let reason = |fault: &Fault, message| InconclusiveReason {
-        requirement: UnmetRequirement::FaultExercised,
-        message,
-        fault_kind: Some(fault.kind.name().to_owned()),
-    };
-    let (mut reasons, mut generated) = (Vec::new(), Vec::new());
-    let is_background = |fault: &Fault| scenario.is_sampled && scenario.faults.contains(fault);
-    let relevant = Vec::from_iter(faults.iter().enumerate().filter(|(_, fault)| !is_background(fault)));
-    for (index, fault) in relevant.iter().copied() {
-        let message = not_fired
-            .get(&index)
-            .map(|message| format!("{message}: {fault}"))
-            .or_else(|| context.unexercised_reason(fault));
-        let list = if scenario.faults.contains(fault) { &mut reasons } else { &mut generated };
-        list.extend(message.map(|message| reason(fault, message)));
-    }
-    if reasons.len() + generated.len() == relevant.len() {
-        reasons.extend(generated.into_iter().next());
-    }
-    // Without a nemesis, a fault is missing from the schedule only if its trigger event never occurred.
-    if scenario.nemesis.is_none() && faults.len() < scenario.faults.len() {
-        let has_started = |fault: &Fault| faults.iter().any(|started| started.kind.name() == fault.kind.name());
-        let missing = scenario.faults.iter().filter(|fault| fault.when.is_some() && !has_started(fault));
-        reasons.extend(missing.map(|fault| reason(fault, describe_untriggered(fault))));
-    }
-    reasons
-}
+impl<'a> ExerciseCheck<'a> {
+    pub(super) fn new(evidence: &FaultEvidence<'a>) -> ExerciseCheck<'a> {
+        let FaultEvidence { spec, history, is_key_value, .. } = *evidence;
 
-/// Explains that the trigger of `fault` never fired.
-fn describe_untriggered(fault: &Fault) -> String {
-    let remedy = match fault.when.map(|trigger| trigger.event) {
-        Some(TriggerEvent::MembersJoint) => {
-            "; a change of one voter may take a single step without joint consensus, so use `voters_changed`"
+        let mut first_write_ns = BTreeMap::new();
+        for operation in history.operations.iter().filter(|operation| operation.op.written_value().is_some()) {
+            first_write_ns.entry(operation.key()).or_insert(operation.start_ns);
         }
-        _ => "",
-    };
-    format!("never triggered: {fault}{remedy}")
-}
 
-impl ExerciseCheck<'_> {
-    /// Returns the reason why `fault` was not exercised, if any.
-    fn unexercised_reason(&self, fault: &Fault) -> Option<String> {
+        let has_multiple_clients = spec.settings.client_sites().len() > 1;
+        ExerciseCheck { timing: &spec.settings.timing, history, is_key_value, has_multiple_clients, first_write_ns }
+    }
+
+    /// Returns the status of a fault that has taken effect.
+    pub(super) fn status(&self, fault: &Fault) -> FaultStatus {
         let TimingConfig { heartbeat_ms, election_min_ms, election_max_ms, .. } = self.timing;
         let (at_ms, ends_ms) = (fault.at_ms, fault.end_ms().unwrap_or(u64::MAX).min(self.timing.duration_ms));
         // A link fault is exposed only if responses from different nodes contradict each other. A node fault can be
         // exposed by any operation.
         let affects_links = fault.kind.descriptor().family.affects_links();
         // Whether the fault has an effect however short it is.
-        let is_immediate = !affects_links
-            && !matches!(fault.kind, FaultKind::Pause(_) | FaultKind::PauseProcess(_) | FaultKind::SlowDisk(_));
+        let is_immediate = fault.kind.id().timing() != FaultTiming::AfterTimeout;
         // The effective duration of a flapping fault is a single down period. If the up periods are shorter than a
         // heartbeat interval, the fault is treated as continuous instead.
         let flaps = fault.kind.flap_intervals().filter(|flaps| flaps.up_ms >= *heartbeat_ms);
         let effective_ms = flaps.map_or(u64::MAX, |flaps| flaps.down_ms).min(ends_ms - at_ms);
         if !is_immediate && effective_ms < *election_min_ms {
-            return Some(format!(
-                "too short to be detected: {fault} (the minimum election timeout is {election_min_ms} ms)"
-            ));
+            let message =
+                format!("too short to be detected: {fault} (the minimum election timeout is {election_min_ms} ms)");
+            return FaultStatus::Untested(Cause::TooShort, message);
         }
         // The effects of a crash can last for up to one election timeout after the restart.
         let until_ms = if is_immediate { ends_ms + election_max_ms } else { ends_ms };
@@ -143,13 +91,20 @@ impl ExerciseCheck<'_> {
                 is_read |= activity.is_read;
                 if affects_links { self.may_contradict(activity) } else { count > 1 && is_read }
             });
+        if is_exercised {
+            return FaultStatus::Exercised;
+        }
+
         let message = match (count, affects_links) {
             (0 | 1, false) => "",
             (_, true) => ", of which none could contradict another",
             (_, false) => ", but no written value was read",
         };
         let activity = if count == 1 { "1 operation".to_owned() } else { format!("{count} operations") };
-        (!is_exercised).then(|| format!("not exercised: {fault}: the fault overlapped {activity}{message}"))
+        FaultStatus::Untested(
+            Cause::Unobserved,
+            format!("not exercised: {fault}: the fault overlapped {activity}{message}"),
+        )
     }
 
     /// Adds an operation to the activity of its key. Operations must be added in order of start time. The fault's
@@ -187,7 +142,6 @@ mod tests {
     use super::*;
     use crate::history::OperationStatus;
     use crate::kv::{RequestId, Response};
-    use crate::run::build_plan;
 
     /// Returns the reasons for a history of (client, key, is write, start in seconds) tuples.
     fn reasons(faults: &str, operations: &[(u32, u32, bool, u64)]) -> String {
@@ -209,7 +163,8 @@ mod tests {
             Operation { id: 0, client, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
         };
         let history = History { operations: operations.iter().map(operation).collect() };
-        let unexercised = check(&scenario, &build_plan(&scenario, 1), &history, true, &BTreeMap::new());
+        let unexercised =
+            check(&scenario, &RunPlan::new(&scenario.generate(1).unwrap()), &history, true, &BTreeMap::new());
         unexercised.into_iter().map(|reason| reason.message).collect::<Vec<_>>().join("; ")
     }
 
@@ -314,7 +269,7 @@ mod tests {
         let text = "version = 1\nname = \"aimed\"\ntitle = \"Aimed\"\nsites = [{ name = \"a\", nodes = 3, clients = 3 }]\n\
                     faults = [{ at_ms = 5, for_ms = 900, when = { event = \"snapshot_built\" }, fault = \"crash\", target = \"@there\" }]";
         let scenario = Scenario::parse("aimed", text).unwrap();
-        let mut plan = build_plan(&scenario, 1);
+        let mut plan = RunPlan::new(&scenario.generate(1).unwrap());
         plan.spec.schedule.faults.clear();
         let found = check(&scenario, &plan, &History::default(), true, &BTreeMap::new());
         assert!(found[0].message.starts_with("never triggered: crash"), "{found:?}");

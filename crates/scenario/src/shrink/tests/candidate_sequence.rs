@@ -13,23 +13,23 @@ struct Evidence(Vec<Vec<u32>>, Option<u64>);
 /// An oracle that reports evidence and keeps a running hash of all candidates.
 struct HashingOracle<F>(F, Mutex<u64>);
 
-impl<F: Fn(&Scenario) -> Option<Evidence> + Sync> ShrinkOracle for HashingOracle<F> {
-    fn run(&self, candidate: &Scenario) -> TrialResult {
+impl<F: Fn(&RunSpec) -> Option<Evidence> + Sync> ShrinkOracle for HashingOracle<F> {
+    fn run(&self, candidate: &RunSpec) -> TrialResult {
         let mut sequence_hash = self.1.lock().unwrap();
         *sequence_hash = rng::hash_bytes(*sequence_hash, outline(candidate).as_bytes());
         let evidence = (self.0)(candidate);
-        let trial = FakeOracle(|_: &Scenario| evidence.is_some()).run(candidate);
+        let trial = FakeOracle(|_: &RunSpec| evidence.is_some()).run(candidate);
         let Some(Evidence(operations, at_ms)) = evidence else { return trial };
         let failed = vec![FailedCheck { operations, ..FailedCheck::new("broken", "it is") }];
         TrialResult { failed, at_ns: at_ms.map(|ms| ms * 1_000_000), ..trial }
     }
 }
 
-/// Formats the fields that shrinking changes, independently of the scenario file format.
-fn outline(scenario: &Scenario) -> String {
-    let run = explicit_run(scenario);
-    let mut text = format!("{:?} jitter {}", ScenarioSize::from_scenario(scenario), scenario.messages.jitter_ms);
-    for fault in &run.schedule {
+/// Formats the fields that shrinking changes, independently of the run file format.
+fn outline(spec: &RunSpec) -> String {
+    let run = spec;
+    let mut text = format!("{:?} jitter {}", RunSize::from_spec(spec), spec.settings.messages.jitter_ms);
+    for fault in &run.faults {
         write!(text, "\n{} {:?} {}", fault.at_ms, fault.for_ms, fault.kind).unwrap();
     }
     for op in &run.script {
@@ -42,14 +42,14 @@ fn outline(scenario: &Scenario) -> String {
 }
 
 /// Shrinks one case and returns a summary line: the number of runs, the final size, and the hash of all candidates.
-fn summarize_case(name: &str, simulated_s: u64, fails: impl Fn(&Scenario) -> Option<Evidence> + Sync) -> String {
+fn summarize_case(name: &str, simulated_s: u64, fails: impl Fn(&RunSpec) -> Option<Evidence> + Sync) -> String {
     let oracle = HashingOracle(fails, Mutex::new(0));
     let limits = ShrinkLimits { jobs: 1, simulated_ms: simulated_s * 1000 };
     let shrunk = shrink(&recorded(3), "broken", &oracle, &limits).unwrap();
     let sequence_hash = *oracle.1.lock().unwrap();
     let parallel = shrink(&recorded(3), "broken", &oracle, &ShrinkLimits { jobs: 3, ..limits }).unwrap();
     assert_eq!(shrunk, parallel, "{name}");
-    let ScenarioSize { faults, message_faults, operations, nodes, clients, keys, duration_ms } = shrunk.after;
+    let RunSize { faults, message_faults, operations, nodes, clients, keys, duration_ms } = shrunk.after;
     let needed = shrunk.necessity.iter().filter(|row| row.needed).count();
     format!(
         "{name}: {} runs, {faults} faults, {message_faults} message faults, {operations} operations, {nodes} nodes, {clients} clients, {keys} keys, \
@@ -59,80 +59,80 @@ fn summarize_case(name: &str, simulated_s: u64, fails: impl Fn(&Scenario) -> Opt
 }
 
 /// Requires a partition and two operations, which it reports as evidence.
-fn needs_reported_operations(scenario: &Scenario) -> Option<Evidence> {
-    let fails = has_kind(scenario, &Partition { groups: Vec::new() }.into())
-        && has_operation(scenario, 40)
-        && has_operation(scenario, 90);
+fn needs_reported_operations(spec: &RunSpec) -> Option<Evidence> {
+    let fails =
+        has_kind(spec, &Partition { groups: Vec::new() }.into()) && has_operation(spec, 40) && has_operation(spec, 90);
     fails.then(|| Evidence(vec![vec![40, 90], vec![7]], Some(21_000)))
 }
 
-/// Fails if the scenario has a fault and operation 40. The failure is exposed by scripted operations if operations 90
+/// Fails if the run has a fault and operation 40. The failure is exposed by scripted operations if operations 90
 /// and 120 are also present, and otherwise only by a final read.
-fn may_need_final_reads(scenario: &Scenario) -> Option<Evidence> {
-    let fails = ScenarioSize::from_scenario(scenario).faults > 0 && has_operation(scenario, 40);
-    let second = if has_operation(scenario, 90) && has_operation(scenario, 120) { 90 } else { 1_000_000 };
+fn may_need_final_reads(spec: &RunSpec) -> Option<Evidence> {
+    let fails = RunSize::from_spec(spec).faults > 0 && has_operation(spec, 40);
+    let second = if has_operation(spec, 90) && has_operation(spec, 120) { 90 } else { 1_000_000 };
     fails.then(|| Evidence(vec![vec![40, second]], Some(21_000)))
 }
 
 /// Always fails for a large run, and occasionally for a small one. Exercises random restarts.
-fn needs_race(scenario: &Scenario) -> Option<Evidence> {
-    let lucky = rng::hash_bytes(5, outline(scenario).as_bytes()).is_multiple_of(40);
-    let ScenarioSize { operations, faults, .. } = ScenarioSize::from_scenario(scenario);
+fn needs_race(spec: &RunSpec) -> Option<Evidence> {
+    let lucky = rng::hash_bytes(5, outline(spec).as_bytes()).is_multiple_of(40);
+    let RunSize { operations, faults, .. } = RunSize::from_spec(spec);
     (operations > 60 && faults > 2 || operations > 2 && lucky).then(|| Evidence(Vec::new(), None))
 }
 
 /// Requires jitter, the given number of message faults, and four operations.
-fn needs_message_faults(message_faults: usize) -> impl Fn(&Scenario) -> Option<Evidence> + Sync {
-    move |scenario| {
-        let size = ScenarioSize::from_scenario(scenario);
-        let fails = scenario.messages.jitter_ms > 0 && size.message_faults >= message_faults && size.operations > 3;
+fn needs_message_faults(message_faults: usize) -> impl Fn(&RunSpec) -> Option<Evidence> + Sync {
+    move |spec| {
+        let size = RunSize::from_spec(spec);
+        let fails =
+            spec.settings.messages.jitter_ms > 0 && size.message_faults >= message_faults && size.operations > 3;
         fails.then(|| Evidence(Vec::new(), Some(9_000)))
     }
 }
 
 /// Requires one operation. While there are message faults, that operation exposes the failure; otherwise a final read
 /// exposes it.
-fn is_seen_later_without_message_faults(scenario: &Scenario) -> Option<Evidence> {
-    let exposed_by = if ScenarioSize::from_scenario(scenario).message_faults > 0 { 40 } else { 1_000_000 };
-    has_operation(scenario, 40).then(|| Evidence(vec![vec![exposed_by]], Some(21_000)))
+fn is_seen_later_without_message_faults(spec: &RunSpec) -> Option<Evidence> {
+    let exposed_by = if RunSize::from_spec(spec).message_faults > 0 { 40 } else { 1_000_000 };
+    has_operation(spec, 40).then(|| Evidence(vec![vec![exposed_by]], Some(21_000)))
 }
 
 /// Requires a fault while there are message faults.
-fn needs_fault_while_message_faults_remain(scenario: &Scenario) -> Option<Evidence> {
-    (ScenarioSize::from_scenario(scenario).message_faults == 0 || ScenarioSize::from_scenario(scenario).faults > 0)
+fn needs_fault_while_message_faults_remain(spec: &RunSpec) -> Option<Evidence> {
+    (RunSize::from_spec(spec).message_faults == 0 || RunSize::from_spec(spec).faults > 0)
         .then(|| Evidence(Vec::new(), None))
 }
 
 /// Requires four operations, the second of which must remain a CAS.
-fn needs_cas() -> impl Fn(&Scenario) -> Option<Evidence> + Sync {
-    let cas = |scenario: &Scenario| -> Vec<u32> {
-        let script = explicit_run(scenario).script.iter();
+fn needs_cas() -> impl Fn(&RunSpec) -> Option<Evidence> + Sync {
+    let cas = |spec: &RunSpec| -> Vec<u32> {
+        let script = spec.script.iter();
         script.filter(|op| matches!(op.op, Op::Cas { .. })).map(|op| op.id).collect()
     };
     let needed = cas(&recorded(3))[..4].to_vec();
-    move |scenario| {
-        let fails = needed.iter().all(|id| has_operation(scenario, *id)) && cas(scenario).contains(&needed[1]);
+    move |spec| {
+        let fails = needed.iter().all(|id| has_operation(spec, *id)) && cas(spec).contains(&needed[1]);
         fails.then(|| Evidence(Vec::new(), None))
     }
 }
 
 /// Requires a long, late fault, followed shortly by operations of two clients on different keys.
-fn needs_long_fault(scenario: &Scenario) -> Option<Evidence> {
-    let run = explicit_run(scenario);
+fn needs_long_fault(spec: &RunSpec) -> Option<Evidence> {
+    let run = spec;
     let long_fault =
-        run.schedule.iter().find(|fault| fault.for_ms.is_some_and(|length| length > 700) && fault.at_ms >= 1500)?;
+        run.faults.iter().find(|fault| fault.for_ms.is_some_and(|length| length > 700) && fault.at_ms >= 1500)?;
     let soon = |op: &&ScriptedOp| op.at_us / 1000 >= long_fault.at_ms && op.at_us / 1000 < long_fault.at_ms + 2500;
     let mut operations = run.script.iter().filter(soon);
     let first = operations.next()?;
     let other = operations.find(|op| op.client != first.client && op.op.key() != first.op.key())?;
-    (ScenarioSize::from_scenario(scenario).nodes > 2)
+    (RunSize::from_spec(spec).nodes > 2)
         .then(|| Evidence(vec![vec![first.id, other.id]], Some(long_fault.at_ms + 2500)))
 }
 
 /// Requires elements chosen by `seed`, and reports no operations as evidence.
-fn needs_random_elements(seed: u64) -> impl Fn(&Scenario) -> Option<Evidence> + Sync {
+fn needs_random_elements(seed: u64) -> impl Fn(&RunSpec) -> Option<Evidence> + Sync {
     let fails = random_condition(seed);
-    move |scenario| fails(scenario).then(|| Evidence(Vec::new(), (!seed.is_multiple_of(4)).then_some(3000 * seed)))
+    move |spec| fails(spec).then(|| Evidence(Vec::new(), (!seed.is_multiple_of(4)).then_some(3000 * seed)))
 }
 
 #[test]

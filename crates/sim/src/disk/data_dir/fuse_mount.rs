@@ -12,8 +12,9 @@
 //! each sync.
 
 use crate::clock::interpose;
+use crate::context::AbortCause;
 use crate::context::RunContext;
-use crate::disk::linux_namespaces::{NEEDS_PROCESS_ISOLATION, explain_mount_error};
+use crate::disk::linux_namespaces::explain_mount_error;
 use crate::executor::process_table::ProcessTable;
 use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
@@ -101,9 +102,10 @@ impl DataDir {
         files.set_faults(self.faults());
     }
 
-    fn mount(&self) -> Result<PathBuf, String> {
+    fn mount(&self) -> Result<PathBuf, (AbortCause, String)> {
         let Some(root) = MOUNT_ROOT.with_borrow(Clone::clone) else {
-            return Err(NEEDS_PROCESS_ISOLATION.into());
+            let reason = "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
+            return Err((AbortCause::NoMountNamespace, reason.into()));
         };
         let path = root.join(self.context.host_name(self.host));
         let disk = std::fs::create_dir_all(&path)
@@ -112,7 +114,7 @@ impl DataDir {
                     MountedDisk::new(&path, self.crash_model, CAPACITY_BYTES, DiskClient::current_thread())
                 })
             })
-            .map_err(explain_mount_error)?;
+            .map_err(|error| (AbortCause::MissingRequirement, explain_mount_error(error)))?;
         self.attach(disk);
         Ok(path)
     }
@@ -134,8 +136,8 @@ impl DataDir {
         }
         match self.mount() {
             Ok(path) => self.path.get_or_init(|| path),
-            Err(reason) => {
-                self.context.abort(reason.clone());
+            Err((cause, reason)) => {
+                self.context.abort(cause, reason.clone());
                 panic!("{reason}")
             }
         }
@@ -177,12 +179,15 @@ impl DataDir {
     pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
         let mut mount = lock(&self.mount);
         if let Some(thread) = mount.as_ref().and_then(|mount| mount.disk.other_thread()) {
-            self.context.abort(format!(
-                "thread `{thread}` used host.data_dir() of {}, so the run cannot be repeated; use `std::fs` on the \
+            self.context.abort(
+                AbortCause::SimulatorLimit,
+                format!(
+                    "thread `{thread}` used host.data_dir() of {}, so the run cannot be repeated; use `std::fs` on the \
                  node's own thread instead of `tokio::fs` or `spawn_blocking`, or run the service's binary with \
                  `Program`, which simulates its threads",
-                self.context.host_name(self.host)
-            ));
+                    self.context.host_name(self.host)
+                ),
+            );
         }
         let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else { return (Duration::ZERO, None) };
         let counts = mount.disk.file_system().counts();
@@ -259,7 +264,7 @@ impl DataDir {
         mount.disk.unmount();
         mount.disk.file_system().set_power(true);
         if let Err(error) = interpose::without_interposition(|| mount.disk.power_on()) {
-            self.context.abort(explain_mount_error(error));
+            self.context.abort(AbortCause::MissingRequirement, explain_mount_error(error));
         }
         mount.last_counts = mount.disk.file_system().counts();
     }

@@ -8,7 +8,7 @@ use crate::fault::topology::tests::two_sites;
 use proptest::prelude::*;
 
 fn active(kinds: Vec<FaultKind>) -> ActiveFaults {
-    let faults = kinds.into_iter().map(|kind| Fault { at_ms: 0, for_ms: None, kind, when: None }).collect();
+    let faults = kinds.into_iter().map(|kind| Fault::new(0, None, kind)).collect();
     ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, MessageChaos::default(), 1000).unwrap()
 }
 
@@ -81,7 +81,7 @@ fn transitions_start_and_end_faults() {
 #[test]
 fn triggered_fault_is_replaced_when_it_fires() {
     let mut active = active(vec![Crash { target: target("n1") }.into()]);
-    let timed = Fault { at_ms: 700, for_ms: Some(50), kind: Crash { target: target("n2") }.into(), when: None };
+    let timed = Fault::new(700, Some(50), Crash { target: target("n2") });
     active.replace_triggered(0, timed.clone());
     assert_eq!(active.schedule().faults, [timed]);
     active.start(0, None);

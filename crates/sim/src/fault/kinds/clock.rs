@@ -102,7 +102,7 @@ mod tests {
     /// Without clamping, the sum of the two drifts would make the clock run backwards.
     #[test]
     fn combined_drift_is_clamped() {
-        let fault = || Fault { at_ms: 0, for_ms: None, kind: clock(0, -600_000).into(), when: None };
+        let fault = || Fault::new(0, None, clock(0, -600_000));
         let schedule = FaultSchedule { faults: vec![fault(), fault()] };
         let mut active = ActiveFaults::new(&two_sites(), &schedule, MessageChaos::NONE, 1000).unwrap();
         (0..2).for_each(|fault| active.start(fault, None));

@@ -144,7 +144,7 @@ mod tests {
             MessageChaos { loss_ppm: 500_000, reorder_ppm: 1, reorder_ms: 3, duplicate_ppm: 1_000_000, jitter_ms: 2 };
         let kinds = vec![MessageKind::Vote, MessageKind::Vote];
         let kind = Messages { from: targets(&["n1"]), to: vec![], kinds, chaos }.into();
-        let faults = vec![Fault { at_ms: 0, for_ms: None, kind, when: None }];
+        let faults = vec![Fault::new(0, None, kind)];
         let mut active = ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, baseline, 1000).unwrap();
         let chaos_at = |active: &ActiveFaults, from, to, kind| active.message_chaos(HostId(from), HostId(to), kind);
         assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), baseline);

@@ -23,7 +23,7 @@ pub(crate) fn targets(names: &[&str]) -> Vec<Target> {
 
 /// Starts a single fault. If the fault targets a role, `role_holder` is the host that holds the role.
 pub(crate) fn started_in(topology: &Topology, kind: impl Into<FaultKind>, role_holder: Option<u16>) -> ActiveFaults {
-    let faults = vec![Fault { at_ms: 0, for_ms: None, kind: kind.into(), when: None }];
+    let faults = vec![Fault::new(0, None, kind)];
     let mut active = ActiveFaults::new(topology, &FaultSchedule { faults }, MessageChaos::NONE, 1000).unwrap();
     active.start(0, role_holder.map(HostId));
     active
@@ -52,12 +52,12 @@ pub(crate) fn both_directions(pairs: &[(u16, u16)]) -> Vec<(u16, u16)> {
 
 /// Returns the validation error for a fault in [`two_sites`].
 pub(crate) fn validation_error(kind: impl Into<FaultKind>) -> String {
-    let fault = Fault { at_ms: 5000, for_ms: Some(1000), kind: kind.into(), when: None };
+    let fault = Fault::new(5000, Some(1000), kind);
     validate_schedule(&[fault], &two_sites(), 10_000).unwrap_err().to_string()
 }
 
 fn validate_kind(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
-    let fault = Fault { at_ms: 0, for_ms: None, kind: kind.clone(), when: None };
+    let fault = Fault::new(0, None, kind.clone());
     validate_schedule(&[fault], topology, 1000).map_err(|error| error.to_string())
 }
 

@@ -2,7 +2,7 @@
 
 use super::Steps;
 use crate::fault::kinds::{Command, CrashProcess, FaultKindId, LeadershipTransfer, PauseProcess};
-use crate::fault::schedule::IneffectiveFault;
+use crate::fault::schedule::FaultSubject;
 use crate::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER, TRANSFER_LEADERSHIP};
 use schism_trace::{EventKind, HostId};
 
@@ -23,7 +23,7 @@ impl Steps<'_, '_> {
         });
         if context.sim_state.command_successes().is_empty() {
             let reason = "fault_during_command has no effect: the system declares no commands";
-            context.sim_state.report_ineffective_fault(IneffectiveFault::new::<Command>(reason));
+            context.sim_state.report_ineffective_fault(FaultSubject::Pattern(FaultKindId::Command), reason);
         }
         self.sampler.shuffle(&mut names);
         let name = names.first()?;
@@ -94,7 +94,7 @@ impl Steps<'_, '_> {
         let mut processes = context.sim_state.process_names();
         if processes.is_empty() {
             let reason = "process_outage has no effect: no process has a `name`";
-            context.sim_state.report_ineffective_fault(IneffectiveFault::new::<CrashProcess>(reason));
+            context.sim_state.report_ineffective_fault(FaultSubject::Pattern(FaultKindId::CrashProcess), reason);
         }
         self.sampler.shuffle(&mut processes);
         let on_leader = processes.iter().find(|(node, _)| *node == leader).filter(|_| !self.sampler.one_in(4));

@@ -4,7 +4,7 @@
 //! therefore a *covering array* of strength two: any two settings of different dimensions occur together in some seed
 //! (Kuhn, Wallace and Gallo, "Software Fault Interactions and Implications for Software Testing", IEEE TSE 2004).
 
-use super::{MeasurementRun, SystemProfile};
+use crate::{MeasurementRun, SystemProfile};
 use rand::seq::{IndexedRandom, SliceRandom};
 use schism_sim::fault::kinds::FaultKindId;
 use schism_trace::rng::{self, RngStream};

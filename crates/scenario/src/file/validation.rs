@@ -1,10 +1,13 @@
 //! Scenario validation. Each error has a location, a message and help text.
 
-use super::name_suggestions::allowed_names_help;
-use super::system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
-use super::{ExplicitRun, Scenario, ScriptedOp, SiteConfig, SwarmConfig, SystemExpectation, size_limits};
+use crate::name_suggestions::allowed_names_help;
+use crate::system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
+use crate::{
+    RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SiteConfig, SwarmConfig, SystemExpectation,
+    size_limits,
+};
 use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::schedule::Fault;
+use schism_sim::fault::schedule::{Fault, Target};
 use schism_sim::fault::schedule_validation::{
     ScheduleError, validate_message_chaos, validate_schedule as validate_faults,
 };
@@ -92,71 +95,143 @@ fn validate_at_most(path: Vec<PathSegment>, name: &str, value: u64, max: u64) ->
     Ok(())
 }
 
-/// Validates `scenario` and returns the first error. If `systems` is given, the scenario may name only those systems.
-pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> ValidationResult {
-    if !is_name(&scenario.name) {
-        return invalid(path!["name"], format!("invalid scenario name `{}`", scenario.name), NAME_HELP);
+impl ValidationError {
+    fn without_location(self, scenario: &str) -> ScenarioError {
+        let field: Vec<String> = self.path.iter().map(PathSegment::to_string).collect();
+        ScenarioError::without_location(scenario, format!("`{}`: {}", field.join("."), self.problem), self.help)
     }
-    if scenario.title.chars().count() > size_limits::MAX_TITLE_CHARS {
-        let problem = format!("title is too long ({} characters)", scenario.title.chars().count());
+}
+
+impl Scenario {
+    /// Validates a scenario that was created or modified in memory.
+    ///
+    /// # Errors
+    /// Returns an error that names the first invalid field.
+    pub fn validate(&self) -> Result<(), ScenarioError> {
+        validate_scenario(self).map_err(|error| error.without_location(&self.settings.name))
+    }
+}
+
+impl RunSpec {
+    /// Validates a run that was created or modified in memory.
+    ///
+    /// # Errors
+    /// Returns an error that names the first invalid field.
+    pub fn validate(&self) -> Result<(), ScenarioError> {
+        validate_spec(self).map_err(|error| error.without_location(&self.settings.name))
+    }
+}
+
+impl RunSettings {
+    /// Validates settings that were created or modified in memory.
+    ///
+    /// # Errors
+    /// Returns an error that names the first invalid field.
+    pub fn validate(&self) -> Result<(), ScenarioError> {
+        validate_settings(self).map_err(|error| error.without_location(&self.name))
+    }
+}
+
+/// Validates the contents of a file. If `systems` is given, it may name only those systems.
+pub(super) fn validate_input(input: &RunInput, systems: Option<&[&str]>) -> ValidationResult {
+    for system in input.settings().expect.keys() {
+        validate_system_name(system, systems, || path!["expect", system.clone()])?;
+    }
+
+    match input {
+        RunInput::Scenario(scenario) => validate_scenario(scenario),
+        RunInput::Recording(recording) => {
+            validate_system_name(&recording.system, systems, || path!["explicit", "system"])?;
+            validate_spec(&recording.spec)
+        }
+    }
+}
+
+pub(super) fn validate_scenario(scenario: &Scenario) -> ValidationResult {
+    validate_settings(&scenario.settings)?;
+    validate_keys(scenario.workload.keys, &scenario.settings)?;
+    validate_workload(scenario)?;
+    validate_listed_operations(scenario)?;
+
+    let topology = scenario.settings.topology();
+    let duration_ms = scenario.settings.timing.duration_ms;
+    validate_schedule(&scenario.faults, &topology, duration_ms)
+        .or_else(|error| invalid(path!["faults", error.fault, error.field], error.problem, error.help))?;
+
+    if let Some(leader) = &scenario.required_leader {
+        if scenario.swarm.is_some() {
+            return invalid(
+                path!["required_leader"],
+                "swarm testing chooses its own nodes",
+                "remove `required_leader`",
+            );
+        }
+        validate_required_leader(path!["required_leader"], leader, &topology)?;
+    }
+    if let Some(Err((field, problem, help))) = scenario.swarm.as_ref().map(SwarmConfig::validate) {
+        return invalid(path!["swarm", field], problem, help);
+    }
+    if let Some(nemesis) = &scenario.nemesis {
+        validate_nemesis(nemesis, &topology, duration_ms)?;
+    }
+    Ok(())
+}
+
+pub(super) fn validate_settings(settings: &RunSettings) -> ValidationResult {
+    validate_name_and_title(settings)?;
+    validate_sites(settings)?;
+    validate_timing(settings)?;
+    validate_latency(settings)?;
+    validate_storage(settings)?;
+    validate_message_chaos(&settings.messages)
+        .or_else(|(field, problem, help)| invalid(path!["messages", field], problem, help))?;
+
+    for (system, expectation) in &settings.expect {
+        validate_expectation(system, expectation, Some(&settings.sites))?;
+    }
+    Ok(())
+}
+
+fn validate_name_and_title(settings: &RunSettings) -> ValidationResult {
+    if !is_name(&settings.name) {
+        return invalid(path!["name"], format!("invalid scenario name `{}`", settings.name), NAME_HELP);
+    }
+    if settings.title.chars().count() > size_limits::MAX_TITLE_CHARS {
+        let problem = format!("title is too long ({} characters)", settings.title.chars().count());
         return invalid(
             path!["title"],
             problem,
             format!("allowed: up to {} characters; put longer text in `description`", size_limits::MAX_TITLE_CHARS),
         );
     }
-    if scenario.title.trim().is_empty() || scenario.title.contains('\n') {
+    if settings.title.trim().is_empty() || settings.title.contains('\n') {
         return invalid(
             path!["title"],
             "the title must be a single non-empty line",
             "summarize the scenario in one line",
         );
     }
-    validate_sites(scenario)?;
-    let topology = scenario.topology();
-    validate_timing(scenario)?;
-    validate_latency(scenario)?;
-    validate_workload(scenario)?;
-    validate_listed_operations(scenario)?;
-    validate_message_chaos(&scenario.messages)
-        .or_else(|(field, problem, help)| invalid(path!["messages", field], problem, help))?;
-    let duration_ms = scenario.timing.duration_ms;
-    validate_schedule(&scenario.faults, &topology, duration_ms)
-        .or_else(|error| invalid(path!["faults", error.fault, error.field], error.problem, error.help))?;
-    validate_required_leader(scenario, &topology)?;
-    if let Some(Err((field, problem, help))) = scenario.swarm.as_ref().map(SwarmConfig::validate) {
-        return invalid(path!["swarm", field], problem, help);
-    }
-    if scenario.snapshot_entries == Some(0) {
+    Ok(())
+}
+
+fn validate_storage(settings: &RunSettings) -> ValidationResult {
+    if settings.snapshot_entries == Some(0) {
         return invalid(path!["snapshot_entries"], "the snapshot interval must not be zero", "allowed: 1 or more");
     }
-    if scenario.entries_per_message == Some(0) {
+    if settings.entries_per_message == Some(0) {
         return invalid(path!["entries_per_message"], "a message must have room for an entry", "allowed: 1 or more");
     }
     for (field, count) in [
-        ("snapshot_entries", scenario.snapshot_entries),
-        ("retained_entries", scenario.retained_entries),
-        ("entries_per_message", scenario.entries_per_message),
+        ("snapshot_entries", settings.snapshot_entries),
+        ("retained_entries", settings.retained_entries),
+        ("entries_per_message", settings.entries_per_message),
     ] {
         validate_at_most(path![field], "number of entries", count.unwrap_or(0), MAX_COUNT)?;
     }
-    if scenario.disk_bytes.is_some_and(|bytes| bytes < 512) {
+    if settings.disk_bytes.is_some_and(|bytes| bytes < 512) {
         return invalid(path!["disk_bytes"], "the disk is too small", "allowed: 512 or more");
     }
-    if let Some(nemesis) = &scenario.nemesis {
-        validate_nemesis(nemesis, &topology, duration_ms)?;
-    }
-    for (system, expectation) in &scenario.expect {
-        validate_system_name(system, systems, || path!["expect", system.clone()])?;
-        validate_expectation(system, expectation, Some(&scenario.sites))?;
-    }
-    match &scenario.explicit {
-        Some(recorded) => {
-            validate_system_name(&recorded.system, systems, || path!["explicit", "system"])?;
-            validate_explicit(recorded, scenario, &topology)
-        }
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 const NAME_HELP: &str = "allowed: up to 64 lower-case letters, digits and hyphens, starting with a letter";
@@ -209,9 +284,9 @@ fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) 
     }
 }
 
-pub(super) fn validate_sites(scenario: &Scenario) -> ValidationResult {
+fn validate_sites(settings: &RunSettings) -> ValidationResult {
     let mut names = BTreeSet::new();
-    for (index, site) in scenario.sites.iter().enumerate() {
+    for (index, site) in settings.sites.iter().enumerate() {
         let field_path = |field| path!["sites", index, field];
         let looks_like_a_node = site.name.strip_prefix('n').is_some_and(|rest| rest.parse::<u32>().is_ok());
         if !is_name(&site.name) || looks_like_a_node || site.name == "world" {
@@ -243,46 +318,42 @@ pub(super) fn validate_sites(scenario: &Scenario) -> ValidationResult {
             );
         }
     }
-    if !scenario.sites.is_empty() && scenario.sites.iter().all(|site| site.nodes == 0) {
+    if !settings.sites.is_empty() && settings.sites.iter().all(|site| site.nodes == 0) {
         return invalid(path!["sites", 0, "nodes"], "no site has nodes", "allowed: 1 or more");
     }
-    if !scenario.sites.iter().any(|site| site.nodes > 0 && !site.witness && !site.standby) {
+    if !settings.sites.iter().any(|site| site.nodes > 0 && !site.witness && !site.standby) {
         let help = "remove `standby` or `witness` from at least one site";
         return invalid(path!["sites"], "every site is a witness or a standby", help);
     }
-    let hosts: usize = scenario.sites.iter().map(|site| usize::from(site.nodes) + usize::from(site.clients > 0)).sum();
+    let hosts: usize = settings.sites.iter().map(|site| usize::from(site.nodes) + usize::from(site.clients > 0)).sum();
     if hosts >= Topology::MAX_HOSTS {
         let help = format!("allowed: {} nodes and client hosts in total", Topology::MAX_HOSTS - 1);
         return invalid(path!["sites"], format!("too many hosts ({hosts})"), help);
     }
-    let clients: usize = scenario.sites.iter().map(|site| usize::from(site.clients)).sum();
+    let clients: usize = settings.sites.iter().map(|site| usize::from(site.clients)).sum();
     if clients > size_limits::MAX_CLIENTS {
         let help = format!("allowed: {} in total", size_limits::MAX_CLIENTS);
         return invalid(path!["sites"], format!("too many clients ({clients})"), help);
     }
-    if !scenario.sites.iter().any(|site| site.clients > 0) {
+    if !settings.sites.iter().any(|site| site.clients > 0) {
         return invalid(path!["sites"], "no site has clients", "set `clients = 1` on at least one site");
     }
     Ok(())
 }
 
-fn validate_required_leader(scenario: &Scenario, topology: &Topology) -> ValidationResult {
-    let Some(target) = &scenario.required_leader else { return Ok(()) };
+fn validate_required_leader(path: Vec<PathSegment>, target: &Target, topology: &Topology) -> ValidationResult {
     match topology.parse_target(target) {
-        _ if scenario.swarm.is_some() => {
-            invalid(path!["required_leader"], "swarm testing chooses its own nodes", "remove `required_leader`")
-        }
         Ok(ParsedTarget::Hosts(hosts)) if !hosts.intersection(topology.all_nodes()).is_empty() => Ok(()),
         _ => invalid(
-            path!["required_leader"],
+            path,
             format!("`{}` is not a node or site", target.0),
             format!("allowed: n1 to n{}, or the name of a site", topology.node_count),
         ),
     }
 }
 
-fn validate_timing(scenario: &Scenario) -> ValidationResult {
-    let timing = &scenario.timing;
+fn validate_timing(settings: &RunSettings) -> ValidationResult {
+    let timing = &settings.timing;
     let field_path = |field| path!["timing", field];
     let durations = [
         ("tick_ms", timing.tick_ms),
@@ -327,11 +398,11 @@ fn validate_timing(scenario: &Scenario) -> ValidationResult {
     Ok(())
 }
 
-fn validate_latency(scenario: &Scenario) -> ValidationResult {
-    let latency = &scenario.latency;
+fn validate_latency(settings: &RunSettings) -> ValidationResult {
+    let latency = &settings.latency;
     let mut latencies =
         vec![(path!["latency", "local_ms"], latency.local_ms), (path!["latency", "wan_ms"], latency.wan_ms)];
-    let site_names = || scenario.sites.iter().map(|site| site.name.as_str()).collect::<Vec<_>>();
+    let site_names = || settings.sites.iter().map(|site| site.name.as_str()).collect::<Vec<_>>();
     let mut pairs = BTreeSet::new();
     for (index, between) in latency.between.iter().enumerate() {
         for (field, name) in [("a", &between.a), ("b", &between.b)] {
@@ -363,40 +434,27 @@ fn validate_latency(scenario: &Scenario) -> ValidationResult {
     Ok(())
 }
 
-fn validate_workload(scenario: &Scenario) -> ValidationResult {
-    let workload = &scenario.workload;
-    let field_path = |field| path!["workload", field];
-    for (field, count, max) in [
-        ("keys", workload.keys, size_limits::MAX_KEYS),
-        ("operations", workload.operations, size_limits::MAX_OPERATIONS),
-    ] {
-        if !(1..=max).contains(&count) {
-            return invalid(
-                field_path(field),
-                format!("number of {field} ({count}) is out of range"),
-                format!("allowed: 1 to {max}"),
-            );
-        }
+/// Checks that `count`, the field `field` of the workload, is between 1 and `max`.
+fn validate_workload_count(field: &'static str, count: u32, max: u32) -> ValidationResult {
+    if !(1..=max).contains(&count) {
+        let problem = format!("number of {field} ({count}) is out of range");
+        return invalid(path!["workload", field], problem, format!("allowed: 1 to {max}"));
     }
-    let clients: u64 = scenario.sites.iter().map(|site| u64::from(site.clients)).sum();
-    if clients * u64::from(workload.keys) > size_limits::MAX_CLIENT_KEY_PAIRS {
-        let problem = format!("too many keys ({}) for {clients} clients", workload.keys);
-        return invalid(
-            field_path("keys"),
-            problem,
-            format!("allowed: 1 to {}", size_limits::MAX_CLIENT_KEY_PAIRS / clients),
-        );
+    Ok(())
+}
+
+/// Validates the number of keys, and the display names.
+fn validate_keys(keys: u32, settings: &RunSettings) -> ValidationResult {
+    validate_workload_count("keys", keys, size_limits::MAX_KEYS)?;
+
+    let clients: u64 = settings.sites.iter().map(|site| u64::from(site.clients)).sum();
+    if clients * u64::from(keys) > size_limits::MAX_CLIENT_KEY_PAIRS {
+        let help = format!("allowed: 1 to {}", size_limits::MAX_CLIENT_KEY_PAIRS / clients);
+        return invalid(path!["workload", "keys"], format!("too many keys ({keys}) for {clients} clients"), help);
     }
-    let weights = [("get", workload.get), ("put", workload.put), ("delete", workload.delete), ("cas", workload.cas)];
-    for (field, weight) in weights {
-        validate_at_most(field_path(field), "weight", weight.into(), MAX_COUNT)?;
-    }
-    if weights.iter().all(|(_, weight)| *weight == 0) {
-        let help = "give at least one of `get`, `put`, `delete`, `cas` a weight above 0";
-        return invalid(path!["workload"], "all operation weights are zero", help);
-    }
-    for (field, names) in [("clients", &scenario.names.clients), ("keys", &scenario.names.keys)] {
-        let max = if field == "keys" { u64::from(workload.keys) } else { clients };
+
+    for (field, names) in [("clients", &settings.names.clients), ("keys", &settings.names.keys)] {
+        let max = if field == "keys" { u64::from(keys) } else { clients };
         if names.len() as u64 > max {
             let problem = format!("too many names ({}) for {max} {field}", names.len());
             return invalid(path!["names", field], problem, format!("allowed: up to {max}"));
@@ -408,8 +466,24 @@ fn validate_workload(scenario: &Scenario) -> ValidationResult {
             return invalid(path!["names", field, index], "display name is empty or too long", help);
         }
     }
-    if workload.start_ms >= scenario.timing.duration_ms {
-        let help = format!("allowed: below `timing.duration_ms`, which is {}", scenario.timing.duration_ms);
+    Ok(())
+}
+
+fn validate_workload(scenario: &Scenario) -> ValidationResult {
+    let workload = &scenario.workload;
+    let field_path = |field| path!["workload", field];
+    validate_workload_count("operations", workload.operations, size_limits::MAX_OPERATIONS)?;
+
+    let weights = [("get", workload.get), ("put", workload.put), ("delete", workload.delete), ("cas", workload.cas)];
+    for (field, weight) in weights {
+        validate_at_most(field_path(field), "weight", weight.into(), MAX_COUNT)?;
+    }
+    if weights.iter().all(|(_, weight)| *weight == 0) {
+        let help = "give at least one of `get`, `put`, `delete`, `cas` a weight above 0";
+        return invalid(path!["workload"], "all operation weights are zero", help);
+    }
+    if workload.start_ms >= scenario.settings.timing.duration_ms {
+        let help = format!("allowed: below `timing.duration_ms`, which is {}", scenario.settings.timing.duration_ms);
         return invalid(field_path("start_ms"), "the workload starts after the end of the run", help);
     }
     Ok(())
@@ -529,23 +603,30 @@ pub(crate) fn validate_expectation(
     Ok(())
 }
 
-fn validate_explicit(explicit: &ExplicitRun, scenario: &Scenario, topology: &Topology) -> ValidationResult {
-    let duration_ms = scenario.timing.duration_ms;
-    validate_schedule(&explicit.schedule, topology, duration_ms)
+/// Validates a run. The paths of errors are those of a recording.
+fn validate_spec(spec: &RunSpec) -> ValidationResult {
+    validate_settings(&spec.settings)?;
+    validate_keys(spec.workload.keys, &spec.settings)?;
+
+    let topology = spec.settings.topology();
+    if let Some(leader) = &spec.requirements.required_leader {
+        validate_required_leader(path!["requirements", "required_leader"], leader, &topology)?;
+    }
+    validate_schedule(&spec.faults, &topology, spec.settings.timing.duration_ms)
         .or_else(|error| invalid(path!["explicit", "schedule", error.fault, error.field], error.problem, error.help))?;
     let sizes = [
-        ("script", explicit.script.len(), size_limits::MAX_OPERATIONS as usize),
-        ("message_faults", explicit.message_faults.as_ref().map_or(0, Vec::len), size_limits::MAX_MESSAGE_FAULTS),
+        ("script", spec.script.len(), size_limits::MAX_OPERATIONS as usize),
+        ("message_faults", spec.message_faults.as_ref().map_or(0, Vec::len), size_limits::MAX_MESSAGE_FAULTS),
     ];
     for (field, size, max) in sizes {
         if size > max {
             return invalid(path!["explicit", field], format!("too many rows ({size})"), format!("allowed: {max}"));
         }
     }
-    for (index, fault) in explicit.message_faults.iter().flatten().enumerate() {
+    for (index, fault) in spec.message_faults.iter().flatten().enumerate() {
         validate_at_most(path!["explicit", "message_faults", index], "delay in microseconds", fault.us, DAY_MS * 1000)?;
     }
-    validate_script(&explicit.script, scenario, "explicit")
+    validate_script(&spec.script, &spec.settings, "explicit")
 }
 
 /// Validates `workload.script` and `workload.clients`.
@@ -569,12 +650,12 @@ fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
         }
         script.push(op);
     }
-    validate_script(&script, scenario, "workload")
+    validate_script(&script, &scenario.settings, "workload")
 }
 
 /// Validates the operations in the field `script` of `table`.
-fn validate_script(script: &[ScriptedOp], scenario: &Scenario, table: &'static str) -> ValidationResult {
-    let (nodes, clients) = (scenario.topology().node_count, scenario.client_sites().len());
+fn validate_script(script: &[ScriptedOp], settings: &RunSettings, table: &'static str) -> ValidationResult {
+    let (nodes, clients) = (settings.topology().node_count, settings.client_sites().len());
     let mut written = BTreeSet::new();
     let mut last = None;
     for (index, op) in script.iter().enumerate() {
@@ -588,8 +669,8 @@ fn validate_script(script: &[ScriptedOp], scenario: &Scenario, table: &'static s
         if let Some(node) = op.node.filter(|node| !(1..=nodes).contains(&node.index())) {
             return invalid(row_path(), format!("unknown node `n{}`", node.0), format!("allowed: n1 to n{nodes}"));
         }
-        if op.at_us >= scenario.timing.duration_ms * 1000 {
-            let help = format!("allowed: below {} microseconds", scenario.timing.duration_ms * 1000);
+        if op.at_us >= settings.timing.duration_ms * 1000 {
+            let help = format!("allowed: below {} microseconds", settings.timing.duration_ms * 1000);
             return invalid(row_path(), "operation is scheduled after the end of the run", help);
         }
         if last.is_some_and(|(id, at_us)| op.id <= id || op.at_us < at_us) {

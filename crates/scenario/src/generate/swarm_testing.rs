@@ -8,7 +8,7 @@
 //! and Regehr, "Swarm Testing", ISSTA 2012). Durations are sampled below, near and far above each timeout of the system
 //! under test.
 
-use super::{Scenario, SiteConfig, SystemProfile};
+use crate::{Scenario, SiteConfig};
 use schism_sim::fault::definition::NemesisPolicy;
 use schism_sim::fault::kinds::FaultKindId;
 use schism_sim::fault::nemesis::Nemesis;
@@ -46,9 +46,6 @@ pub struct SwarmConfig {
     /// patterns. The measurements and the system's assumptions then replace the four maxima above.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub adaptive: bool,
-    /// The measurements. An adaptive scenario without them is run as it is written.
-    #[serde(skip)]
-    pub profile: Option<SystemProfile>,
 }
 
 impl Default for SwarmConfig {
@@ -65,7 +62,6 @@ impl Default for SwarmConfig {
             max_stall_ms: 5000,
             max_fault_ms: 8000,
             adaptive: false,
-            profile: None,
         }
     }
 }
@@ -104,7 +100,7 @@ impl SwarmConfig {
         nemesis: &Nemesis,
         sampler: &mut FaultParameterSampler,
     ) -> Nemesis {
-        let mut kinds = nemesis.enabled_kinds(&scenario.topology());
+        let mut kinds = nemesis.enabled_kinds(&scenario.settings.topology());
         sampler.shuffle(&mut kinds);
         let mut enabled = kinds.len().min(sampler.uniform_between(1, kinds.len().max(1) as u64) as usize);
         // Some services have no disk or membership changes, so enable at least one kind that affects every service.
@@ -118,7 +114,7 @@ impl SwarmConfig {
         kinds.truncate(enabled);
         kinds.sort_unstable();
         let window = nemesis.until_ms - nemesis.start_ms;
-        let thresholds = scenario.timing_thresholds_ms();
+        let thresholds = scenario.settings.timing_thresholds_ms();
         let sample_duration = |max: u64, sampler: &mut FaultParameterSampler| {
             sample_near_threshold(&thresholds, max.min(window), sampler)
         };
@@ -169,37 +165,19 @@ impl SwarmConfig {
 impl Scenario {
     /// Samples the scenario of `seed` from a swarm configuration that is not adaptive.
     pub(super) fn sample_swarm(&self, swarm: &SwarmConfig, seed: u64) -> Scenario {
-        let topology = self.topology();
+        let topology = self.settings.topology();
         let ranges = NemesisRanges::default();
         let mut sampler = FaultParameterSampler::with_stream_name("swarm", &topology, &ranges, seed);
         let mut sampled = Scenario { swarm: None, ..self.clone() };
         sample_shape(&mut sampled, swarm, &mut sampler);
         // Disable background message faults in half of the seeds, because some bugs appear only on a reliable network.
         if sampler.one_in(2) {
-            sampled.messages = MessageChaos::NONE;
+            sampled.settings.messages = MessageChaos::NONE;
         }
         if let Some(nemesis) = &self.nemesis {
             sampled.nemesis = Some(swarm.sample_nemesis(&sampled, nemesis, &mut sampler));
         }
         sampled
-    }
-
-    /// Returns the durations at which the behaviour of the system under test changes (its timeouts and heartbeat
-    /// interval), in milliseconds and in ascending order.
-    pub fn timing_thresholds_ms(&self) -> Vec<u64> {
-        let timing = &self.timing;
-        let mut thresholds = vec![
-            timing.heartbeat_ms,
-            timing.election_min_ms,
-            timing.election_max_ms,
-            self.takeover_timeout_ms(),
-            timing.failover_ms.unwrap_or(timing.election_max_ms),
-            timing.attempt_timeout_ms,
-            timing.operation_timeout_ms,
-        ];
-        thresholds.sort_unstable();
-        thresholds.dedup();
-        thresholds
     }
 }
 
@@ -210,7 +188,7 @@ pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler:
     let sites = within(swarm.sites).min(nodes);
     let clients = within(swarm.clients).max(1);
 
-    let mut names: Vec<String> = sampled.sites.iter().map(|site| site.name.clone()).collect();
+    let mut names: Vec<String> = sampled.settings.sites.iter().map(|site| site.name.clone()).collect();
     for name in (1..=sites).map(|number| format!("site-{number}")) {
         if !names.contains(&name) {
             names.push(name);
@@ -225,18 +203,18 @@ pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler:
         witness: false,
         standby: false,
     };
-    sampled.sites = (0..sites).zip(&names).map(site).collect();
-    let has = |name: &String| sampled.sites.iter().any(|site| site.name == *name);
-    sampled.latency.between.retain(|between| has(&between.a) && has(&between.b));
+    sampled.settings.sites = (0..sites).zip(&names).map(site).collect();
+    let has = |name: &String| sampled.settings.sites.iter().any(|site| site.name == *name);
+    sampled.settings.latency.between.retain(|between| has(&between.a) && has(&between.b));
     let [min, max] = swarm.keys.map(u64::from);
     sampled.workload.keys = sampler.uniform_between(min, max) as u32 + sampled.workload.clients.cold_keys;
-    sampled.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
+    sampled.settings.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
 
     // The file may refer to clients, keys and sites that this seed does not have.
-    sampled.names.clients.truncate(clients.into());
-    sampled.names.keys.truncate(sampled.workload.keys as usize);
-    let has_clients = |name: &String| sampled.sites.iter().any(|site| site.name == *name && site.clients > 0);
-    for expectation in sampled.expect.values_mut() {
+    sampled.settings.names.clients.truncate(clients.into());
+    sampled.settings.names.keys.truncate(sampled.workload.keys as usize);
+    let has_clients = |name: &String| sampled.settings.sites.iter().any(|site| site.name == *name && site.clients > 0);
+    for expectation in sampled.settings.expect.values_mut() {
         expectation.availability.retain(|bound| has_clients(&bound.site));
     }
 }
@@ -258,12 +236,15 @@ fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultParame
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::materialize;
     use schism_sim::fault::schedule_validation::validate_schedule;
     use std::collections::BTreeSet;
 
     fn swarm_scenario() -> Scenario {
-        Scenario::parse("swarm", include_str!("../../../sims/swarm.toml")).unwrap()
+        Scenario::parse("swarm", include_str!("../../../../sims/swarm.toml")).unwrap()
+    }
+
+    fn sample(scenario: &Scenario, seed: u64) -> Scenario {
+        scenario.sample_swarm(scenario.swarm.as_ref().unwrap(), seed)
     }
 
     #[test]
@@ -271,14 +252,13 @@ mod tests {
         let swarm = swarm_scenario();
         let mut shapes = BTreeSet::new();
         for seed in 0..300 {
-            let sampled = swarm.sample_for_seed(seed);
+            let sampled = sample(&swarm, seed);
             sampled.validate().unwrap();
-            assert_eq!(sampled, swarm.sample_for_seed(seed));
-            assert_eq!(sampled.sample_for_seed(seed), sampled, "sampling should be idempotent");
-            shapes.insert((sampled.topology().node_count, sampled.sites.len()));
-            let faults = materialize(&sampled, seed).schedule.faults;
+            assert_eq!(sampled, sample(&swarm, seed));
+            shapes.insert((sampled.settings.topology().node_count, sampled.settings.sites.len()));
+            let faults = swarm.generate(seed).unwrap().faults;
             assert!(!faults.is_empty() && faults.iter().all(|fault| fault.for_ms.is_some()));
-            validate_schedule(&faults, &sampled.topology(), sampled.timing.duration_ms).unwrap();
+            validate_schedule(&faults, &sampled.settings.topology(), sampled.settings.timing.duration_ms).unwrap();
             let kinds = sampled.nemesis.as_ref().unwrap().kinds.iter();
             let optional_kinds = [
                 FaultKindId::SlowDisk,
@@ -294,8 +274,6 @@ mod tests {
             );
         }
         assert!((3..=7).all(|nodes| (1..=3).all(|sites| shapes.contains(&(nodes, sites)))), "{shapes:?}");
-        let plain = Scenario::parse("every-fault", include_str!("../../../sims/every-fault.toml")).unwrap();
-        assert_eq!(plain.sample_for_seed(5), plain, "a scenario without a swarm should be unchanged");
     }
 
     /// Stalls must sometimes outlast an election timeout. With fixed ranges they never did, which was the main cause of
@@ -312,9 +290,9 @@ mod tests {
             ("fault", |nemesis| nemesis.max_ms),
             ("flap", |nemesis| nemesis.ranges.flap_ms[1]),
         ];
-        let sampled: Vec<Nemesis> = (0..400).map(|seed| swarm.sample_for_seed(seed).nemesis.unwrap()).collect();
+        let sampled: Vec<Nemesis> = (0..400).map(|seed| sample(&swarm, seed).nemesis.unwrap()).collect();
         for (name, magnitude) in magnitudes {
-            for threshold in swarm.timing_thresholds_ms() {
+            for threshold in swarm.settings.timing_thresholds_ms() {
                 let count = |is: &dyn Fn(u64) -> bool| sampled.iter().filter(|nemesis| is(magnitude(nemesis))).count();
                 assert!(count(&|ms| ms * 10 < threshold * 9) > 3, "{name} is never below {threshold} ms");
                 assert!(
@@ -332,7 +310,7 @@ mod tests {
         let bounds = SwarmConfig { max_drift_ppm: 900, max_stall_ms: 40, max_fault_ms: 700, ..SwarmConfig::default() };
         swarm.swarm = Some(bounds);
         for seed in 0..200 {
-            let Nemesis { ranges, max_ms, .. } = swarm.sample_for_seed(seed).nemesis.unwrap();
+            let Nemesis { ranges, max_ms, .. } = sample(&swarm, seed).nemesis.unwrap();
             assert!(ranges.drift_ppm <= 900 && ranges.slow_disk_ms[1] <= 40 && ranges.reorder_ms[1] <= 40);
             assert!(max_ms <= 700 && ranges.pause_ms.unwrap()[1] <= 700);
         }

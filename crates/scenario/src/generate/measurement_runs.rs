@@ -3,10 +3,12 @@
 //! Each has a reserved seed of the adaptive scenario, so that a violation in it is logged, recorded and reproduced like
 //! any other.
 
-use super::adaptive_sampling::{MIN_TIMEOUT_LATENCIES, outage, timed_fault};
-use super::{ClientBehaviour, Scenario, SiteConfig, SystemProfile};
+use super::adaptive_sampling::{MIN_TIMEOUT_LATENCIES, outage};
+use super::materialize::materialize;
+use crate::{ClientBehaviour, DisplayNames, RunSpec, Scenario, ScenarioError, SiteConfig, SystemProfile};
 use schism_sim::fault::kinds::{Crash, FaultKindId};
 use schism_sim::fault::sampler::FaultParameterSampler;
+use schism_sim::fault::schedule::Fault;
 
 /// The seed of [`MeasurementRun::Latency`]. No sweep or replacement gets this far from 0.
 const FIRST_SEED: u64 = 9_000_000_000_000_000_000;
@@ -66,15 +68,19 @@ impl MeasurementRun {
         applies.then_some(grown_ms.max(declared_ms))
     }
 
-    pub(super) fn scenario(self, base: &Scenario, profile: &SystemProfile) -> Scenario {
-        let mut scenario = Scenario { swarm: None, nemesis: None, enumerate: None, ..base.clone() };
-        (scenario.faults, scenario.coverage, scenario.names, scenario.expect) = Default::default();
+    /// Returns this run, with the timeouts and the kinds of operation of `base`.
+    pub(super) fn generate(self, base: &Scenario, profile: &SystemProfile) -> Result<RunSpec, ScenarioError> {
+        let mut scenario = Scenario::new(base.settings.clone(), base.workload.clone());
+        scenario.settings.names = DisplayNames::default();
+        scenario.settings.expect.clear();
+
         let nodes = if let MeasurementRun::Size(nodes) = self { nodes } else { profile.usual_nodes() };
         let (clients, has_faults) = (2 * nodes.max(2), matches!(self, MeasurementRun::Failover(_)));
-        scenario.sites = vec![SiteConfig { nodes, clients, witness: false, standby: false, ..base.sites[0].clone() }];
-        scenario.latency.between.clear();
+        scenario.settings.sites =
+            vec![SiteConfig { nodes, clients, witness: false, standby: false, ..base.settings.sites[0].clone() }];
+        scenario.settings.latency.between.clear();
 
-        let timing = &mut scenario.timing;
+        let timing = &mut scenario.settings.timing;
         timing.attempt_timeout_ms = timing.attempt_timeout_ms.max(match self {
             MeasurementRun::Latency => FIRST_TIMEOUT_MS,
             _ => MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0),
@@ -87,8 +93,6 @@ impl MeasurementRun {
         timing.duration_ms = calm_ms + isolation_ms + RESTART_MS;
         // The isolation must not outlast the limit of `connected_majority`, which is what this run determines.
         timing.failover_ms = Some(if has_faults { MIN_ISOLATION_MS.max(isolation_ms / 4) } else { calm_ms });
-        // The times are measured even if the faults expose a bug.
-        scenario.is_sampled = !has_faults;
 
         let workload = &mut scenario.workload;
         workload.operations = if isolation_ms > 0 { OPERATIONS } else { OPERATIONS / 4 };
@@ -96,12 +100,14 @@ impl MeasurementRun {
         workload.clients = ClientBehaviour { pinned: clients.into(), ..ClientBehaviour::default() };
         if isolation_ms > 0 {
             let kind = outage(profile.outage_kinds()[0], FaultParameterSampler::leader_target(), false);
-            scenario.faults.push(timed_fault(calm_ms, isolation_ms, kind));
+            scenario.faults.push(Fault::new(calm_ms, Some(isolation_ms), kind));
         }
         for node in (1..=nodes).filter(|_| has_faults && profile.tolerates(FaultKindId::Crash)) {
             let crash = Crash { target: format!("n{node}").as_str().into() };
-            scenario.faults.push(timed_fault(calm_ms + isolation_ms, RESTART_MS, crash));
+            scenario.faults.push(Fault::new(calm_ms + isolation_ms, Some(RESTART_MS), crash));
         }
-        scenario
+
+        // The times are measured even if the faults expose a bug.
+        Ok(RunSpec { ends_on_failure: !has_faults, ..materialize(&scenario, self.seed())? })
     }
 }

@@ -4,10 +4,11 @@
 //! timeouts and the faults. Times are multiples of the *failover time* of the system's [`SystemProfile`], so that one
 //! scenario suits elections of 100 ms and of minutes, and responses of a millisecond and of seconds.
 
-use super::client_script::COLD_INTERVAL;
+use super::materialize::materialize;
 use super::seed_configuration::{AS_WRITTEN_INTERVAL, SeedConfiguration, Setting};
 use super::swarm_testing::sample_shape;
-use super::{ClientBehaviour, Scenario, SwarmConfig, SystemProfile};
+use crate::client_script::COLD_INTERVAL;
+use crate::{ClientBehaviour, RunSpec, Scenario, ScenarioError, SwarmConfig, SystemProfile};
 use schism_sim::fault::kinds::{
     Clock, CorruptFile, Crash, FaultKind, FaultKindId, Isolate, Latency, Membership, Pause, SlowDisk, Wipe,
 };
@@ -15,7 +16,7 @@ use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::nemesis_ranges::NemesisRanges;
 use schism_sim::fault::pattern::FaultPattern;
 use schism_sim::fault::sampler::FaultParameterSampler;
-use schism_sim::fault::schedule::{Fault, MessageChaos, Target, Trigger, TriggerEvent};
+use schism_sim::fault::schedule::{Fault, MessageChaos, Origin, Target, Trigger, TriggerEvent};
 use schism_sim::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
 
 /// The range of the duration of a run, in failover times.
@@ -42,6 +43,8 @@ const MAX_COLD_KEYS: u32 = 32;
 const MAX_TIMED_FAULTS: u64 = 6;
 /// The range of the probability of each fault that affects single messages throughout a run.
 const BACKGROUND_PPM: [u64; 2] = [4000, 40_000];
+/// The patterns stop early unless one in this many operations is acknowledged. A conclusive run needs one in ten.
+const MIN_ACKED_ONE_IN: u64 = 8;
 
 /// The state of sampling one scenario.
 struct AdaptiveSampler<'a> {
@@ -55,18 +58,29 @@ struct AdaptiveSampler<'a> {
     outage_end_ms: u64,
 }
 
-/// Samples the scenario of `seed`.
-pub(super) fn sample(base: &Scenario, swarm: &SwarmConfig, seed: u64) -> Scenario {
-    let mut scenario = Scenario { swarm: None, ..base.clone() };
-    let Some(profile) = &swarm.profile else { return scenario };
-    scenario.is_sampled = true;
-    if let Some(nemesis) = &mut scenario.nemesis {
-        nemesis.excluded_kinds.extend(profile.assumptions.excluded_faults.iter().cloned());
-    }
+/// Returns the run of `seed`.
+pub(super) fn generate(
+    base: &Scenario,
+    swarm: &SwarmConfig,
+    profile: &SystemProfile,
+    seed: u64,
+) -> Result<RunSpec, ScenarioError> {
+    let mut spec = materialize(&sample(base, swarm, profile, seed), seed)?;
+
+    spec.reactions.min_acks = Some(spec.script.len() as u64 / MIN_ACKED_ONE_IN);
+    spec.requirements.relax_for_search();
+    spec.ends_on_failure = true;
+    Ok(spec)
+}
+
+/// Samples the settings, the workload and the nemesis of `seed`.
+fn sample(base: &Scenario, swarm: &SwarmConfig, profile: &SystemProfile, seed: u64) -> Scenario {
+    let scenario = Scenario { swarm: None, ..base.clone() };
     if base.is_run_as_written(seed, profile) {
         return scenario;
     }
-    let (topology, ranges, configuration) = (base.topology(), NemesisRanges::default(), profile.configuration(seed));
+    let (topology, ranges, configuration) =
+        (base.settings.topology(), NemesisRanges::default(), profile.configuration(seed));
     let sampler = FaultParameterSampler::with_stream_name("adaptive", &topology, &ranges, seed);
     let mut adaptive =
         AdaptiveSampler { scenario, swarm, profile, configuration, sampler, failover_ms: 0, outage_end_ms: 0 };
@@ -80,9 +94,9 @@ pub(super) fn sample(base: &Scenario, swarm: &SwarmConfig, seed: u64) -> Scenari
     adaptive.scenario
 }
 
-/// Returns a fault with a start time and a duration.
-pub(super) fn timed_fault(at_ms: u64, for_ms: u64, kind: impl Into<FaultKind>) -> Fault {
-    Fault { at_ms, for_ms: Some(for_ms), when: None, kind: kind.into() }
+/// Returns a fault that the run need not exercise.
+fn background_fault(at_ms: u64, for_ms: u64, kind: impl Into<FaultKind>) -> Fault {
+    Fault::new(at_ms, Some(for_ms), kind).with_origin(Origin::Background)
 }
 
 /// Returns the fault of one of [`SystemProfile::outage_kinds`]. `from_clients` applies to an isolation.
@@ -95,31 +109,20 @@ pub(super) fn outage(kind: FaultKindId, target: Target, from_clients: bool) -> F
 }
 
 impl Scenario {
-    /// Returns the measurements of the system, if the scenario is adaptive and has them.
-    pub fn profile(&self) -> Option<&SystemProfile> {
-        self.swarm.as_ref()?.profile.as_ref()
-    }
-
-    /// Sets the measurements of the system. Has no effect on a scenario without a swarm configuration.
-    #[must_use]
-    pub fn with_profile(self, profile: Option<SystemProfile>) -> Scenario {
-        Scenario { swarm: self.swarm.map(|swarm| SwarmConfig { profile, ..swarm }), ..self }
-    }
-
     /// Returns whether an adaptive scenario is left unchanged for `seed`.
     ///
     /// Seed 0 is, unless the system is too slow for it. A sampled run has time for only some patterns, so a system that
     /// is as fast as the scenario assumes gets all of them regularly.
-    pub fn is_run_as_written(&self, seed: u64, profile: &SystemProfile) -> bool {
-        let (timing, failover_ms) = (&self.timing, profile.failover_ms.or(profile.election_ms));
-        let fits = usize::from(profile.usual_nodes()) == self.topology().node_count
+    fn is_run_as_written(&self, seed: u64, profile: &SystemProfile) -> bool {
+        let (timing, failover_ms) = (&self.settings.timing, profile.failover_ms.or(profile.election_ms));
+        let fits = usize::from(profile.usual_nodes()) == self.settings.topology().node_count
             && MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0) <= 2 * timing.attempt_timeout_ms
             && failover_ms.max(profile.restart_ms).unwrap_or(0) <= MAX_FAILOVERS * timing.election_max_ms;
         fits && (seed == 0 || self.suits_elections_of(profile) && seed.is_multiple_of(AS_WRITTEN_INTERVAL))
     }
 
     fn suits_elections_of(&self, profile: &SystemProfile) -> bool {
-        profile.failover_ms.is_some_and(|ms| ms <= self.timing.election_max_ms)
+        profile.failover_ms.is_some_and(|ms| ms <= self.settings.timing.election_max_ms)
     }
 }
 
@@ -134,8 +137,8 @@ impl AdaptiveSampler<'_> {
     }
 
     fn sample_timing(&mut self) {
-        let has_peers = self.scenario.topology().node_count > 1;
-        let (timing, profile) = (&mut self.scenario.timing, self.profile);
+        let has_peers = self.scenario.settings.topology().node_count > 1;
+        let (timing, profile) = (&mut self.scenario.settings.timing, self.profile);
         let (latency_ms, has_long_timeouts) =
             (profile.latency_ms.unwrap_or(0), self.configuration.has(Setting::LongTimeouts));
         let election_ms = profile.failover_ms.or(profile.election_ms).filter(|_| has_peers).unwrap_or(0);
@@ -163,20 +166,21 @@ impl AdaptiveSampler<'_> {
     fn sample_long_outage(&mut self) {
         let kinds = self.profile.outage_kinds();
         // The first seed with an outage must require a failover, so the leader cannot even serve clients.
-        let (sampler, nodes) = (&mut self.sampler, self.scenario.topology().node_count);
+        let (sampler, nodes) = (&mut self.sampler, self.scenario.settings.topology().node_count);
         let kind = match nodes == usize::from(self.profile.usual_nodes()) {
             true => outage(kinds[0], FaultParameterSampler::leader_target(), true),
             false => outage(sampler.choose(&kinds), sampler.random_node_or_role(), sampler.one_in(2)),
         };
-        let start_ms = self.failover_ms.max(2 * self.scenario.timing.election_max_ms);
-        let for_ms = self.scenario.majority_limit_ms(self.profile.election_ms) + MAX_FAILOVERS * self.failover_ms;
-        self.scenario.faults.push(timed_fault(start_ms, for_ms, kind));
+        let start_ms = self.failover_ms.max(2 * self.scenario.settings.timing.election_max_ms);
+        let for_ms =
+            self.scenario.settings.majority_limit_ms(self.profile.election_ms) + MAX_FAILOVERS * self.failover_ms;
+        self.scenario.faults.push(background_fault(start_ms, for_ms, kind));
         self.outage_end_ms = start_ms + for_ms;
-        self.scenario.timing.duration_ms = self.outage_end_ms + self.scenario.timing.duration_ms / 2;
+        self.scenario.settings.timing.duration_ms = self.outage_end_ms + self.scenario.settings.timing.duration_ms / 2;
     }
 
     fn sample_workload(&mut self) {
-        let (clients, timing) = (self.scenario.client_sites().len() as u64, &self.scenario.timing);
+        let (clients, timing) = (self.scenario.settings.client_sites().len() as u64, &self.scenario.settings.timing);
         let (workload, sampler, configuration) = (&mut self.scenario.workload, &mut self.sampler, &self.configuration);
         let (operations, duration_ms) = (u64::from(workload.operations), timing.duration_ms);
         let usual_ms = DURATION_FAILOVERS[1] * self.failover_ms;
@@ -212,7 +216,8 @@ impl AdaptiveSampler<'_> {
     }
 
     fn sample_faults(&mut self) {
-        let (topology, duration_ms) = (self.scenario.topology(), self.scenario.timing.duration_ms - self.outage_end_ms);
+        let (topology, duration_ms) =
+            (self.scenario.settings.topology(), self.scenario.settings.timing.duration_ms - self.outage_end_ms);
         let base = self.scenario.nemesis.take().unwrap_or_default();
         let is_useful = |kind: &FaultKindId| match *kind {
             // The configuration sets the clocks. More faults would add up to more than the system assumes.
@@ -235,8 +240,9 @@ impl AdaptiveSampler<'_> {
         let all_kinds = Nemesis {
             kinds,
             start_ms: self.outage_end_ms + base.start_ms.min(duration_ms / 8),
-            until_ms: self.scenario.timing.duration_ms - self.failover_ms / 4,
+            until_ms: self.scenario.settings.timing.duration_ms - self.failover_ms / 4,
             faults: 1,
+            excluded_kinds: self.profile.assumptions.excluded_faults.clone(),
             ..base
         };
         let bounds = SwarmConfig {
@@ -250,19 +256,20 @@ impl AdaptiveSampler<'_> {
             let around_lease = [lease_ms / 2, lease_ms * 3 / 2].map(|ms| ms.clamp(1, bounds.max_fault_ms));
             nemesis.ranges.pause_ms = Some(around_lease);
         }
-        let has_timed_faults = topology.node_count > 1 && (self.profile.records_log || self.sampler.one_in(3));
+        let has_background_faults = topology.node_count > 1 && (self.profile.records_log || self.sampler.one_in(3));
         let max_faults = MAX_TIMED_FAULTS << u32::from(self.profile.records_log);
-        nemesis.faults = if has_timed_faults { self.sampler.log_uniform_in([1, max_faults]) as u32 } else { 0 };
+        nemesis.faults = if has_background_faults { self.sampler.log_uniform_in([1, max_faults]) as u32 } else { 0 };
         (nemesis.correlated_percent, nemesis.torn_percent) =
             (self.sampler.choose(&[0, 50]), self.sampler.choose(&[0, 50]));
         nemesis.patterns = self.sample_patterns(nemesis.patterns, topology.node_count);
         self.add_declared_patterns(&mut nemesis.patterns);
         // Systems that record a log also deduplicate requests, and their messages are not retransmitted by TCP.
-        if self.profile.records_log && self.sampler.one_in(3) {
+        if self.profile.records_log && self.profile.tolerates(FaultKindId::Messages) && self.sampler.one_in(3) {
             let [loss_ppm, reorder_ppm, duplicate_ppm] =
                 [(); 3].map(|()| self.sampler.log_uniform_in(BACKGROUND_PPM) as u32);
-            let reorder_ms = self.sampler.log_uniform_in([1, self.scenario.timing.election_min_ms]);
-            self.scenario.messages = MessageChaos { loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms: 2 };
+            let reorder_ms = self.sampler.log_uniform_in([1, self.scenario.settings.timing.election_min_ms]);
+            self.scenario.settings.messages =
+                MessageChaos { loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms: 2 };
         }
         self.sample_disks(nemesis.until_ms);
         self.sample_clocks(nemesis.until_ms);
@@ -273,20 +280,20 @@ impl AdaptiveSampler<'_> {
 
     /// Adds a fault that lasts from the end of the long outage to `until_ms`.
     fn add_background(&mut self, until_ms: u64, kind: impl Into<FaultKind>) {
-        self.scenario.faults.push(timed_fault(self.outage_end_ms, until_ms - self.outage_end_ms, kind));
+        self.scenario.faults.push(background_fault(self.outage_end_ms, until_ms - self.outage_end_ms, kind));
     }
 
     fn node_targets(&self) -> Vec<Target> {
-        let topology = self.scenario.topology();
+        let topology = self.scenario.settings.topology();
         topology.node_ids().map(|node| topology.host_name(node).into()).collect()
     }
 
     /// Makes all disks slow if the configuration says so, and sometimes damages a file on one node.
     fn sample_disks(&mut self, until_ms: u64) {
-        let (nodes, clients) = (self.node_targets(), self.scenario.client_sites().len() as u64);
+        let (nodes, clients) = (self.node_targets(), self.scenario.settings.client_sites().len() as u64);
         if self.configuration.has(Setting::SlowDisks) {
             // A write takes several disk operations, so the next request arrives during them, but no backlog builds up.
-            let timing = &mut self.scenario.timing;
+            let timing = &mut self.scenario.settings.timing;
             let interval_ms = timing.duration_ms / u64::from(self.scenario.workload.operations);
             let max_ms = (interval_ms / 2).clamp(2, (timing.heartbeat_ms / 5 * timing.time_scale()).max(2));
             let extra_ms = self.sampler.uniform_between(max_ms / 2, max_ms);
@@ -298,7 +305,7 @@ impl AdaptiveSampler<'_> {
             let (sampler, window_ms) = (&mut self.sampler, until_ms - self.outage_end_ms);
             let damage = CorruptFile { target: "@leader".into(), file: String::new(), truncate: sampler.one_in(2) };
             let at_ms = self.outage_end_ms + sampler.uniform_between(window_ms / 4, window_ms / 2);
-            self.scenario.faults.push(timed_fault(at_ms, sampler.log_uniform_in([1, self.failover_ms]), damage));
+            self.scenario.faults.push(background_fault(at_ms, sampler.log_uniform_in([1, self.failover_ms]), damage));
         }
     }
 
@@ -316,17 +323,17 @@ impl AdaptiveSampler<'_> {
         let at_ms = self.outage_end_ms + sampler.uniform_between(window_ms / 8, window_ms / 2);
         if loses_disk && (!changes_members || sampler.one_in(2)) {
             let for_ms = sampler.log_uniform_in([1, failover_ms.min(window_ms / 4)]);
-            return self.scenario.faults.push(timed_fault(at_ms, for_ms, Wipe { target: node }));
+            return self.scenario.faults.push(background_fault(at_ms, for_ms, Wipe { target: node }));
         }
         let for_ms = sampler.uniform_between(window_ms / 8, window_ms / 3);
-        self.scenario.faults.push(timed_fault(at_ms, for_ms, Membership::from_voters(nodes)));
+        self.scenario.faults.push(background_fault(at_ms, for_ms, Membership::from_voters(nodes)));
         // A node fails during the removal or during the addition.
         let kinds = profile.outage_kinds();
         if !kinds.is_empty() && sampler.one_in(2) {
             let delay_ms = sampler.log_uniform_in([1, 8 * profile.latency_ms.unwrap_or(1)]);
             let when = Some(Trigger { event: TriggerEvent::CommandStarted, delay_ms });
             let kind = outage(sampler.choose(&kinds), sampler.random_node_or_role(), false);
-            let fault = timed_fault(at_ms + sampler.choose(&[0, for_ms]), failover_ms.min(window_ms / 8), kind);
+            let fault = background_fault(at_ms + sampler.choose(&[0, for_ms]), failover_ms.min(window_ms / 8), kind);
             self.scenario.faults.push(Fault { when, ..fault });
         }
     }
@@ -352,7 +359,7 @@ impl AdaptiveSampler<'_> {
                 let assumptions = &self.profile.assumptions;
                 let (offset_ms, drift_ppm) = (error(assumptions.max_offset_ms), error(assumptions.max_drift_ppm));
                 let clock = Clock { target: target.clone(), offset_ms, drift_ppm };
-                self.scenario.faults.push(timed_fault(period[0], period[1] - period[0], clock));
+                self.scenario.faults.push(background_fault(period[0], period[1] - period[0], clock));
             }
         }
     }
@@ -362,8 +369,8 @@ impl AdaptiveSampler<'_> {
         if !self.configuration.has(Setting::UnevenLatency) {
             return;
         }
-        let (nodes, max_ms) = (self.node_targets(), self.scenario.timing.heartbeat_ms.div_ceil(4));
-        self.scenario.messages.jitter_ms += max_ms / 8;
+        let (nodes, max_ms) = (self.node_targets(), self.scenario.settings.timing.heartbeat_ms.div_ceil(4));
+        self.scenario.settings.messages.jitter_ms += max_ms / 8;
         for (index, a) in nodes.iter().enumerate().filter(|_| self.profile.tolerates(FaultKindId::Latency)) {
             for b in &nodes[index + 1..] {
                 let extra_ms = self.sampler.uniform_between(max_ms.div_ceil(2), max_ms);
@@ -416,11 +423,22 @@ impl AdaptiveSampler<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{FaultAssumptions, materialize};
+    use crate::FaultAssumptions;
     use std::collections::BTreeSet;
 
+    /// Samples `service` for the first `seeds` seeds, each of which must give a valid run.
+    fn sample_service(profile: &SystemProfile, seeds: u64) -> Vec<Scenario> {
+        let service = Scenario::parse("service", include_str!("../../../../sims/service.toml")).unwrap();
+        let swarm = service.swarm.as_ref().unwrap();
+
+        let samples: Vec<Scenario> = (0..seeds).map(|seed| sample(&service, swarm, profile, seed)).collect();
+        for (seed, sample) in (0..).zip(&samples) {
+            materialize(sample, seed).unwrap().validate().unwrap();
+        }
+        samples
+    }
+
     fn samples(assumptions: FaultAssumptions, failover_ms: u64) -> Vec<Scenario> {
-        let mut service = Scenario::parse("service", include_str!("../../../sims/service.toml")).unwrap();
         let profile = SystemProfile {
             assumptions,
             failover_ms: Some(failover_ms),
@@ -428,8 +446,7 @@ mod tests {
             promises_failover: true,
             ..Default::default()
         };
-        service.swarm.as_mut().unwrap().profile = Some(profile);
-        (0..200).map(|seed| service.sample_for_seed(seed)).collect()
+        sample_service(&profile, 200)
     }
 
     #[test]
@@ -437,13 +454,12 @@ mod tests {
         for failover_ms in [20, 1500, 30_000] {
             let samples =
                 samples(FaultAssumptions { nodes: vec![3, 1, 4, 5], ..FaultAssumptions::default() }, failover_ms);
-            (0..).zip(&samples).for_each(|(seed, sample)| sample.to_explicit("raft", seed).validate().unwrap());
-            let sizes: BTreeSet<usize> = samples.iter().map(|sample| sample.topology().node_count).collect();
+            let sizes: BTreeSet<usize> = samples.iter().map(|sample| sample.settings.topology().node_count).collect();
             assert_eq!(sizes, [1, 3, 4, 5].into());
-            let clusters = || samples[1..].iter().filter(|sample| sample.topology().node_count > 1);
-            assert!(clusters().all(|sample| sample.timing.duration_ms >= 8 * failover_ms));
-            assert!(samples[1].faults[0].for_ms > Some(samples[1].majority_limit_ms(None)));
-            assert!(clusters().any(|sample| sample.timing.attempt_timeout_ms > failover_ms));
+            let clusters = || samples[1..].iter().filter(|sample| sample.settings.topology().node_count > 1);
+            assert!(clusters().all(|sample| sample.settings.timing.duration_ms >= 8 * failover_ms));
+            assert!(samples[1].faults[0].for_ms > Some(samples[1].settings.majority_limit_ms(None)));
+            assert!(clusters().any(|sample| sample.settings.timing.attempt_timeout_ms > failover_ms));
             assert!(clusters().any(|sample| sample.workload.clients.cold_keys > 0));
             let kinds: BTreeSet<&FaultKindId> =
                 samples.iter().flat_map(|sample| &sample.nemesis.as_ref().unwrap().kinds).collect();
@@ -454,11 +470,8 @@ mod tests {
     #[test]
     fn only_declared_replacements_and_patterns_are_sampled() {
         let declared = |profile: SystemProfile| {
-            let service = Scenario::parse("service", include_str!("../../../sims/service.toml")).unwrap();
             let assumptions = FaultAssumptions { nodes: vec![3], ..profile.assumptions };
-            let service = service.with_profile(Some(SystemProfile { assumptions, ..profile }));
-            let samples = Vec::from_iter((0..40).map(|seed| service.sample_for_seed(seed)));
-            (0..).zip(&samples).for_each(|(seed, sample)| sample.to_explicit("raft", seed).validate().unwrap());
+            let samples = sample_service(&SystemProfile { assumptions, ..profile }, 40);
             let has_fault =
                 |name| samples.iter().flat_map(|sample| &sample.faults).any(|fault| fault.kind.id() == name);
             let has_pattern = |pattern| {
@@ -489,8 +502,11 @@ mod tests {
             ..FaultAssumptions::default()
         };
         for (seed, sample) in (0..).zip(samples(assumptions.clone(), 1000)) {
-            let (nemesis, faults) = (sample.nemesis.as_ref().unwrap(), materialize(&sample, seed).schedule.faults);
-            assert_eq!((sample.topology().node_count, &nemesis.excluded_kinds), (5, &assumptions.excluded_faults));
+            let (nemesis, faults) = (sample.nemesis.as_ref().unwrap(), materialize(&sample, seed).unwrap().faults);
+            assert_eq!(
+                (sample.settings.topology().node_count, &nemesis.excluded_kinds),
+                (5, &assumptions.excluded_faults)
+            );
             let is_excessive = |clock: &Clock| clock.drift_ppm.abs() > 70 || clock.offset_ms != 0;
             assert!(!faults.iter().any(|fault| matches!(&fault.kind, FaultKind::Clock(clock) if is_excessive(clock))));
             assert!(faults.iter().all(|fault| {

@@ -9,7 +9,7 @@
 //! A script row may end with the node that receives the first attempt. In a CAS, `?` marks the expected value as a
 //! placeholder for the last value that the client observed. On client links, the message index is `"operation.attempt"`.
 
-use super::ScriptedOp;
+use crate::ScriptedOp;
 use schism_sim::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism_sim::fault::topology::Topology;
 use schism_trace::kv::{Key, Op};
@@ -66,12 +66,12 @@ pub(super) fn read_op(row: &DeValue) -> Result<ScriptedOp, RowError> {
 }
 
 /// Parses the name of a node, such as `n2`.
-pub(super) fn parse_node(name: &str) -> Option<HostId> {
+pub(crate) fn parse_node(name: &str) -> Option<HostId> {
     name.strip_prefix('n')?.parse().ok().map(HostId)
 }
 
 /// Parses an operation, and returns whether it is a CAS with a fixed expected value.
-pub(super) fn parse_operation(text: &str) -> Option<(Op, bool)> {
+pub(crate) fn parse_operation(text: &str) -> Option<(Op, bool)> {
     let (verb, rest) = text.split_once(' ')?;
     let key = |text: &str| text.strip_prefix('k')?.parse().ok().map(Key);
     Some(match verb {
@@ -141,7 +141,7 @@ pub(super) fn read_message_fault(row: &DeValue, topology: &Topology) -> Result<M
     let kind = kinds.iter().copied().find(|known| known.name() == kind).ok_or_else(|| {
         (
             format!("unknown message kind `{kind}`"),
-            super::name_suggestions::allowed_names_help(&kind, kinds.iter().map(|kind| kind.name()).collect()),
+            crate::name_suggestions::allowed_names_help(&kind, kinds.iter().map(|kind| kind.name()).collect()),
         )
     })?;
     let n = match n.get_ref().as_str() {

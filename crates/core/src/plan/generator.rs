@@ -1,0 +1,102 @@
+//! Creates the generator of a scenario for a system.
+
+use crate::host::lock;
+use crate::run::{RunError, RunOptions, System};
+use crate::runner::{Capture, InProcessRunner, Runner};
+use crate::scenario::{DeclaredSystem, Generator, Measurement, RunInput, RunSpec};
+use crate::systems::{Cluster, PromisedAvailability};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+/// The longest failover of a system that uses the timeouts of the scenario, in election timeouts.
+const USUAL_FAILOVER_ELECTIONS: u64 = 4;
+
+/// Returns what a generator needs to know about the system of which `cluster` is an instance.
+pub fn declared_system(cluster: &dyn Cluster) -> DeclaredSystem {
+    let properties = cluster.properties();
+    DeclaredSystem {
+        assumptions: cluster.assumptions(),
+        election_ms: properties.election_timeout.map(|timeout| timeout.as_millis() as u64),
+        promises_failover: properties.availability == PromisedAvailability::WithMajority,
+        has_disks: properties.capabilities.disks,
+    }
+}
+
+/// Creates the generator for many seeds. `cluster` is an instance of the system, and `runner` executes any measurements.
+///
+/// # Errors
+/// Returns an error if the system does not support the scenario, or cannot be measured.
+pub fn create_generator(input: RunInput, cluster: &dyn Cluster, runner: &dyn Runner) -> Result<Generator, RunError> {
+    Generator::new(input, declared_system(cluster), None, &|spec| measure(runner, spec))
+}
+
+/// Returns the run of one seed. Any measurements are executed in this process, and are reused by later calls.
+///
+/// # Errors
+/// Returns an error if the scenario is invalid, or if [`create_generator`] would.
+pub fn generate(input: impl Into<RunInput>, system: System, seed: u64) -> Result<RunSpec, RunError> {
+    generate_for_all(&input.into(), &[system], seed)
+}
+
+/// Like [`generate`], for a run that each of `systems` will execute. It has no generated fault that one of them
+/// excludes, and an adaptive scenario is scaled to the one with the longest failover. Their order does not matter.
+///
+/// # Errors
+/// Returns an error if [`generate`] would for any of them.
+///
+/// # Panics
+/// Panics if `systems` is empty.
+pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Result<RunSpec, RunError> {
+    // A factory may assume valid settings.
+    input.settings().validate()?;
+
+    let declare = |system: &System| declared_system(&*system.instantiate(input.settings()).cluster);
+    let declarations: Vec<DeclaredSystem> = systems.iter().map(declare).collect();
+    let excluded: Vec<_> =
+        declarations.iter().flat_map(|declared| declared.assumptions.excluded_faults.clone()).collect();
+
+    let mut candidates = BTreeMap::new();
+    for (system, mut declared) in systems.iter().zip(declarations) {
+        declared.assumptions.excluded_faults.clone_from(&excluded);
+        let generator = Generator::new(input.clone(), declared, Some(seed), &|spec| measure_once(*system, spec))?;
+
+        // Small differences do not count, so that the usual systems get the run of the default one.
+        let usual_ms = USUAL_FAILOVER_ELECTIONS * input.settings().timing.election_max_ms;
+        let failover_ms = generator.profile().and_then(|profile| profile.failover_ms).filter(|ms| *ms > usual_ms);
+        let registration = System::all().iter().position(|registered| registered == system);
+
+        let precedence = (failover_ms, Reverse(registration), system);
+        candidates.insert(precedence, generator.generate(seed)?);
+    }
+
+    Ok(candidates.into_values().next_back().expect("there should be a system"))
+}
+
+/// Executes a measurement. If it panics or hangs, the search runs it again as a seed, and reports it then.
+fn measure(runner: &dyn Runner, spec: &RunSpec) -> Result<Measurement, RunError> {
+    match runner.run(spec, Capture { measurement: true, ..Capture::default() }) {
+        Ok(run) => Ok(run.measurement.expect("the measurement was requested")),
+        Err(error) => Ok(Measurement { violation: Some(error.into_failure()?.explanation), ..Measurement::default() }),
+    }
+}
+
+/// Executes a measurement, unless this process already has.
+fn measure_once(system: System, spec: &RunSpec) -> Result<Measurement, RunError> {
+    struct Entry {
+        system: System,
+        spec: RunSpec,
+        result: Result<Measurement, RunError>,
+    }
+    static CACHE: Mutex<Vec<Entry>> = Mutex::new(Vec::new());
+
+    // Other threads wait for the measurement instead of repeating it.
+    let mut cache = lock(&CACHE);
+    if let Some(entry) = cache.iter().find(|entry| entry.system == system && entry.spec == *spec) {
+        return entry.result.clone();
+    }
+
+    let result = measure(&InProcessRunner { system, options: RunOptions::default() }, spec);
+    cache.push(Entry { system, spec: spec.clone(), result: result.clone() });
+    result
+}

@@ -1,0 +1,92 @@
+//! Collects the checks and the kinds of fault that no seed has tested.
+
+use crate::check::CheckName;
+use crate::fault::kinds::FaultKindId;
+use crate::run::{PropertyStatus, RunOutcome};
+use serde::{Serialize, Serializer};
+use std::collections::BTreeMap;
+
+/// The checks that have had no evidence, and the kinds of fault that have not been exercised, in any run so far.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Untested {
+    checks: StatusMap<CheckName>,
+    faults: StatusMap<FaultKindId>,
+}
+
+/// The best status so far for each item. It does not depend on the order of the seeds.
+#[derive(Debug, Clone, PartialEq)]
+struct StatusMap<T>(BTreeMap<T, TestStatus>);
+
+/// What one seed shows about an item. Smaller values take precedence.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum TestStatus {
+    Tested,
+    Untested { seed: u64, reason: String },
+}
+
+impl Untested {
+    /// Adds a run.
+    pub fn add(&mut self, outcome: &RunOutcome) {
+        let untested = |reason: &String| TestStatus::Untested { seed: outcome.seed, reason: reason.clone() };
+
+        for (check, status) in &outcome.properties.0 {
+            let tested = match status {
+                PropertyStatus::Held { .. } | PropertyStatus::Violated { .. } => TestStatus::Tested,
+                PropertyStatus::NotChecked { reason }
+                | PropertyStatus::NoEvidence { reason }
+                | PropertyStatus::NotObservable { reason }
+                | PropertyStatus::NotApplicable { reason } => untested(reason),
+            };
+            self.checks.add(*check, tested);
+        }
+
+        // The faults of such a run are not examined.
+        if outcome.ended_early {
+            return;
+        }
+        for kind in outcome.fault_kinds.iter().chain(outcome.untested_faults.keys()) {
+            self.faults.add(*kind, outcome.untested_faults.get(kind).map_or(TestStatus::Tested, untested));
+        }
+    }
+
+    /// Describes the checks without evidence. Those with the same reason share a line.
+    pub fn describe_checks(&self) -> Vec<String> {
+        let mut by_reason: BTreeMap<&str, Vec<CheckName>> = BTreeMap::new();
+        for (check, reason) in self.checks.untested() {
+            by_reason.entry(reason).or_default().push(*check);
+        }
+        by_reason.iter().map(|(reason, checks)| format!("{}: {reason}", CheckName::join(checks))).collect()
+    }
+
+    /// Describes the kinds of fault that were never exercised, one on each line.
+    pub fn describe_faults(&self) -> Vec<String> {
+        self.faults.untested().map(|(kind, reason)| format!("{kind}: {reason}")).collect()
+    }
+}
+
+impl<T: Ord> StatusMap<T> {
+    fn add(&mut self, item: T, tested: TestStatus) {
+        if self.0.get(&item).is_none_or(|known| tested < *known) {
+            self.0.insert(item, tested);
+        }
+    }
+
+    fn untested(&self) -> impl Iterator<Item = (&T, &str)> {
+        self.0.iter().filter_map(|(item, tested)| match tested {
+            TestStatus::Tested => None,
+            TestStatus::Untested { reason, .. } => Some((item, reason.as_str())),
+        })
+    }
+}
+
+impl<T> Default for StatusMap<T> {
+    fn default() -> StatusMap<T> {
+        StatusMap(BTreeMap::new())
+    }
+}
+
+impl<T: Ord + Serialize> Serialize for StatusMap<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.untested())
+    }
+}

@@ -1,0 +1,166 @@
+//! Decides which untested faults prevent a pass. This is the whole policy, for every simulator and for the wall clock.
+//!
+//! | origin | requirement |
+//! |---|---|
+//! | listed | each is tested |
+//! | generated | at least one is tested |
+//! | background, enumerated | none |
+//!
+//! [`is_required`] has the exceptions.
+
+use super::fault_status::{Cause, FaultResult, FaultStatus};
+use super::reason::{InconclusiveReason, UnmetRequirement};
+use crate::fault::schedule::Origin;
+use crate::scenario::{FaultRule, Requirements};
+
+const NO_FAULT_MESSAGE: &str =
+    "no fault was tested: the nemesis has started none; give it more time, or more kinds of fault";
+
+/// Returns a reason for each way in which `faults` miss the `requirements`.
+pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirements) -> Vec<InconclusiveReason> {
+    let is_relevant = |fault: &&FaultResult| {
+        requirements.faults == FaultRule::Exercised || fault.cause().is_none_or(Cause::is_lack_of_support)
+    };
+    let faults: Vec<&FaultResult> = faults.iter().filter(is_relevant).collect();
+    let is_any_tested = faults.iter().any(|fault| fault.cause().is_none());
+
+    let mut unmet = faults.clone();
+    unmet.retain(|fault| is_required(fault, requirements, is_any_tested));
+
+    // A generator cannot know which of its faults will matter, so one is enough.
+    let mut generated = faults.iter().filter(|fault| fault.origin == Origin::Generated);
+    if generated.clone().all(|fault| fault.cause().is_some()) {
+        unmet.extend(generated.next());
+    }
+
+    let mut reasons = Vec::new();
+    for reason in unmet.into_iter().filter_map(to_reason) {
+        if !reasons.contains(&reason) {
+            reasons.push(reason);
+        }
+    }
+
+    if requirements.needs_fault && !is_any_tested && reasons.is_empty() {
+        reasons.push(InconclusiveReason::new(UnmetRequirement::FaultExercised, NO_FAULT_MESSAGE.into()));
+    }
+    reasons
+}
+
+/// Returns `true` if no other fault can stand in for `fault`.
+fn is_required(fault: &FaultResult, requirements: &Requirements, is_any_tested: bool) -> bool {
+    match (fault.origin, fault.cause()) {
+        (Origin::Background, _) => false,
+
+        // It depends on the seed which node holds a role when a fault starts.
+        (Origin::Listed, Some(Cause::VacantRole)) => !is_any_tested,
+        (Origin::Listed, _) => true,
+
+        // The system contradicts its own description, which other seeds would not correct.
+        (_, Some(Cause::UnreportedLeader)) => true,
+        (_, Some(Cause::UnusedDisk)) if requirements.needs_disk_use => true,
+
+        (Origin::Generated | Origin::Enumerated, _) => requirements.faults == FaultRule::AllSupported,
+    }
+}
+
+fn to_reason(fault: &FaultResult) -> Option<InconclusiveReason> {
+    let FaultStatus::Untested(cause, message) = &fault.status else { return None };
+    let requirement = match cause {
+        Cause::UnreportedLeader | Cause::Leaderless => UnmetRequirement::RoleReported,
+        Cause::Unsupported | Cause::UnusedDisk => UnmetRequirement::FaultEffective,
+        Cause::NeverStarted | Cause::VacantRole | Cause::NoEffect | Cause::TooShort | Cause::Unobserved => {
+            UnmetRequirement::FaultExercised
+        }
+    };
+    Some(InconclusiveReason::new(requirement, message.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Cause::*;
+    use Origin::*;
+    use UnmetRequirement::{FaultEffective, FaultExercised, RoleReported};
+
+    const TESTED: Option<Cause> = None;
+
+    /// The origin and cause of each fault, and the requirements that are then unmet.
+    type Row<'a> = (&'a [(Origin, Option<Cause>)], &'a [UnmetRequirement]);
+
+    fn assert_rows(requirements: &Requirements, rows: &[Row<'_>]) {
+        for (faults, expected) in rows {
+            let result = |&(origin, cause): &(Origin, Option<Cause>)| {
+                let status = cause.map_or(FaultStatus::Exercised, |cause| FaultStatus::Untested(cause, String::new()));
+                FaultResult { kind: FaultKindId::Crash, origin, status }
+            };
+            let results: Vec<FaultResult> = faults.iter().map(result).collect();
+
+            let reasons = unmet_requirements(&results, requirements);
+            let unmet: Vec<UnmetRequirement> = reasons.iter().map(|reason| reason.requirement).collect();
+            assert_eq!(unmet, *expected, "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn each_listed_fault_and_one_generated_fault_must_be_exercised() {
+        let rows: &[Row<'_>] = &[
+            (&[], &[]),
+            (&[(Listed, TESTED)], &[]),
+            (&[(Listed, TESTED), (Listed, Some(NeverStarted))], &[FaultExercised]),
+            (&[(Listed, TESTED), (Listed, Some(NoEffect))], &[FaultExercised]),
+            (&[(Generated, TESTED), (Listed, Some(TooShort))], &[FaultExercised]),
+            (&[(Generated, TESTED), (Listed, Some(Unobserved))], &[FaultExercised]),
+            (&[(Generated, TESTED), (Listed, Some(Unsupported))], &[FaultEffective]),
+            (&[(Generated, TESTED), (Listed, Some(Leaderless))], &[RoleReported]),
+            (&[(Generated, TESTED), (Generated, Some(NeverStarted))], &[]),
+            (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[]),
+            (&[(Generated, TESTED), (Generated, Some(Leaderless))], &[]),
+            (&[(Generated, Some(TooShort)), (Generated, Some(Unsupported))], &[FaultExercised]),
+            (&[(Listed, TESTED), (Generated, Some(NeverStarted))], &[FaultExercised]),
+            (&[(Background, TESTED), (Generated, Some(Unsupported))], &[FaultEffective]),
+            (&[(Background, Some(UnusedDisk)), (Enumerated, Some(NoEffect))], &[]),
+            // The exceptions.
+            (&[(Listed, TESTED), (Listed, Some(VacantRole))], &[]),
+            (&[(Listed, Some(VacantRole))], &[FaultExercised]),
+            (&[(Generated, TESTED), (Generated, Some(UnreportedLeader))], &[RoleReported]),
+            (&[(Generated, TESTED), (Generated, Some(UnusedDisk))], &[FaultEffective]),
+        ];
+        assert_rows(&Requirements::for_listed_faults(), rows);
+    }
+
+    #[test]
+    fn search_needs_a_fault_but_no_use_of_disks() {
+        let rows: &[Row<'_>] = &[
+            (&[], &[FaultExercised]),
+            (&[(Background, Some(NoEffect))], &[FaultExercised]),
+            (&[(Generated, TESTED), (Generated, Some(UnusedDisk))], &[]),
+        ];
+        assert_rows(
+            &Requirements { needs_fault: true, needs_disk_use: false, ..Requirements::for_listed_faults() },
+            rows,
+        );
+    }
+
+    #[test]
+    fn replay_of_a_violation_needs_only_support() {
+        let rows: &[Row<'_>] = &[
+            (&[(Listed, Some(NeverStarted))], &[]),
+            (&[(Listed, TESTED), (Listed, Some(Unsupported))], &[FaultEffective]),
+            (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[]),
+            (&[(Generated, Some(NeverStarted)), (Generated, Some(Unsupported))], &[FaultEffective]),
+        ];
+        let mut requirements = Requirements::for_listed_faults();
+        requirements.relax_for_violation();
+        assert_rows(&requirements, rows);
+    }
+
+    #[test]
+    fn minimized_and_enumerated_runs_need_support_for_every_fault() {
+        let rows: &[Row<'_>] = &[
+            (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[FaultEffective]),
+            (&[(Enumerated, TESTED), (Enumerated, Some(Unsupported))], &[FaultEffective]),
+            (&[(Background, Some(Unsupported))], &[]),
+        ];
+        assert_rows(&Requirements { faults: FaultRule::AllSupported, ..Requirements::for_listed_faults() }, rows);
+    }
+}

@@ -1,0 +1,77 @@
+//! The cluster, times and workload with which the schedules of a [`ScheduleBound`] run.
+
+use super::adaptive_sampling::MIN_TIMEOUT_LATENCIES;
+use super::materialize::materialize;
+use crate::size_limits::MAX_FAULTS;
+use crate::{
+    ClientBehaviour, DisplayNames, Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScheduleBound,
+    SiteConfig, SystemProfile,
+};
+use schism_sim::fault::kinds::FaultKindId;
+use schism_sim::fault::pattern::PatternSchedule;
+
+/// The number of operations of each client in one failover time.
+const OPERATIONS_PER_FAILOVER: usize = 3;
+
+/// Returns the run with the schedule that `seed` selects. The phases start after one failover time.
+pub(super) fn generate(
+    base: &Scenario,
+    bound: &ScheduleBound,
+    profile: Option<&SystemProfile>,
+    seed: u64,
+) -> Result<RunSpec, ScenarioError> {
+    let scenario = fit_to_bound(base, bound, &profile.cloned().unwrap_or_default());
+
+    let timing = &scenario.settings.timing;
+    let reactions = PatternSchedule {
+        phases: bound.schedule(seed),
+        start_ms: timing.failover_ms.unwrap_or(0),
+        until_ms: timing.duration_ms,
+        max_failures: u64::MAX,
+        max_faults: MAX_FAULTS,
+        ..PatternSchedule::default()
+    };
+    Ok(RunSpec { reactions, requirements: Requirements::for_enumeration(), ..materialize(&scenario, seed)? })
+}
+
+/// Checks that the schedules of `bound` need none of the `excluded` kinds. Without it, they would not all be tested.
+pub(super) fn check_kinds(
+    settings: &RunSettings,
+    bound: &ScheduleBound,
+    excluded: &[FaultKindId],
+) -> Result<(), ScenarioError> {
+    let Some(kind) = excluded.iter().find(|kind| bound.uses(**kind)) else { return Ok(()) };
+
+    let problem = format!("cannot enumerate {bound}: the system or the scenario excludes the fault `{kind}`");
+    let help = "choose a bound without that fault, or omit the enumeration".to_owned();
+    Err(ScenarioError::without_location(&settings.name, problem, help))
+}
+
+/// Returns a scenario with one site and one client for each node of `bound`, and without the faults of `base`.
+fn fit_to_bound(base: &Scenario, bound: &ScheduleBound, profile: &SystemProfile) -> Scenario {
+    let mut scenario = Scenario::new(base.settings.clone(), base.workload.clone());
+    scenario.settings.names = DisplayNames::default();
+    scenario.settings.latency.between.clear();
+    for expectation in scenario.settings.expect.values_mut() {
+        expectation.availability.clear();
+    }
+
+    let site = |n| SiteConfig { name: format!("s{n}"), nodes: 1, clients: 1, witness: false, standby: n > 1 };
+    scenario.settings.sites = (1..=bound.nodes).map(site).collect();
+
+    let timing = &mut scenario.settings.timing;
+    // A follower may wait for its leader's lease to expire, and then for its own election timeout.
+    let configured_ms = timing.failover_ms.unwrap_or(2 * timing.election_max_ms);
+    let failover_ms = configured_ms.max(profile.failover_ms.max(profile.restart_ms).unwrap_or(0));
+    let failovers = 1 + bound.phases * bound.length;
+    (timing.failover_ms, timing.duration_ms) = (Some(failover_ms), failovers as u64 * failover_ms);
+    timing.attempt_timeout_ms = timing.attempt_timeout_ms.max(MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0));
+    timing.operation_timeout_ms = timing.operation_timeout_ms.max(timing.attempt_timeout_ms);
+
+    let workload = &mut scenario.workload;
+    workload.operations = (OPERATIONS_PER_FAILOVER * bound.nodes * failovers) as u32;
+    // With one key, any two operations can conflict.
+    (workload.start_ms, workload.keys, workload.sale) = (0, 1, false);
+    (workload.script, workload.clients) = (Vec::new(), ClientBehaviour::default());
+    scenario
+}

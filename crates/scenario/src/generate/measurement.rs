@@ -1,0 +1,159 @@
+//! Measures a system in a few short [runs](MeasurementRun), so that an adaptive scenario can scale its faults and timeouts
+//! to it. The runs have fixed seeds, so all seeds of a scenario share one profile.
+
+use super::{DeclaredSystem, MeasurementRun, SwarmConfig, SystemProfile};
+use crate::{FaultAssumptions, RunSpec, Scenario, ScenarioError};
+use serde::{Deserialize, Serialize};
+use std::fmt::Display;
+
+/// The observations of one run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Measurement {
+    /// The times and features that the run had.
+    pub profile: SystemProfile,
+    /// Whether a write was acknowledged.
+    pub has_served: bool,
+    /// The explanation of the first violation.
+    pub violation: Option<String>,
+    /// Whether any violation concerns safety.
+    pub is_unsafe: bool,
+}
+
+/// The state of measuring a system.
+struct Profiler<'a, E> {
+    scenario: &'a Scenario,
+    system: &'a DeclaredSystem,
+    measure: &'a dyn Fn(&RunSpec) -> Result<Measurement, E>,
+    profile: SystemProfile,
+}
+
+/// Returns the profile of a system. The arguments are those of [`Generator::new`](super::Generator::new).
+pub(super) fn profile<E: From<ScenarioError> + Display>(
+    scenario: &Scenario,
+    swarm: &SwarmConfig,
+    system: &DeclaredSystem,
+    only_seed: Option<u64>,
+    measure: &dyn Fn(&RunSpec) -> Result<Measurement, E>,
+) -> Result<SystemProfile, E> {
+    let mut profiler = Profiler { scenario, system, measure, profile: declared_profile(scenario, swarm, system)? };
+
+    let has_served = profiler.measure_latency()?;
+    if !has_served {
+        return Ok(profiler.profile);
+    }
+    profiler.measure_failover()?;
+
+    // An enumeration has its own size.
+    if scenario.enumerate.is_none() {
+        let mut sizes = profiler.profile.assumptions.nodes[1..].to_vec();
+        if let Some(seed) = only_seed {
+            let only_size = profiler.profile.nodes_of_seed(seed);
+            sizes.retain(|nodes| *nodes == only_size);
+        }
+        for nodes in sizes {
+            profiler.measure_size(nodes);
+        }
+    }
+
+    profiler.profile.failed_measurements.sort_unstable();
+    Ok(profiler.profile)
+}
+
+/// Returns the part of the profile that the system declares.
+fn declared_profile(
+    scenario: &Scenario,
+    swarm: &SwarmConfig,
+    system: &DeclaredSystem,
+) -> Result<SystemProfile, ScenarioError> {
+    let mut assumptions = system.assumptions.clone();
+    let sizes = &mut assumptions.nodes;
+    if sizes.is_empty() || sizes.contains(&0) {
+        let problem = format!("the system declares `nodes = {sizes:?}`");
+        let help = "`nodes` must list sizes of at least 1".to_owned();
+        return Err(ScenarioError::without_location(&scenario.settings.name, problem, help));
+    }
+
+    let written = scenario.settings.topology().node_count as u16;
+    sizes.sort_by_key(|nodes| (nodes.abs_diff(written), *nodes));
+    sizes.dedup();
+
+    let usual = sizes[0];
+    sizes.retain(|nodes| *nodes == usual || (swarm.nodes[0]..=swarm.nodes[1]).contains(nodes));
+
+    Ok(SystemProfile {
+        assumptions,
+        election_ms: system.election_ms,
+        promises_failover: system.promises_failover,
+        // A program may sync too rarely for a short run to show it.
+        syncs: system.has_disks,
+        ..SystemProfile::default()
+    })
+}
+
+impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
+    fn run(&self, run: MeasurementRun) -> Result<Measurement, E> {
+        (self.measure)(&run.generate(self.scenario, &self.profile)?)
+    }
+
+    fn record_violation(&mut self, run: MeasurementRun, measurement: &Measurement) {
+        if measurement.violation.is_some() {
+            self.profile.failed_measurements.push(run.seed());
+        }
+    }
+
+    /// Measures the latency and the features of the system. Returns whether it has acknowledged a write.
+    fn measure_latency(&mut self) -> Result<bool, E> {
+        let measurement = self.run(MeasurementRun::Latency)?;
+        self.record_violation(MeasurementRun::Latency, &measurement);
+
+        let measured = measurement.profile;
+        self.profile.latency_ms = measured.latency_ms;
+        self.profile.syncs |= measured.syncs;
+        self.profile.records_log = measured.records_log;
+        self.profile.commands = measured.commands;
+        self.profile.has_named_processes = measured.has_named_processes;
+        Ok(measurement.has_served)
+    }
+
+    /// Isolates the leader for longer and longer, until another node takes over.
+    fn measure_failover(&mut self) -> Result<(), E> {
+        for run in MeasurementRun::FAILOVERS {
+            let isolation_ms = run.isolation_ms(&self.profile);
+            // The first run is needed even without an isolation, because it also measures a restart.
+            if isolation_ms.is_none() && run != MeasurementRun::Failover(0) {
+                continue;
+            }
+
+            let measurement = self.run(run)?;
+            self.record_violation(run, &measurement);
+
+            let measured = measurement.profile;
+            self.profile.isolation_ms = isolation_ms;
+            self.profile.failover_ms = measured.failover_ms;
+            self.profile.lease_ms = measured.lease_ms;
+            self.profile.restart_ms = measured.restart_ms;
+            self.profile.syncs |= measured.syncs;
+            if measured.failover_ms.is_some() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves clusters of `nodes` out of the search if they do not work without faults.
+    fn measure_size(&mut self, nodes: u16) {
+        // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
+        let is_promised = self.system.assumptions.nodes != FaultAssumptions::default().nodes;
+        let is_supported = |measured: &Measurement| {
+            measured.has_served && (measured.violation.is_none() || measured.is_unsafe || is_promised)
+        };
+
+        let run = MeasurementRun::Size(nodes);
+        let problem = match self.run(run) {
+            Ok(measurement) if is_supported(&measurement) => return self.record_violation(run, &measurement),
+            Ok(measurement) => measurement.violation.unwrap_or_else(|| "no write was acknowledged".into()),
+            Err(error) => error.to_string(),
+        };
+        self.profile.skipped_sizes.push((nodes, problem.lines().next().unwrap_or_default().to_owned()));
+    }
+}
