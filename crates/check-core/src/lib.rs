@@ -181,8 +181,7 @@ pub enum CheckName {
     /// A service other than the built-in key-value store conforms to its model.
     Service,
     /// In an idle cluster, every member applies all committed entries within a bounded time.
-    // Digests include the discriminant, so the number of a removed variant stays unused.
-    CatchUp = 20,
+    CatchUp,
     /// A node's storage returns the data that was written to it (Raft paper, figure 2 and section 7).
     StorageContract,
     /// In a leaderless system, every version returned to a client is durable on a majority (Attiya, Bar-Noy and Dolev,

@@ -102,7 +102,7 @@ fn replay_file(
         (summarize_verdict(&recording.verdict), summarize_verdict(&replayed.outcome.to_recorded_verdict()));
     entry.reason = match entry.result {
         ReplayStatus::Identical => return Ok((entry, replayed)),
-        ReplayStatus::Diverged => Some(format!("the verdict is as recorded ({expected}), but the digest differs")),
+        ReplayStatus::Diverged => Some(format!("the verdict is as recorded ({expected}), but {}", entry.divergence)),
         _ => Some(format!("recorded: {expected}; now: {actual}")),
     };
     entry.first_diverging_event = entry.first_diverging_event.or(error);

@@ -2,7 +2,7 @@
 
 use super::exit_status::CliError;
 use super::recording_files::build_id;
-use crate::report::replay_result::{ReplayEntry, ReplayStatus};
+use crate::report::replay_result::{Divergence, ReplayEntry, ReplayStatus};
 use schism_core::report::recording_file::RecordedTrace;
 use schism_core::run::{CompletedRun, RunOptions, System, Verdict, execute};
 use schism_core::runner::InProcessRunner;
@@ -47,7 +47,12 @@ impl Replay<'_> {
         if is_recorded_system(system, recording) {
             let changes = recording.inputs.compare(&(&replayed.inputs).into());
             entry.changed_inputs = changes.descriptions;
-            entry.first_diverging_event = trace.map(|trace| describe_digest_mismatch(&trace.trace, &replayed.trace));
+            if let Some(RecordedTrace { trace, .. }) = trace
+                && (entry.divergence == Divergence::Events || trace.events != replayed.trace.events)
+            {
+                entry.first_diverging_event = Some(describe_digest_mismatch(&trace, &replayed.trace));
+            }
+
             let digest = execute(&recording.spec, system, options)?.outcome.digest;
             entry.is_deterministic = Some(digest == replayed.outcome.digest);
             has_system_changed = match system.program() {

@@ -15,9 +15,9 @@ const MAX_SHOWN_INPUTS: usize = 10;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ReplayStatus {
-    /// Every event, verdict and counter is the same.
+    /// The events, the verdict and the failed checks are the same.
     Identical,
-    /// The verdict is the same, but the digest differs.
+    /// The verdict is the same, but the digest differs or is unknown, or more checks fail.
     Diverged,
     /// Different checks fail than in the recording.
     DifferentViolation,
@@ -52,6 +52,18 @@ pub(crate) fn summarize_verdict(recorded: &RecordedVerdict) -> String {
     if recorded.checks.is_empty() { recorded.verdict.name().to_owned() } else { CheckName::join(&recorded.checks) }
 }
 
+/// The difference between a recording and a replay that is not identical.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, strum::Display)]
+pub(crate) enum Divergence {
+    #[default]
+    #[strum(to_string = "the digest differs")]
+    Events,
+    #[strum(to_string = "more checks fail")]
+    Checks,
+    #[strum(to_string = "the digest is unknown")]
+    UnknownDigest,
+}
+
 /// The result for one file in a batch of replays.
 #[derive(Default, Serialize)]
 pub(crate) struct ReplayEntry {
@@ -67,13 +79,21 @@ pub(crate) struct ReplayEntry {
     /// The results of other schedules, if the recorded violation did not recur.
     pub other_schedules: Option<OtherSchedules>,
     pub updated: bool,
+    /// The way in which a replay with the recorded verdict differs.
+    #[serde(skip)]
+    pub divergence: Divergence,
 }
 
 impl ReplayEntry {
     /// Compares the outcome of a run with its recording.
     pub(crate) fn new(file: &str, recorded: &Recording, replayed: &RunOutcome) -> ReplayEntry {
         let result = ReplayStatus::new(&recorded.verdict, replayed);
-        ReplayEntry { file: file.into(), result, ..ReplayEntry::default() }
+        let divergence = match recorded.verdict.digest {
+            None => Divergence::UnknownDigest,
+            Some(digest) if digest == replayed.digest => Divergence::Checks,
+            Some(_) => Divergence::Events,
+        };
+        ReplayEntry { file: file.into(), result, divergence, ..ReplayEntry::default() }
     }
 
     /// Returns what is known about the cause of a divergence, and the results of other schedules.
@@ -84,6 +104,9 @@ impl ReplayEntry {
         }
         let conclusion = match (self.is_deterministic, self.same_build) {
             (Some(false), _) => Some("the run is not deterministic: two replays differ"),
+            _ if self.divergence == Divergence::UnknownDigest => {
+                Some("the recording has no digest of this version; `replay --update` adds one")
+            }
             (Some(true), Some(false)) if notes.is_empty() => Some("another build of schism made the recording"),
             (Some(true), _) if notes.is_empty() => Some("no recorded input differs, and two replays agree"),
             _ => None,
@@ -131,9 +154,9 @@ impl Report for ReplayVerdict {
     fn write_text(&self, text: &mut TextBuilder) {
         let ReplayVerdict { entry, recorded, .. } = self;
         text.line(match entry.result {
-            ReplayStatus::Identical => "identical: all events, verdicts and counters match the recording".into(),
+            ReplayStatus::Identical => "identical: all events and verdicts match the recording".into(),
             ReplayStatus::Diverged => {
-                format!("diverged: the verdict is as recorded ({recorded}), but the digest differs")
+                format!("diverged: the verdict is as recorded ({recorded}), but {}", entry.divergence)
             }
             ReplayStatus::DifferentViolation => format!("different violation (recorded: {recorded})"),
             ReplayStatus::Passes => format!("now passes (recorded: {recorded})"),
@@ -141,7 +164,7 @@ impl Report for ReplayVerdict {
             ReplayStatus::Unreadable => format!("cannot be run (recorded: {recorded})"),
         });
         entry.notes().iter().for_each(|note| text.line(note));
-        if entry.result != ReplayStatus::Identical && !self.is_overridden && entry.first_diverging_event.is_none() {
+        if entry.divergence == Divergence::Events && !self.is_overridden && entry.first_diverging_event.is_none() {
             text.line("the first differing event is unknown because the recording has no trace file");
         }
     }

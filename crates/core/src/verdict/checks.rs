@@ -15,6 +15,7 @@ use crate::check::{self, Certificate, CheckName, OperationNames, Seconds, Verdic
 use crate::clients::ClientReport;
 use crate::executor::process_table::{NodeExit, NodePanic};
 use crate::fault::kinds::FaultKind;
+use crate::fault::schedule::{Fault, Origin};
 use crate::history::{History, OperationStatus};
 use crate::metrics;
 use crate::metrics::{coverage_counts, write_outages};
@@ -470,11 +471,8 @@ impl CheckInput<'_> {
             hardware_randomness: self.output.limits.has_hardware_randomness,
             unmet_requirements: Vec::new(),
             liveness,
-            digest: digest::compute(""),
-            // Hash the JSON form, because postcard cannot encode flattened fields.
-            schedule_digest: digest::compute(
-                &serde_json::to_string(self.plan.faults()).expect("faults should serialize to JSON"),
-            ),
+            digest: run_digest(trace, history),
+            schedule_digest: schedule_digest(self.plan.faults()),
             script_digest: digest::compute(&load.script),
             acked: count(|status| matches!(status, OperationStatus::Ok { .. })),
             failed: count(|status| matches!(status, OperationStatus::Fail)),
@@ -501,8 +499,6 @@ impl CheckInput<'_> {
             commands: self.output.commands.clone(),
         };
         outcome.decide(reasons);
-        outcome.digest = run_digest(&outcome, trace, history);
-        // The order is a matter of presentation, so the digest does not depend on it.
         check::sort_most_specific_first(&mut outcome.violations);
         outcome
     }
@@ -566,17 +562,24 @@ fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
     Violation { check: CheckName::Assertion, certificate }
 }
 
-/// Computes the digest of a run's events, history, verdict, certificates and counters.
-fn run_digest(outcome: &RunOutcome, trace: &Trace, history: &History) -> digest::Digest {
+/// Computes the digest of what happened in a run. It leaves out the results of the checks, so that a change to a check or
+/// to its wording does not make a recording diverge.
+fn run_digest(trace: &Trace, history: &History) -> digest::Digest {
     let mut hasher = digest::DigestHasher::default();
     hasher.add(&trace.names);
-    trace.events.iter().for_each(|event| hasher.add(event));
-    history.operations.iter().for_each(|operation| hasher.add(operation));
-    hasher.add(&outcome.verdict);
-    for violation in &outcome.violations {
-        hasher.add(&(violation.check as u32));
-        hasher.add(&violation.certificate.to_string());
+    for event in &trace.events {
+        hasher.add(event);
     }
-    hasher.add(&outcome.counters);
+    for operation in &history.operations {
+        hasher.add(operation);
+    }
     hasher.finish()
+}
+
+/// Computes the digest of `faults`, without their origins.
+fn schedule_digest(faults: &[Fault]) -> digest::Digest {
+    let faults: Vec<Fault> = faults.iter().map(|fault| fault.clone().with_origin(Origin::Listed)).collect();
+
+    // Hash the JSON form, because postcard cannot encode flattened fields.
+    digest::compute(&serde_json::to_string(&faults).expect("faults should serialize to JSON"))
 }

@@ -281,7 +281,7 @@ pub struct RunOutcome {
     pub liveness: LivenessResult,
     /// Whether all nodes held the same state at the end, or `None` if they were not compared.
     pub converged: Option<bool>,
-    /// The digest of the trace, history, verdict and counters.
+    /// The digest of the trace and the history.
     pub digest: Digest,
     /// The digest of the fault schedule, which is the same for all systems.
     pub schedule_digest: Digest,

@@ -20,6 +20,9 @@ pub(super) fn requirements(scenario: &Scenario) -> Requirements {
 
 /// Adds what version 1 does not store. `is_sampled` is the field that marked one seed of an adaptive scenario.
 pub(super) fn complete(recording: &mut Recording, scenario: &Scenario, is_sampled: bool) {
+    // That digest included the wording of certificates, so it cannot be compared.
+    recording.verdict.digest = None;
+
     let spec = &mut recording.spec;
     spec.settings.prefer_fast();
     spec.reactions.may_affect_disks = scenario.may_react_with_disk_faults();
