@@ -32,8 +32,8 @@ use schism_core::check::CheckName;
 use schism_core::fault::kinds::{Clock, FaultKindId, Messages};
 use schism_core::fault::pattern::FaultPattern;
 use schism_core::fault::schedule::MessageChaos;
-use schism_core::run::{CompletedRun, System};
-use schism_core::scenario::{Nemesis, Scenario};
+use schism_core::run::{CompletedRun, RunOptions, System, execute};
+use schism_core::scenario::{Nemesis, Recording, Scenario};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::num::NonZeroUsize;
 use strum::VariantArray;
@@ -150,16 +150,16 @@ impl Case {
         swarm.clients = [self.clients; 2];
         swarm.snapshot_entries = [self.snapshot_entries; 2];
 
-        scenario.retained_entries = Some(self.snapshot_entries / 4);
-        scenario.pre_vote = Some(self.pre_vote);
-        scenario.entries_per_message = Some(self.entries_per_message);
-        scenario.journal_slack_bytes = Some(self.journal_slack_bytes);
-        scenario.max_sessions = NonZeroUsize::new(self.max_sessions);
+        scenario.settings.retained_entries = Some(self.snapshot_entries / 4);
+        scenario.settings.pre_vote = Some(self.pre_vote);
+        scenario.settings.entries_per_message = Some(self.entries_per_message);
+        scenario.settings.journal_slack_bytes = Some(self.journal_slack_bytes);
+        scenario.settings.max_sessions = NonZeroUsize::new(self.max_sessions);
 
         scenario.workload.operations = self.operations;
-        scenario.timing.attempt_timeout_ms = self.attempt_timeout_ms;
-        scenario.timing.late_refusal_ms = Some(50);
-        scenario.timing.duration_ms = self.duration_ms;
+        scenario.settings.timing.attempt_timeout_ms = self.attempt_timeout_ms;
+        scenario.settings.timing.late_refusal_ms = Some(50);
+        scenario.settings.timing.duration_ms = self.duration_ms;
     }
 
     fn configure_faults(&self, scenario: &mut Scenario) {
@@ -267,7 +267,8 @@ fn recording_of_a_fully_shrunk_case_replays() {
         let case = tree.current();
 
         let original = case.run(RAFT);
-        let recording = Scenario::parse("recording", &original.to_recording().to_toml()).unwrap();
-        assert_eq!(run(&recording, RAFT, case.seed).outcome.digest, original.outcome.digest, "{case:?}");
+        let recording = Recording::parse("recording", &original.to_recording().to_toml()).unwrap();
+        let replayed = execute(&recording.spec, RAFT, &RunOptions::default()).unwrap();
+        assert_eq!(replayed.outcome.digest, original.outcome.digest, "{case:?}");
     }
 }

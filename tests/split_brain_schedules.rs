@@ -44,7 +44,9 @@ fn count_held(outcomes: &[RunOutcome], check: CheckName) -> usize {
 /// Returns a case for every fault schedule within `bound`. `cargo run -- sweep --enumerate` takes larger bounds.
 fn every_schedule(bound: &str) -> Vec<Case> {
     let bound: ScheduleBound = bound.parse().unwrap();
-    let scenario = Scenario { enumerate: Some(bound.clone()), entries_per_message: Some(1), ..BASE.clone() };
+    let mut scenario = Scenario { enumerate: Some(bound.clone()), ..BASE.clone() };
+    scenario.settings.entries_per_message = Some(1);
+
     (0..bound.count()).map(|seed| Case { scenario: scenario.clone(), seed }).collect()
 }
 
@@ -76,13 +78,13 @@ fn dual_primary_split_brains_under_every_long_partition() {
 fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
     let mut scenario = Scenario { nemesis: None, faults: stall_first_leader(3), ..BASE.clone() };
     scenario.swarm.as_mut().unwrap().nodes = [3; 2];
-    scenario.timing.duration_ms = 1300;
-    scenario.timing.late_refusal_ms = Some(50);
+    scenario.settings.timing.duration_ms = 1300;
+    scenario.settings.timing.late_refusal_ms = Some(50);
     snapshot_often(&mut scenario);
 
     let mut cases = Vec::new();
     for (seed, attempt_timeout_ms) in (1..).zip([100, 1000].repeat(30)) {
-        scenario.timing.attempt_timeout_ms = attempt_timeout_ms;
+        scenario.settings.timing.attempt_timeout_ms = attempt_timeout_ms;
         cases.push(Case { scenario: scenario.clone(), seed });
     }
 
@@ -113,7 +115,10 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
     let mut cases = Vec::new();
     for (seed, (voters, removed)) in (1..).zip(removals) {
         let scenario = remove_and_add(voters, removed);
-        cases.push(Case { scenario: Scenario { requires_available_reconfiguration: true, ..scenario.clone() }, seed });
+        let mut undisturbed = scenario.clone();
+        undisturbed.settings.requires_available_reconfiguration = true;
+
+        cases.push(Case { scenario: undisturbed, seed });
         cases.push(Case { scenario: interrupt_removal(scenario), seed });
     }
 
@@ -135,11 +140,14 @@ fn remove_and_add(voters: u16, removed: HostId) -> Scenario {
     let mut scenario = Scenario { nemesis: None, ..BASE.clone() };
     scenario.swarm.as_mut().unwrap().nodes = [voters + 1; 2];
     // A pre-vote would keep the removed node from requesting votes at all.
-    scenario.pre_vote = Some(false);
+    scenario.settings.pre_vote = Some(false);
     scenario.faults = vec![
         timed_fault(0..REMOVAL_MS.end, initial),
         timed_fault(REMOVAL_MS, reduced),
-        timed_fault(REMOVAL_MS.end..BASE.timing.duration_ms, SlowDisk { target: target(removed), extra_ms: 40 }),
+        timed_fault(
+            REMOVAL_MS.end..BASE.settings.timing.duration_ms,
+            SlowDisk { target: target(removed), extra_ms: 40 },
+        ),
     ];
     scenario
 }

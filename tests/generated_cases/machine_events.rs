@@ -91,14 +91,14 @@ pub(crate) fn machine_events() -> impl Strategy<Value = MachineEvent> {
 impl MachineEvent {
     /// Adds this event to a `scenario` with `nodes` nodes, together with the settings that it needs to have an effect.
     pub(crate) fn add_to(&self, scenario: &mut Scenario, nodes: u16) {
-        scenario.faults.extend(self.to_faults(nodes, scenario.timing.duration_ms));
+        scenario.faults.extend(self.to_faults(nodes, scenario.settings.timing.duration_ms));
 
         match self.kind {
             // A write fails only once the journal has outgrown its first page.
             MachineEventKind::DiskFull => scenario.workload.operations *= 3,
-            MachineEventKind::TornCompaction { .. } => scenario.journal_slack_bytes = Some(0),
+            MachineEventKind::TornCompaction { .. } => scenario.settings.journal_slack_bytes = Some(0),
             // Otherwise, most truncations would remove only obsolete records, or all of the current ones.
-            MachineEventKind::JournalDamaged { truncate: true, .. } => scenario.journal_slack_bytes = None,
+            MachineEventKind::JournalDamaged { truncate: true, .. } => scenario.settings.journal_slack_bytes = None,
             MachineEventKind::SlowCatchUp { .. } => snapshot_often(scenario),
             MachineEventKind::LeaderStalled => {
                 // A read must be waiting when a response arrives, and no other fault may have deposed the leader.

@@ -6,8 +6,9 @@ use rayon::prelude::*;
 use schism_commands::report::{FailureReport, Report};
 use schism_core::report::recording_file::{recording_file_name, save_run};
 use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, System};
+use schism_core::runner::InProcessRunner;
 use schism_core::scenario::Scenario;
-use schism_core::shrink::{InProcessOracle, ShrinkLimits, shrink};
+use schism_core::shrink::{self, ShrinkLimits, Shrinker};
 use schism_viewer::TerminalStyle;
 use std::fmt;
 use std::path::Path;
@@ -70,10 +71,12 @@ impl Failure {
 fn minimize(failed: CompletedRun, system: System) -> CompletedRun {
     let Some(check) = failed.outcome.most_specific_failure() else { return failed };
 
-    let oracle = InProcessOracle { system, options: RunOptions::default() };
+    let runner = InProcessRunner { system, options: RunOptions::default() };
     let limits = ShrinkLimits { jobs: rayon::current_num_threads(), simulated_ms: SHRINK_BUDGET_MS };
-    let minimal = shrink(&failed.to_recording(), check.name(), &oracle, &limits).expect("a recording should replay");
-    run(&minimal.scenario, system, failed.outcome.seed)
+    let shrinker = Shrinker::new(&runner, system.name(), &failed.to_recording().spec).unwrap();
+    let minimal = shrinker.minimize(shrink::Failure::Check(check), &limits).expect("a recording should replay");
+
+    runner.execute(&minimal.recording.spec).unwrap()
 }
 
 impl fmt::Debug for Failure {

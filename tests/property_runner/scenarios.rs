@@ -23,7 +23,7 @@ pub(crate) fn timed_fault(period_ms: Range<u64>, kind: impl Into<FaultKind>) -> 
 /// Makes a node that has missed a few entries need a snapshot.
 pub(crate) fn snapshot_often(scenario: &mut Scenario) {
     scenario.swarm.as_mut().unwrap().snapshot_entries = [4; 2];
-    scenario.retained_entries = Some(0);
+    scenario.settings.retained_entries = Some(0);
 }
 
 /// Returns faults after which n1 reaches no follower and has a slow clock, but still receives their earlier responses.

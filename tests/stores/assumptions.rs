@@ -20,7 +20,7 @@ fn assert_violates(name: &str, system: System, check: CheckName) -> Scenario {
 fn cluster_must_be_founded_once() {
     let mut scenario = assert_violates("founded-twice", RAFT, CheckName::SplitBrain);
 
-    scenario.bootstrap = None;
+    scenario.settings.bootstrap = None;
     run_expecting(Verdict::Pass, &scenario, RAFT);
 }
 
@@ -42,7 +42,7 @@ fn nodes_must_follow_the_protocol() {
 fn majority_must_keep_its_disks() {
     let mut scenario = assert_violates("majority-wiped", RAFT, CheckName::Liveness);
 
-    scenario.expect.clear();
+    scenario.settings.expect.clear();
     run_expecting(Verdict::Inconclusive, &scenario, RAFT);
 
     scenario.faults.pop();

@@ -7,7 +7,7 @@ use schism_core::executor::process_table::NodePanic;
 use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism_core::fault::schedule::Fault;
 use schism_core::host::Host;
-use schism_core::run::{RunOptions, RunTarget, Verdict, run};
+use schism_core::run::{RunOptions, RunPlan, RunTarget, Verdict, execute_target, run};
 use schism_core::scenario::{Scenario, load};
 use schism_core::sim::simulate;
 use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
@@ -38,7 +38,8 @@ faults = [{faults}]
 "#
     );
     let scenario = Scenario::parse("lives", &text).unwrap();
-    simulate(&RunPlan::new(&scenario.generate(seed).unwrap()).spec, &Rc::new(node)).unwrap().0.panics
+    let run_spec = scenario.generate(seed).unwrap();
+    simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap().0.panics
 }
 
 /// Opens a node's storage and saves a vote for each of `terms`.
@@ -158,12 +159,11 @@ fn every_fault_scenario_tears_a_record() {
         let outcome =
             execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default()).unwrap().outcome;
         if let Some(violation) = outcome.violations.first() {
-            panic!("{} with seed {seed}: {}", scenario.name, violation.certificate);
+            panic!("{} with seed {seed}: {}", scenario.settings.name, violation.certificate);
         }
         detector.has_found.load(Ordering::Relaxed)
     };
-    let mut seeds =
-        (0..40).filter(|seed| RunPlan::new(&scenario.generate(*seed).unwrap()).faults().iter().any(waits_for_seek));
+    let mut seeds = (0..40).filter(|seed| scenario.generate(*seed).unwrap().faults.iter().any(waits_for_seek));
     assert!(seeds.any(tears_a_record));
 }
 
@@ -172,7 +172,7 @@ fn every_fault_scenario_tears_a_record() {
 fn full_disk_stops_a_node_unless_compaction_frees_space() {
     let stops = |at_ms| {
         let mut scenario = load("every-fault").unwrap().prefer_fast();
-        let kind = FullDisk { target: "n2".into() }.into();
+        let kind = FullDisk { target: "n2".into() };
         (scenario.nemesis, scenario.faults) = (None, vec![Fault::new(at_ms, Some(2000), kind)]);
         let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);

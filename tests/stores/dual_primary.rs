@@ -60,7 +60,10 @@ fn holders(run: &CompletedRun) -> [(u64, HostId); 2] {
 /// Asserts that runs without scheduled faults are linearizable, alternating between two deployments.
 fn assert_linearizable_without_faults(seeds: std::ops::Range<u64>, messages: MessageChaos) {
     for (seed, sites) in seeds.zip([TWO_SITES, WITH_WITNESS].into_iter().cycle()) {
-        let run = run_safely(&Scenario { messages, ..scenario(sites, "") }, seed);
+        let mut scenario = scenario(sites, "");
+        scenario.settings.messages = messages;
+
+        let run = run_safely(&scenario, seed);
         let acked = run.history.operations.iter().filter(|operation| operation.outcome().is_some()).count();
         let acked_fraction = acked as f64 / run.history.operations.len() as f64;
         assert!(acked_fraction > 0.97, "seed {seed}: {acked_fraction}");

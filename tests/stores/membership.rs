@@ -33,8 +33,8 @@ fn node_with_a_new_disk_does_not_elect_itself_while_it_replays_the_log() {
         { fault = "wipe", target = "n1", at_ms = 2500, for_ms = 100 },
         { fault = "isolate", target = "n1", at_ms = 3000, when = { event = "voters_changed", delay_ms = 30 }, for_ms = 2000 },"#;
     let mut scenario = scenario_with(3, faults);
-    scenario.snapshot_entries = Some(1000);
-    scenario.entries_per_message = Some(1);
+    scenario.settings.snapshot_entries = Some(1000);
+    scenario.settings.entries_per_message = Some(1);
     let run = run_expecting(Verdict::Pass, &scenario, RAFT);
 
     let while_isolated = events_of(&run, 1).take_while(|event| event.t_ns < 5_000_000_000);

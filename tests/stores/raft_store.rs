@@ -183,8 +183,8 @@ fn snapshot_that_takes_longer_than_an_election_timeout_is_acknowledged() {
         { fault = "crash", target = "n3", at_ms = 500, for_ms = 1500 },
         { fault = "slow_disk", target = "n3", extra_ms = 1000, at_ms = 2000, for_ms = 4000 },"#;
     let mut scenario = scenario_with(3, faults);
-    scenario.snapshot_entries = Some(2);
-    scenario.retained_entries = Some(0);
+    scenario.settings.snapshot_entries = Some(2);
+    scenario.settings.retained_entries = Some(0);
     let events = run_expecting(Verdict::Pass, &scenario, RAFT).trace.events;
 
     let first_delivery_ms = |wanted| {
@@ -199,7 +199,7 @@ fn snapshot_that_takes_longer_than_an_election_timeout_is_acknowledged() {
 #[test]
 fn client_opens_a_new_session_when_its_session_has_expired() {
     let mut scenario = scenario_with(3, "");
-    scenario.max_sessions = std::num::NonZeroUsize::new(2);
+    scenario.settings.max_sessions = std::num::NonZeroUsize::new(2);
     let run = run_expecting(Verdict::Pass, &scenario, RAFT);
 
     let mut replies = run.attempts.iter().filter_map(|attempt| attempt.reply);

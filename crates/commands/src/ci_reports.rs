@@ -176,7 +176,7 @@ mod tests {
     use crate::sweep_results::log::{AbortedSeed, ParsedLog, SeedEntry, test_header};
     use crate::test_fixtures::passing_outcome;
     use schism_core::check::{CheckName, Violation};
-    use schism_core::run::RunOutcome;
+    use schism_core::run::{ErrorClass, RunOutcome};
 
     /// Returns the results of two passing seeds, two with the same violation, and one without a verdict.
     fn sample_results() -> SeedResults {

@@ -42,6 +42,7 @@ impl From<Verdict> for CommandStatus {
 }
 
 /// An error that prevents a command from completing.
+#[derive(Debug)]
 pub enum CliError {
     /// The arguments are invalid or conflict.
     Usage(String),

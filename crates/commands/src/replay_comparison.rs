@@ -67,7 +67,7 @@ impl Replay<'_> {
         let investigation = investigate(&runner, recording, replayed.outcome.verdict, has_system_changed)?;
         let Some(Investigation { schedules, doubt }) = investigation else { return Ok((entry, replayed)) };
         if let Some(seed) = schedules.failing_seed {
-            replayed = execute(&recording.spec.with_seed(seed), system, options)?;
+            replayed = InProcessRunner { system, options: *options }.execute(&recording.spec.with_seed(seed))?;
         }
         if let Some(reason) = doubt
             && replayed.outcome.verdict == Verdict::Pass

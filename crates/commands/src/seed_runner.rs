@@ -144,6 +144,7 @@ impl SeedRunner {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use schism_core::scenario::DeclaredSystem;
     use schism_core::trace::digest::Digest;
     use schism_kv::RAFT;
 
@@ -166,16 +167,12 @@ mod tests {
     #[cfg(unix)]
     fn fake_runner(leaks: bool) -> SeedRunner {
         let scenario = schism_core::scenario::load("split-brain").unwrap();
-        let mut outcome = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap().outcome;
-        outcome.digest = Digest(0);
-        let reply = SeedResponse {
-            inputs: RecordedInputs::default(),
-            outcome: schism_core::report::json_lines::outcome_to_json_line(&outcome),
-            recording: None,
-            trace: None,
-            has_programs: false,
-        };
-        let reply = serde_json::to_string(&Ok::<_, String>(reply)).unwrap();
+        let run = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap();
+        let mut summary = RunSummary::new(run, Capture::default());
+        summary.outcome.digest = Digest(0);
+
+        let reply = WorkerResponse { summary, violation_file: None };
+        let reply = serde_json::to_string(&Ok::<_, RunError>(reply)).unwrap();
         let digest = Digest(0).to_string();
         let (before, after) = reply.split_once(&digest).unwrap();
         let count = if leaks { "$((n+1))" } else { "1" };
@@ -188,8 +185,10 @@ mod tests {
             schism_core::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
         };
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);
-        let workers = WorkerPool::new(spawn, SEEDS_PER_WORKER, Duration::from_secs(60));
-        SeedRunner { request: SeedRequest::default(), sample, workers }
+        let limits = WorkerLimits { timeout: Duration::from_secs(60), memory_mb: 0 };
+        let workers = Workers { pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout), system: RAFT, limits };
+        let generator = Generator::without_measurement(scenario.into(), DeclaredSystem::default()).unwrap();
+        SeedRunner { workers, generator, sample, records_violations: false }
     }
 
     #[cfg(unix)]
@@ -203,7 +202,7 @@ mod tests {
             assert_eq!(comparison.len(), 1);
             assert_eq!(comparison[0].is_err(), leaks);
             if let Err(message) = &comparison[0] {
-                let alone = "in a fresh process: digest 00000000000000000000000000000001; after other";
+                let alone = "then pass with digest 00000000000000000000000000000001; state persists";
                 assert!(message.contains(alone) && message.matches("digest 0").count() == 2, "{message}");
             }
         }

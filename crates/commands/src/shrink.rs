@@ -19,9 +19,7 @@ use schism_core::run::{CompletedRun, System, generate};
 use schism_core::runner::InProcessRunner;
 use schism_core::scenario::shrink::Failure;
 use schism_core::scenario::{RunInput, is_system_file};
-use schism_core::shrink::{
-    FailedCheck, ShrinkLimits, ShrinkOracle, ShrinkResult, Shrinker, TrialResult, join_check_names,
-};
+use schism_core::shrink::{FailedCheck, ShrinkLimits, ShrinkResult, Shrinker, TrialResult, join_check_names};
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::path::{Path, PathBuf};
 use std::time::Instant;

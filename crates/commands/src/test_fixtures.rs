@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 /// The comparison of `raft` and `dual-primary` in the `split-brain` scenario with seed 7.
 pub(crate) static SPLIT_BRAIN: LazyLock<SystemComparison> = LazyLock::new(|| {
     let scenario = schism_core::scenario::load("split-brain").unwrap().prefer_fast();
-    compare(&scenario, &[RAFT, DUAL_PRIMARY], 7, &RunOptions::default()).unwrap()
+    compare(scenario, &[RAFT, DUAL_PRIMARY], 7, &RunOptions::default()).unwrap()
 });
 
 /// Returns a passing run of `raft`.

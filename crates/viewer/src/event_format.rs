@@ -81,5 +81,5 @@ pub fn describe_divergence(recorded: &Trace, current: &Trace) -> Option<String> 
 /// which all events are equal.
 pub fn describe_digest_mismatch(recorded: &Trace, current: &Trace) -> String {
     describe_divergence(recorded, current)
-        .unwrap_or_else(|| "all events match, but the history, verdicts or counters differ".into())
+        .unwrap_or_else(|| "all events match, but the history or the verdict differs".into())
 }

@@ -132,7 +132,10 @@ workload = { operations = 20, keys = 1 }
         run.outcome.liveness = LivenessResult::Failed;
         for (percent, unmet, verdict) in [(10, 1, Verdict::Pass), (100, 0, Verdict::Inconclusive)] {
             excuse_delayed_results(&mut run, &delay(0..30, percent), 4000);
-            assert_eq!((unmet_expectations(&run.scenario, &run.outcome).len(), run.outcome.verdict), (unmet, verdict));
+            assert_eq!(
+                (unmet_expectations(&run.spec.settings, &run.outcome).len(), run.outcome.verdict),
+                (unmet, verdict)
+            );
         }
     }
 }

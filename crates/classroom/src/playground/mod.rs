@@ -323,6 +323,7 @@ fn compare_base(
 mod tests {
     use super::*;
     use schism::run::compare;
+    use schism_core::scenario::Recording;
     use schism_kv::{DUAL_PRIMARY, RAFT};
     use serde_json::{Value, json};
 
@@ -353,7 +354,7 @@ mod tests {
         assert_eq!(response["kind"], "ran", "{response}");
         let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
         assert_eq!(saved.faults.len(), 1);
-        let replayed = compare(&saved, &[RAFT, DUAL_PRIMARY], 7, &RunOptions::default()).unwrap();
+        let replayed = compare(saved, &[RAFT, DUAL_PRIMARY], 7, &RunOptions::default()).unwrap();
         for (run, outcome) in replayed.runs.iter().zip(response["outcomes"].as_array().unwrap()) {
             assert_eq!(outcome["digest"], json!(run.outcome.digest), "{}", run.outcome.system);
         }
@@ -462,7 +463,7 @@ mod tests {
         let sites = json!([{"name": "east", "nodes": 3, "clients": 1}]);
         let first =
             PlaygroundRunConfig::deserialize(json!({"scenario": "split-brain", "seed": 7, "faults": []})).unwrap();
-        let toml = first.scenario().unwrap().to_toml();
+        let toml = first.input().unwrap().to_toml();
         let plan = send(&json!({"request": "plan", "config": {"toml": toml, "seed": 7, "sites": sites, "faults": []}}));
         assert_eq!(plan["scenario"], "split-brain-changed");
         assert_eq!(plan["title"], "split-brain with another cluster and other faults");
@@ -500,8 +501,8 @@ mod tests {
         for divergence in response["divergences"].as_array().unwrap() {
             assert_eq!(divergence["at_ns"], 8_100_000_000_u64, "{divergence}");
         }
-        let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
-        let script = saved.explicit.unwrap().script;
+        let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
+        let script = saved.spec.script;
         assert_eq!((script.len(), script[4].client, script[4].at_us), (13, 5, 8_100_000));
         let rejected = run(bought(8100, 6), None);
         assert!(rejected["message"].as_str().unwrap().contains("unknown seat 6"), "{rejected}");
@@ -518,8 +519,10 @@ mod tests {
         };
         let response = run(config(&[9_000, 13_000]), Some(config(&[9_000])));
         assert_eq!(response["divergences"][0]["at_ns"], 13_000_000_000_u64, "{}", response["message"]);
-        let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
-        assert_eq!(saved.explicit.unwrap().script.len(), saved.workload.operations as usize + 2);
+        let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
+        let scenario = schism_core::scenario::load("raft-basics").unwrap();
+        assert_eq!(saved.spec.script.len(), scenario.workload.operations as usize + 2);
+
         let error = |config: Value| run(config, None)["message"].as_str().unwrap().to_owned();
         assert!(error(config(&[99_000])).contains("after the end of the run"));
         assert!(error(config(&[1; 201])).contains("limit of 200"));

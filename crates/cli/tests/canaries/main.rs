@@ -9,7 +9,7 @@ mod recordings;
 mod service;
 
 use schism::check::CheckName::{self, *};
-use schism::run::{PropertyTable, RunOptions, RunTarget, Verdict};
+use schism::run::{PropertyTable, RunOptions, RunTarget, Verdict, execute_target};
 use serde_json::Value as Json;
 
 /// The number of seeds that a cell may use, starting with the default. In some seeds, the faults do not expose a defect.
@@ -130,16 +130,20 @@ fn check_cell(cell @ (.., defect): (Kind, Model, Defect)) -> Result<(), String> 
 }
 
 fn run_cell((kind, model, defect): (Kind, Model, Defect), seed: u64) -> Result<PropertyTable, String> {
-    let scenario = schism::scenario::load("service").unwrap();
+    let mut scenario = schism::scenario::load("service").unwrap();
+    // A target serves only one run, so it cannot be measured first.
+    scenario.swarm = None;
+    let spec = scenario.generate(seed).unwrap();
+
     let run = |target: RunTarget| {
-        let result = execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default());
+        let result = execute_target(&spec, &target, &RunOptions::default());
         result.map(|run| run.outcome.properties).map_err(|error| error.to_string())
     };
     match kind {
         Kind::SystemFile(name) => run_command(&format!("{name}.toml:defect={defect:?}"), seed),
         Kind::NodeProgram(name) => run_command(&format!("nodes/{name}:python3 -BES node.py {defect:?}"), seed),
-        Kind::InProcess => run(service::create(&scenario, model, defect)),
-        Kind::Raft => run(raft::create(&scenario, seed, defect)),
+        Kind::InProcess => run(service::create(&spec.settings, model, defect)),
+        Kind::Raft => run(raft::create(&spec.settings, defect)),
     }
 }
 

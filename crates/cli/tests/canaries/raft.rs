@@ -5,7 +5,7 @@ use schism::host::Host;
 use schism::host::block_device::BlockDevice;
 use schism::kv::{Command, Key, Op, RequestId, Response, Value};
 use schism::run::RunTarget;
-use schism::scenario::Scenario;
+use schism::scenario::RunSettings;
 use schism::systems::client_protocol::ClientReply;
 use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties, SystemUnderTest};
 use schism::trace::HostId;
@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 #[allow(clippy::arc_with_non_send_sync, reason = "`RunTarget` requires an `Arc`")]
-pub(crate) fn create(scenario: &Scenario, seed: u64, defect: Defect) -> RunTarget {
-    let RunTarget { name, cluster: raft, checker } = RAFT.instantiate(&scenario.settings);
+pub(crate) fn create(settings: &RunSettings, defect: Defect) -> RunTarget {
+    let RunTarget { name, cluster: raft, checker } = RAFT.instantiate(settings);
     let canary = Canary { raft, defect, started: RefCell::default(), first_puts: RefCell::default() };
     RunTarget { name, cluster: Arc::new(canary), checker }
 }

@@ -4,8 +4,8 @@ use crate::{Defect, Model, service};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestRunner, contextualize_config};
-use schism::run::{RunOptions, RunTarget, System};
-use schism::scenario::Scenario;
+use schism::run::{RunOptions, RunTarget, System, execute_target};
+use schism::scenario::{Recording, RunSettings, RunSpec, Scenario};
 use std::sync::Once;
 
 const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries");
@@ -60,16 +60,16 @@ fn scenarios() -> impl Strategy<Value = String> {
 }
 
 /// Checks `cases` generated runs of the system that `create` returns. `PROPTEST_CASES` overrides the number.
-fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: impl Fn(&Scenario, u64) -> RunTarget) {
+fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: impl Fn(&RunSettings) -> RunTarget) {
     let config = ProptestConfig { cases, rng_seed: RngSeed::Fixed(0), max_shrink_iters: 20, ..Default::default() };
     let config = ProptestConfig { failure_persistence: None, ..contextualize_config(config) };
     let result = TestRunner::new(config).run(&(scenarios, 0..1_000_000u64), |(text, seed)| {
-        let run = |text: &str| {
-            let scenario = Scenario::parse("generated", text).unwrap();
-            execute_target(&scenario.generate(seed).unwrap(), &create(&scenario, seed), &RunOptions::default()).unwrap()
-        };
-        let original = run(&text);
-        let replayed = run(&original.to_recording().to_toml());
+        let run = |spec: &RunSpec| execute_target(spec, &create(&spec.settings), &RunOptions::default()).unwrap();
+        let scenario = Scenario::parse("generated", &text).unwrap();
+        let original = run(&scenario.generate(seed).unwrap());
+
+        let recording = Recording::parse("recorded", &original.to_recording().to_toml()).unwrap();
+        let replayed = run(&recording.spec);
         prop_assert_eq!(original.trace.events.iter().zip(&replayed.trace.events).find(|(a, b)| a != b), None);
         prop_assert_eq!(original.outcome.digest, replayed.outcome.digest);
         Ok(())
@@ -78,7 +78,7 @@ fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: 
 }
 
 /// Returns the function that creates the system called `name`.
-fn system(name: &str) -> impl Fn(&Scenario, u64) -> RunTarget {
+fn system(name: &str) -> impl Fn(&RunSettings) -> RunTarget {
     static REGISTRATION: Once = Once::new();
     REGISTRATION.call_once(|| {
         schism_engines::systems::register_systems();
@@ -86,7 +86,7 @@ fn system(name: &str) -> impl Fn(&Scenario, u64) -> RunTarget {
         schism_system_file::register_systems();
     });
     let system = System::from_trusted_name(name).unwrap();
-    move |scenario, seed| system.instantiate(&scenario.settings)
+    move |settings| system.instantiate(settings)
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn sequences_that_react_to_the_end_of_a_process() {
 
 #[test]
 fn service_in_process() {
-    assert_replays(20, scenarios(), |scenario, _| service::create(scenario, Model::KeyValue, Defect::None));
+    assert_replays(20, scenarios(), |settings| service::create(settings, Model::KeyValue, Defect::None));
 }
 
 #[test]

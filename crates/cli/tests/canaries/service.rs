@@ -5,7 +5,7 @@ use schism::harness::run_target_for_service;
 use schism::host::lock;
 use schism::prelude::*;
 use schism::run::RunTarget;
-use schism::scenario::Scenario;
+use schism::scenario::RunSettings;
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -15,20 +15,20 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 const PORT: u16 = 7000;
 const LEASE: Duration = Duration::from_millis(1000);
 
-pub(crate) fn create(scenario: &Scenario, model: crate::Model, defect: Defect) -> RunTarget {
+pub(crate) fn create(settings: &RunSettings, model: crate::Model, defect: Defect) -> RunTarget {
     let stores = Arc::default();
     match model {
         crate::Model::KeyValue => {
             let canary = Canary { model: KeyValue, execute: Store::execute_on_key, defect, stores };
-            run_target_for_service("canary", canary, scenario)
+            run_target_for_service("canary", canary, settings)
         }
         crate::Model::Queue => {
             let canary = Canary { model: Queue, execute: Store::execute_on_queue, defect, stores };
-            run_target_for_service("canary", canary, scenario)
+            run_target_for_service("canary", canary, settings)
         }
         crate::Model::Lock => {
             let canary = Canary { model: Lock { lease: Some(LEASE) }, execute: Store::execute_on_lock, defect, stores };
-            run_target_for_service("canary", canary, scenario)
+            run_target_for_service("canary", canary, settings)
         }
         crate::Model::Set => unreachable!("only `node.py` implements the set"),
     }

@@ -7,6 +7,7 @@ mod check_and_export;
 mod check_models;
 mod determinism_check;
 mod exit_codes_and_json;
+mod fault_sources;
 mod fuzz;
 mod game_address;
 mod html_report;

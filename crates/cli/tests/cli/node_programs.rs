@@ -4,6 +4,7 @@
 mod process_lifecycle;
 
 use super::test_dir::{CommandOutput, TestDir};
+use schism_core::scenario::Recording;
 
 const THREE_NODES: &str = include_str!("../../../node-protocol/tests/nodes/three-nodes.toml");
 const PARTITION: &str = include_str!("../../../node-protocol/tests/nodes/partition.toml");
@@ -67,7 +68,7 @@ fn replay_and_resume_notice_a_changed_program() {
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod maelstrom {
     use super::*;
-    use schism::scenario::Scenario;
+
     use std::os::unix::fs::PermissionsExt;
 
     /// Returns a directory with the Python executable `node` and the scenario `nodes.toml`.
@@ -85,8 +86,8 @@ mod maelstrom {
         let dir = project(gossip, &format!("{THREE_NODES}{PARTITION}"));
         run_with_system(&dir, "sweep nodes.toml --seeds 2 --expect pass", "maelstrom/broadcast:python3 node", 0);
         run_with_system(&dir, "shrink nodes.toml --out shrunk.toml", "maelstrom/broadcast:./node --send-once", 0);
-        let shrunk = Scenario::parse("shrunk.toml", &dir.read("shrunk.toml")).unwrap();
-        assert!(shrunk.explicit.unwrap().script.len() < 10);
+        let shrunk = Recording::parse("shrunk.toml", &dir.read("shrunk.toml")).unwrap();
+        assert!(shrunk.spec.script.len() < 10);
         let replayed = dir.run_expecting(1, "replay shrunk.toml");
         assert!(replayed.out.contains("identical: all events"), "{}", replayed.out);
     }

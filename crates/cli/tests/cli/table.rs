@@ -46,7 +46,7 @@ fn invalid_table_inputs_are_reported() {
 fn scenario_expectations_name_known_systems() {
     schism_engines::systems::register_systems();
     for (name, text) in schism::scenario::built_in_sources() {
-        schism::scenario::Scenario::parse_for_systems(name, text, Some(&schism::run::System::names())).unwrap();
+        schism::scenario::RunInput::parse(name, text, Some(&schism::run::System::names())).unwrap();
     }
 }
 

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 fn command(dir: &TempDir, arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
     command.current_dir(dir.path()).args(arguments.split_whitespace());
-    command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG");
+    command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG").env_remove("CI");
     command
 }
 

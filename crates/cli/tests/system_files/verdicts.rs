@@ -151,3 +151,40 @@ fn system_file_and_its_programs_are_protected_from_mistakes() {
     );
     assert_run(&dir, "correct", 65, "store.toml:3:");
 }
+
+#[test]
+fn minimized_exit_is_saved_as_a_regression() {
+    let dir = write_store("");
+    assert_prints(
+        &dir,
+        "shrink short.toml --system store.toml --set mode=exit-after-1 --budget 1 --jobs 1 --save",
+        0,
+        "sims/regressions",
+    );
+
+    let replay = "replay sims/regressions --system store.toml:mode=exit-after-1 --format json";
+    assert_prints(&dir, replay, 0, r#""result":"identical""#);
+}
+
+#[test]
+fn unsupported_cluster_size_is_invalid_input() {
+    let dir = write_store("");
+    edit(&dir, "store.toml", "version = 1", "version = 1\nsingle_node = true");
+
+    assert_prints(&dir, "sweep service --enumerate nodes=2 --system store.toml", 65, "is a single server");
+}
+
+#[test]
+fn sweep_continues_after_a_seed_reaches_a_limit_of_the_simulator() {
+    let dir = write_store("");
+    edit(&dir, "short.toml", "nodes = 3", "nodes = 1");
+    edit(&dir, "short.toml", "get = 1,", "get = 30,");
+    // Named pipes are not simulated. Of the two seeds, only the first creates one.
+    edit(&dir, "verdicts.py", "log.seek(0)", "log.seek(0)\nif os.urandom(1)[0] % 2: os.mkfifo('/tmp/pipe')");
+
+    for (mode, code) in [("correct", 70), ("forgetful", 1)] {
+        let sweep = format!("sweep short.toml --system store.toml --set mode={mode} --seeds 1..3 --jobs 1");
+        let output = assert_prints(&dir, &format!("{sweep} --format json"), code, r#""no_verdict":1,"#);
+        assert!(output.contains(r#""seeds":2,"#), "{output}");
+    }
+}

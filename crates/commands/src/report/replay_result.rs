@@ -104,7 +104,7 @@ impl ReplayEntry {
         }
         let conclusion = match (self.is_deterministic, self.same_build) {
             (Some(false), _) => Some("the run is not deterministic: two replays differ"),
-            _ if self.divergence == Divergence::UnknownDigest => {
+            _ if self.result == ReplayStatus::Diverged && self.divergence == Divergence::UnknownDigest => {
                 Some("the recording has no digest of this version; `replay --update` adds one")
             }
             (Some(true), Some(false)) if notes.is_empty() => Some("another build of schism made the recording"),

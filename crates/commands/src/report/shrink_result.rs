@@ -164,10 +164,12 @@ mod tests {
 
     #[test]
     fn replaced_operation_is_listed_as_sent() {
-        let scenario = schism_core::scenario::load("chaos").unwrap().to_explicit("raft", 0);
-        let write = explicit_run(&scenario).script.iter().position(|op| matches!(op.op, Op::Put { .. })).unwrap();
-        let ScriptedOp { id, op, .. } = explicit_run(&scenario).script[write];
+        let spec = schism_core::scenario::load("chaos").unwrap().generate(0).unwrap();
+        let write = spec.script.iter().position(|op| matches!(op.op, Op::Put { .. })).unwrap();
+        let ScriptedOp { id, op, .. } = spec.script[write];
         let operations = vec![Operation::new(id, Op::Get { key: op.key() }, 0..1, OperationStatus::Fail)];
-        assert!(describe_script(&scenario, Some(&History { operations }))[write].contains(": get "));
+
+        let recording = Recording::without_result(spec, "raft");
+        assert!(describe_script(&recording, Some(&History { operations }))[write].contains(": get "));
     }
 }

@@ -188,7 +188,7 @@ mod tests {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/tests/scenarios/small.toml");
         let mut scenario = schism_core::scenario::load(path).unwrap().prefer_fast();
         edit(&mut scenario);
-        text(&compare(&scenario, systems, 0, &RunOptions::default()).unwrap(), false)
+        text(&compare(scenario, systems, 0, &RunOptions::default()).unwrap(), false)
     }
 
     #[test]
@@ -203,7 +203,7 @@ mod tests {
         assert!(pause.contains("availability during the fault (1.5 s to 2 s)\n  east (2 of 3 nodes) "), "{pause}");
         let quiet = small_text(&[RAFT], |scenario| {
             scenario.faults.clear();
-            scenario.sites.truncate(1);
+            scenario.settings.sites.truncate(1);
         });
         assert!(quiet.contains("availability in the whole run\n  east (2 nodes) "), "{quiet}");
         assert!(quiet.contains("served within 0.9 s.\n"), "{quiet}");
@@ -214,10 +214,9 @@ mod tests {
         let mut failing = test_fixtures::failing_run();
         failing.outcome.violations.truncate(1);
         failing.outcome.violations[0].certificate.finding = "counterexample".into();
-        failing.scenario.expect.clear();
-        let scenario = failing.scenario.clone();
+        failing.spec.settings.expect.clear();
         let runs = vec![failing, test_fixtures::passing_run(), test_fixtures::passing_run()];
-        let text = text(&compare_runs(&scenario, runs), false);
+        let text = text(&compare_runs(runs), false);
         for phrase in ["counterexample", "was expected to be safe", "considered themselves"] {
             assert_eq!(text.matches(phrase).count(), 1, "{phrase}: {text}");
         }
@@ -235,8 +234,8 @@ mod tests {
     #[test]
     fn unmet_expectation_is_reported() {
         let mut run = test_fixtures::passing_run();
-        run.scenario.expect.get_mut("raft").unwrap().safety = schism_core::scenario::ExpectedSafety::SplitBrain;
-        let comparison = compare_runs(&run.scenario.clone(), vec![run]);
+        run.spec.settings.expect.get_mut("raft").unwrap().safety = schism_core::scenario::ExpectedSafety::SplitBrain;
+        let comparison = compare_runs(vec![run]);
         assert!(!comparison.as_expected);
         let text = text(&comparison, false);
         assert!(text.contains("Not as expected: raft was expected to show a certified split-brain"), "{text}");

@@ -114,7 +114,7 @@ mod tests {
     use crate::sweep_results::log::{AbortedSeed, test_header};
     use crate::test_fixtures::passing_outcome;
     use schism_core::report::json_lines;
-    use schism_core::run::RunOutcome;
+    use schism_core::run::{ErrorClass, RunOutcome};
     use schism_core::trace::digest;
 
     fn shard(index: u64, of: u64, total: u64) -> LogHeader {

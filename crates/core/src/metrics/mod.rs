@@ -140,8 +140,9 @@ mod tests {
     #[test]
     fn operations_after_an_early_end_are_not_offered() {
         let scenario = crate::scenario::load("split-brain").unwrap();
-        let (plan, ended_ms) = (crate::run::RunPlan::new(&scenario.generate(7).unwrap()), 8000);
-        let rows = availability(&scenario, &plan, &History::default(), Some(ended_ms * 1_000_000));
+        let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
+        let ended_ms = 8000;
+        let rows = availability(&scenario.settings, &plan, &History::default(), Some(ended_ms * 1_000_000));
         let expired =
             plan.load.script.iter().filter(|op| op.at_us <= (ended_ms - plan.load.operation_timeout_ms) * 1000);
         let offered: u64 = rows.iter().filter(|row| row.during == "run").map(|row| row.served.offered).sum();
@@ -168,7 +169,7 @@ mod tests {
                 .operations
                 .push(Operation { client: op.client, ..Operation::new(op.id, op.op, planned_ns..end_ns, status) });
         }
-        let rows = availability(&scenario, &plan, &history, None);
+        let rows = availability(&scenario.settings, &plan, &history, None);
         let sum = |during: &str| {
             let mut all = OperationCounts::default();
             rows.iter().filter(|row| row.during == during).for_each(|row| all += row.served);

@@ -92,7 +92,7 @@ mod tests {
     fn outage_times(operations: &[Operation], faults: &[(u64, u64)]) -> Vec<(u64, u64)> {
         let (mut schedule, mut trace) = (FaultSchedule::default(), Trace::default());
         for (index, (from_ms, end_ms)) in faults.iter().enumerate() {
-            let kind = Crash { target: Target("n1".to_owned()) }.into();
+            let kind = Crash { target: Target("n1".to_owned()) };
             schedule.faults.push(Fault::new(*from_ms, Some(end_ms - from_ms), kind));
             let fault = index as u32;
             let events =

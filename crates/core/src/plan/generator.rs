@@ -73,7 +73,7 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
     Ok(candidates.into_values().next_back().expect("there should be a system"))
 }
 
-/// Executes a measurement. If it panics or hangs, the search runs it again as a seed, and reports it then.
+/// Executes a measurement. A panic or a hang counts as a violation, in a run that has served no request.
 fn measure(runner: &dyn Runner, spec: &RunSpec) -> Result<Measurement, RunError> {
     match runner.run(spec, Capture { measurement: true, ..Capture::default() }) {
         Ok(run) => Ok(run.measurement.expect("the measurement was requested")),

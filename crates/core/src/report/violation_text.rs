@@ -2,7 +2,7 @@
 
 use crate::compare::{CompletionStatus, ObservedResult};
 use crate::kv;
-use crate::run::{OperationDifference, PropertyStatus, PropertyTable, RunOutcome};
+use crate::run::{OperationDifference, PropertyStatus, PropertyTable, RunOutcome, Verdict};
 use schism_viewer::terminal_style::{format_seconds, pluralize};
 
 /// The number of certificates per check that reports show by default.
@@ -33,6 +33,8 @@ pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
             PropertyStatus::Violated { .. } => (0, String::new()),
             PropertyStatus::NotChecked { .. } => (1, String::new()),
             PropertyStatus::Held { count, unit } => (2, format!(": {}", pluralize(*count, unit))),
+            // These qualify a pass, and would only distract from a violation.
+            PropertyStatus::NoEvidence { .. } if table.verdict() == Verdict::Violation => continue,
             PropertyStatus::NoEvidence { reason } => (3, format!(": {reason}")),
             PropertyStatus::NotObservable { reason } => (4, format!(": {reason}")),
             PropertyStatus::NotApplicable { reason } => (5, format!(": {reason}")),

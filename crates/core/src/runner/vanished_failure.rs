@@ -1,7 +1,7 @@
 //! Tests whether a recorded failure that no longer occurs has been fixed, or is only missed by this schedule.
 
 use super::{Capture, Runner};
-use crate::run::{InconclusiveReason, RunError, UnmetRequirement, Verdict};
+use crate::run::{ErrorClass, InconclusiveReason, RunError, UnmetRequirement, Verdict};
 use crate::scenario::Recording;
 use serde::Serialize;
 use std::fmt;
@@ -38,7 +38,8 @@ pub struct Investigation {
 /// `None` otherwise.
 ///
 /// # Errors
-/// Returns the first error of `runner`, except that a run that panics or hangs counts as a failure.
+/// Returns the first error of `runner`, except that a run that panics or hangs counts as a failure, and one that
+/// reaches a limit of the simulator as inconclusive.
 pub fn investigate(
     runner: &dyn Runner,
     recording: &Recording,
@@ -54,6 +55,7 @@ pub fn investigate(
         let seed = recording.spec.seed.wrapping_add(offset);
         let verdict = match runner.run(&recording.spec.with_seed(seed), Capture::default()) {
             Ok(run) => run.outcome.verdict,
+            Err(error) if error.class == ErrorClass::SimulatorLimit => Verdict::Inconclusive,
             Err(error) => error.into_failure().map(|_| Verdict::Violation)?,
         };
 

@@ -325,7 +325,7 @@ mod tests {
         let mut add = |seed, run| match run {
             None => tally.add(seed, &PropertyTable::default(), &[], &[]),
             Some(Run::Violates(check)) => {
-                tally.add(seed, &PropertyTable::default(), &[FailedCheck::new(check.name(), "")], &[])
+                tally.add(seed, &PropertyTable::default(), &[FailedCheck::new(Failure::Check(check), "")], &[])
             }
             Some(Run::Misses(unmet)) => {
                 let reasons = unmet.iter().map(|unmet| InconclusiveReason::new(*unmet, String::new()));
@@ -385,6 +385,10 @@ mod tests {
         assert_eq!(without_evidence, Verdict::Inconclusive, "at least one seed must be conclusive");
     }
 
+    fn failure_with_symptom(symptom: &str) -> FailedCheck {
+        FailedCheck { symptoms: [symptom.to_owned()].into(), ..FailedCheck::new(Failure::Aborted, "") }
+    }
+
     #[test]
     fn known_failure_excuses_only_its_own_symptom() {
         let known = |symptom: &str| KnownFailure { symptom: symptom.into(), because: "Reported.".into() };
@@ -392,7 +396,7 @@ mod tests {
         let verdict = |seeds: &[&[&str]]| {
             let mut tally = SeedTally::new(TallyRule { known_failures: known_failures.clone(), ..rule(true, 0) });
             for (seed, symptoms) in (0..).zip(seeds) {
-                let failed = Vec::from_iter(symptoms.iter().map(|symptom| FailedCheck::new(symptom, "")));
+                let failed: Vec<FailedCheck> = symptoms.iter().copied().map(failure_with_symptom).collect();
                 tally.add(seed, &PropertyTable::default(), &failed, &[]);
             }
             tally.verdict()
@@ -407,6 +411,55 @@ mod tests {
     fn safety_and_liveness_violations_are_never_tolerated() {
         for check in [CheckName::SplitBrain, CheckName::Panic, CheckName::Liveness, CheckName::CatchUp] {
             assert_eq!(verdict(rule(true, 100), 40, &[Run::Violates(check)], None), Verdict::Violation, "{check:?}");
+        }
+    }
+
+    #[test]
+    fn seed_without_a_verdict_prevents_a_pass_but_hides_no_violation() {
+        let mut tally = SeedTally::new(rule(true, 100));
+        tally.add(0, &PropertyTable::default(), &[], &[]);
+
+        let report = tally.add_error(1, &RunError::new(ErrorClass::SimulatorLimit, "a limit"));
+        assert_eq!((report.class, report.replaced_by), (SeedClass::NoVerdict, None));
+        assert_eq!((tally.seeds, tally.no_verdict), (2, 1));
+        assert_eq!(tally.verdict(), Verdict::Inconclusive);
+
+        tally.add_failure(2, FailedCheck::new(Failure::Hung, ""));
+        assert_eq!(tally.verdict(), Verdict::Violation);
+    }
+
+    #[test]
+    fn error_of_the_harness_is_not_a_missing_verdict() {
+        for class in [ErrorClass::Panicked, ErrorClass::Crashed, ErrorClass::TimedOut, ErrorClass::Internal] {
+            let mut tally = SeedTally { pending: [7].into(), ..SeedTally::default() };
+
+            assert_eq!(tally.add_error(7, &RunError::new(class, "")).class, SeedClass::HarnessError);
+            assert_eq!(tally.no_verdict, 0);
+            assert!(tally.pending.is_empty());
+        }
+    }
+
+    #[test]
+    fn search_gives_up_only_while_no_seed_has_a_verdict() {
+        let rows = [
+            (ErrorClass::InvalidInput, None, 1),
+            (ErrorClass::MissingRequirement, None, 1),
+            (ErrorClass::NoMountNamespace, None, 1),
+            (ErrorClass::UnusableSystem, None, MAX_FAILED_STARTS),
+            (ErrorClass::UnusableSystem, Some(SystemProfile::default()), MAX_SEEDS_AT_LIMIT),
+            (ErrorClass::SimulatorLimit, None, MAX_SEEDS_AT_LIMIT),
+        ];
+        for (class, profile, max_seeds) in rows {
+            let error = RunError::new(class, "");
+            let mut tally = SeedTally::new(TallyRule { profile, ..rule(true, 0) });
+            for seed in 1..max_seeds {
+                assert!(!tally.should_give_up(&error), "{class:?} at seed {seed}");
+                tally.add_error(seed, &error);
+            }
+            assert!(tally.should_give_up(&error), "{class:?}");
+
+            tally.add(0, &PropertyTable::default(), &[], &[]);
+            assert!(!tally.should_give_up(&error), "{class:?}");
         }
     }
 }

@@ -331,6 +331,7 @@ impl Connectivity {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::RunPlan;
     use crate::scenario::Scenario;
     use crate::trace::{Event, KeyScope, Role};
 
@@ -356,7 +357,8 @@ title = "Faults"
 sites = [{{ name = "east", nodes = 3, clients = 3 }}, {{ name = "west", nodes = 2, clients = 3 }}]
 faults = [{faults}]"#
         );
-        let spec = RunPlan::new(&Scenario::parse("faults", &text).unwrap().generate(1).unwrap()).spec;
+        let run_spec = Scenario::parse("faults", &text).unwrap().generate(1).unwrap();
+        let spec = RunPlan::new(&run_spec).spec;
         let first = event.map(|(node, kind)| Event { t_ns: 0, host: HostId(node), seq: 0, kind });
         let end = Event { t_ns: 30_000_000_000, host: HostId::WORLD, seq: 0, kind: EventKind::FaultEnd { fault: 0 } };
         let trace = Trace { events: first.into_iter().chain([end]).collect(), ..Trace::default() };
@@ -479,7 +481,8 @@ title = "Cuts"
 sites = [{{ name = "east", nodes = {nodes}, clients = 1 }}]
 faults = [{faults}]"#
             );
-            let spec = RunPlan::new(&Scenario::parse("cuts", &text).unwrap().generate(1).unwrap()).spec;
+            let run_spec = Scenario::parse("cuts", &text).unwrap().generate(1).unwrap();
+            let spec = RunPlan::new(&run_spec).spec;
             find_connected_majorities(&spec, &Trace::default(), 1_000_000_000, 0).is_err()
         };
         assert_eq!((is_limited(9), is_limited(45)), (false, true));

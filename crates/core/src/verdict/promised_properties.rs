@@ -52,7 +52,11 @@ pub(super) fn list(
     builder.add_if_observed(&[Assertion], input.output.assertions.held, "reported evaluation");
 
     let tested_faults = faults.iter().filter(|fault| fault.cause().is_none()).count();
-    builder.add_optional(&[FaultCoverage], tested_faults, "fault", "add `faults` or a `nemesis` to the scenario");
+    if input.clients.has_ended_early {
+        builder.not_applicable(&[FaultCoverage], "the run ended early");
+    } else {
+        builder.add_optional(&[FaultCoverage], tested_faults, "fault", "add `faults` or a `nemesis` to the scenario");
+    }
     (builder.table, builder.reasons)
 }
 
@@ -154,7 +158,9 @@ impl TableBuilder<'_> {
         } else if !properties.exposes_state && self.input.output.trace.nodes > 1 {
             // A built-in system records all that it has, but any other may have a log that it does not show.
             self.add_optional(&RAFT_LOG_CHECKS, 0, "recorded log", RECORD_EVENTS);
-            self.add_optional(&[StateMachineSafety], 0, "recorded log", RECORD_EVENTS);
+            if !self.input.uses_node_protocol() {
+                self.add_optional(&[StateMachineSafety], 0, "recorded log", RECORD_EVENTS);
+            }
         }
 
         if appended + applied > 0 && !self.input.uses_node_protocol() {
@@ -190,8 +196,17 @@ impl TableBuilder<'_> {
         );
         self.add_optional(&[LogDurability], stored_logs, "stored log", "restart a node");
 
+        // The node protocol has no events for these.
+        if self.input.uses_node_protocol() {
+            return;
+        }
         self.add_optional(&[Membership], self.count_events(is_configuration), "recorded configuration", RECORD_EVENTS);
-        self.add_optional(&[SnapshotAgreement], self.count_events(is_state), "recorded state", RECORD_EVENTS);
+        self.add_optional(
+            &[SnapshotAgreement],
+            self.count_events(is_state),
+            "recorded state",
+            "lower `snapshot_entries`",
+        );
     }
 
     fn add_read_index(&mut self) {
@@ -222,7 +237,7 @@ impl TableBuilder<'_> {
 
         let commits = self.count_events(is_commit);
         if commits > 0 && !self.input.uses_node_protocol() {
-            self.add_optional(&[CatchUp], 0, "idle period after the faults", "end the workload earlier");
+            self.add_optional(&[CatchUp], 0, "idle period after the faults", "use fewer operations");
             self.add_if_observed(&[CatchUp], if recovery.has_idle_period { commits } else { 0 }, "commit");
         }
 

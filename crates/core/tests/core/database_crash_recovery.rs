@@ -3,6 +3,7 @@
 
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::Host;
+use schism_core::run::RunPlan;
 use schism_core::scenario::Scenario;
 use schism_core::sim::simulate;
 use schism_core::systems::row_database::{Database, DatabaseOpenError, RowChange};
@@ -78,8 +79,8 @@ workload = {{ operations = 1 }}
 faults = [{faults}]
 "#
     );
-    simulate(&RunPlan::new(&Scenario::parse("lives", &text).unwrap().generate(seed).unwrap()).spec, &Rc::new(node))
-        .unwrap();
+    let run_spec = Scenario::parse("lives", &text).unwrap().generate(seed).unwrap();
+    simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap();
     let observations = observations.lock().unwrap();
     observations.recovered.clone()
 }

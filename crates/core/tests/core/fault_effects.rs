@@ -1,5 +1,6 @@
 //! Tests of how overlapping faults combine to affect messages and disks.
 
+use crate::fixtures::replay;
 use schism_core::fault::kinds::DiskErrors;
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
@@ -78,8 +79,8 @@ fn each_disk_error_fails_its_own_operation() {
     let count_crashes = |operations: &[u64]| {
         let mut scenario = schism_core::scenario::load("every-fault").unwrap();
         scenario.nemesis = None;
-        scenario.timing.duration_ms = 8000;
-        let error = |n: &u64| DiskErrors { target: Target("n2".into()), at_operation: Some(*n) }.into();
+        scenario.settings.timing.duration_ms = 8000;
+        let error = |n: &u64| DiskErrors { target: Target("n2".into()), at_operation: Some(*n) };
         let fault = |n: &u64| Fault::new(2000, Some(6000), error(n));
         scenario.faults = operations.iter().map(fault).collect();
         let run = run(&scenario, RAFT, 2, &RunOptions::default()).unwrap();
@@ -172,8 +173,8 @@ fn link_faults_can_connect_the_leader_and_a_follower() {
             workload = {{ operations = 150, start_ms = 500, keys = 2 }}
             faults = [{{ at_ms = 1000, for_ms = 3000, fault = "crash", target = "n1" }}, {faults}]"#
         );
-        let run_scenario = |scenario: &Scenario| run(scenario, RAFT, 1, &RunOptions::default()).unwrap();
-        let run = run_scenario(&Scenario::parse("roles", &text).unwrap());
+        let scenario = Scenario::parse("roles", &text).unwrap();
+        let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{faults}: {:?}", run.outcome.inconclusive);
         let targets = schism_core::compare::resolved_role_targets(&run);
         let leader = &targets[0].host;
@@ -185,7 +186,7 @@ fn link_faults_can_connect_the_leader_and_a_follower() {
             .map(|event| run.trace.name(event.host))
             .collect();
         assert!(receivers.len() == 2 && !receivers.contains("n1"), "{faults}: {receivers:?}");
-        assert_eq!(run_scenario(&run.to_recording()).outcome.digest, run.outcome.digest);
+        assert_eq!(replay(&run, RAFT).outcome.digest, run.outcome.digest);
     }
 }
 

@@ -3,13 +3,13 @@
 use crate::fixtures::{self, SPLIT_BRAIN};
 use schism_core::compare::compare_runs;
 use schism_core::report::html::render_html_report;
-use schism_core::run::{CompletedRun, RunOutcome};
+use schism_core::run::RunOutcome;
 use schism_core::scenario::{ExpectedSafety, Scenario};
 use schism_viewer::html_page::csp_hash_source;
 
 fn render_sample(title: &str) -> String {
     let mut comparison = SPLIT_BRAIN.clone();
-    comparison.runs.iter_mut().for_each(|run| run.scenario.title = title.into());
+    comparison.runs.iter_mut().for_each(|run| run.spec.settings.title = title.into());
     render_html_report(&comparison.runs, Some(&comparison), "schism compare split-brain --seed 7")
 }
 
@@ -66,14 +66,15 @@ fn card_shows_verdict_witness_and_digest() {
 fn no_verdict_is_unexpected_without_an_expectation() {
     let mut scenario = fixtures::scenario();
     let render = |scenario: &Scenario| {
-        let runs = vec![CompletedRun { scenario: scenario.clone(), ..fixtures::failing_run() }];
-        render_html_report(&runs, Some(&compare_runs(scenario, runs.clone())), "schism compare split-brain --seed 7")
+        let mut runs = vec![fixtures::failing_run()];
+        runs[0].spec.settings = scenario.settings.clone();
+        render_html_report(&runs, Some(&compare_runs(runs.clone())), "schism compare split-brain --seed 7")
     };
-    scenario.expect.get_mut("dual-primary").unwrap().safety = ExpectedSafety::Holds;
+    scenario.settings.expect.get_mut("dual-primary").unwrap().safety = ExpectedSafety::Holds;
     let text = render(&scenario);
     assert!(text.contains("violation, not as expected</span>"), "{text}");
     assert!(text.contains("Not as expected: dual-primary was expected to be safe"), "{text}");
-    scenario.expect.clear();
+    scenario.settings.expect.clear();
     let text = render(&scenario);
     assert!(text.contains("violation</span>") && !text.contains("as expected"), "{text}");
 }

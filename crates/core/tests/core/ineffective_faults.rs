@@ -1,6 +1,6 @@
 //! Tests that a run is inconclusive if its faults had no effect.
 
-use schism_core::run::{RunOptions, RunOutcome, run};
+use schism_core::run::{RunOptions, RunOutcome, Verdict, run};
 use schism_core::scenario::Scenario;
 use schism_kv::RAFT;
 
@@ -79,5 +79,17 @@ fn redundant_fault_is_reported_as_having_no_effect() {
     ];
     for (first, second) in two {
         assert_eq!(reasons_when_nested(first, second), "", "{second}");
+    }
+}
+
+#[test]
+fn triggered_fault_must_be_exercised_like_a_timed_one() {
+    let crash = "{ fault = 'crash', target = 'n3', at_ms = 3000, for_ms = 500 }";
+    for trigger in ["", ", when = { event = 'entry_appended' }"] {
+        let isolation = format!("{{ fault = 'isolate', target = 'n1', at_ms = 5000, for_ms = 5{trigger} }}");
+        let outcome = outcome(&format!("{crash}, {isolation}"));
+
+        assert_eq!(outcome.verdict, Verdict::Inconclusive, "{isolation}");
+        assert!(outcome.inconclusive[0].starts_with("too short to be detected"), "{:?}", outcome.inconclusive);
     }
 }

@@ -5,7 +5,7 @@ use schism_core::fault::definition::FaultFamily;
 use schism_core::fault::schedule::FaultKind;
 use schism_core::host::Host;
 use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::run::{RunOptions, Verdict};
+use schism_core::run::{RunOptions, RunPlan, Verdict};
 use schism_core::scenario::Scenario;
 use schism_core::sim::{SimulatorKind, simulate};
 use schism_core::trace::{HostId, MessageKind};
@@ -113,7 +113,8 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
     let scenario = Scenario::parse("links", &text).unwrap_or_else(|error| panic!("{fault}: {error:?}"));
     let shared = arrivals.clone();
     let workload = move |host: Host| -> ProcessFuture { Box::pin(process(host, shared.clone(), simulator)) };
-    simulate(&RunPlan::new(&scenario.with_simulator(simulator).generate(3).unwrap()).spec, &Rc::new(workload)).unwrap();
+    let run_spec = scenario.with_simulator(simulator).generate(3).unwrap();
+    simulate(&RunPlan::new(&run_spec).spec, &Rc::new(workload)).unwrap();
     let arrivals = arrivals.lock().unwrap().clone();
     let kinds = if simulator == SimulatorKind::Fast { &[FRAME, SEGMENT, DATAGRAM][..] } else { &[FRAME] };
     let outcomes_for = |&kind: &usize| {
@@ -205,7 +206,8 @@ fn datagram_under_turmoil_is_an_error() {
         })
     };
     let scenario = schism_core::scenario::load("seat-14c").unwrap();
-    let (output, ()) = simulate(&RunPlan::new(&scenario.generate(3).unwrap()).spec, &Rc::new(sender)).unwrap();
+    let run_spec = scenario.generate(3).unwrap();
+    let (output, ()) = simulate(&RunPlan::new(&run_spec).spec, &Rc::new(sender)).unwrap();
     assert!(output.panics[0].message.contains("turmoil carries only"), "{:?}", output.panics);
 }
 

@@ -21,4 +21,5 @@ mod shrinking;
 mod simulator_agreement;
 mod ticket_sale;
 mod triggered_faults;
+mod untested;
 mod viewer_data;

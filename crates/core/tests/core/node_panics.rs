@@ -1,10 +1,10 @@
 //! Tests the verdict on a node that panics.
 
 use crate::fixtures;
-use schism_core::check::Certificate;
+use schism_core::check::{Certificate, CheckName};
 use schism_core::host::Host;
 use schism_core::kv::{Key, Value};
-use schism_core::run::{RunOptions, RunTarget, Verdict};
+use schism_core::run::{RunOptions, RunTarget, Verdict, execute_target};
 use schism_core::scenario::Scenario;
 use schism_core::systems::{Cluster, ProcessFuture, SystemProperties, SystemUnderTest};
 use schism_core::trace::HostId;
@@ -46,14 +46,12 @@ impl SystemUnderTest for PanickingCluster {}
 #[test]
 fn panic_is_a_violation_even_if_all_other_checks_pass() {
     let scenario = Scenario { faults: Vec::new(), ..fixtures::scenario() };
+    let spec = scenario.generate(7).unwrap();
     let outcome_with = |panics| {
-        let deployment = Deployment::new(&scenario.settings);
-        let cluster = RAFT.instantiate(&scenario, &deployment).cluster;
+        let cluster = RAFT.instantiate(&spec.settings).cluster;
         let cluster = (Box::new(PanickingCluster { cluster, panics }) as Box<dyn Cluster>).into();
         let target = RunTarget { name: "raft".to_owned(), cluster, checker: None };
-        execute_target(&scenario.generate(7).unwrap(), &target, &RunOptions::default())
-            .expect("the run should complete")
-            .outcome
+        execute_target(&spec, &target, &RunOptions::default()).expect("the run should complete").outcome
     };
     let healthy = outcome_with(false);
     assert_eq!((healthy.verdict, healthy.failed_checks()), (Verdict::Pass, vec![]), "{:?}", healthy.inconclusive);

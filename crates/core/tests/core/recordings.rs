@@ -7,12 +7,12 @@ use proptest::test_runner::RngSeed;
 use schism_core::fault::kinds::{FaultKindId, Pause};
 use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism_core::fault::pattern::FaultPattern;
-use schism_core::fault::schedule::Fault;
+use schism_core::fault::schedule::{Fault, Origin};
 use schism_core::report::json_lines::outcome_to_json_line;
 use schism_core::report::recording_file::{RecordedTrace, decode_trace, encode_trace};
-use schism_core::run::{RunError, RunOptions, RunOutcome, SimulatorKind, run};
+use schism_core::run::{ErrorClass, RunOptions, RunOutcome, SimulatorKind, run};
 use schism_core::scenario::size_limits::{MAX_FAULTS, MAX_MESSAGE_FAULTS};
-use schism_core::scenario::{Nemesis, Scenario, load};
+use schism_core::scenario::{AckScope, FailoverRule, FaultRule, Nemesis, Recording, Requirements, Scenario, load};
 use schism_core::trace::{HostId, MessageKind};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use serde_json::Value;
@@ -53,20 +53,20 @@ prop_compose! {
         simulator in select(&[SimulatorKind::Turmoil, SimulatorKind::Fast][..]),
     ) -> Scenario {
         let mut scenario = load("small-cluster").unwrap().with_simulator(simulator);
-        scenario.sites[1].nodes = 0;
-        scenario.sites.truncate(sites);
-        scenario.sites[0].name = "site-1".into();
-        scenario.sites[0].nodes = nodes;
-        scenario.names.keys = vec!["first".into(), "second".into()];
-        scenario.timing.duration_ms = duration_ms;
+        scenario.settings.sites[1].nodes = 0;
+        scenario.settings.sites.truncate(sites);
+        scenario.settings.sites[0].name = "site-1".into();
+        scenario.settings.sites[0].nodes = nodes;
+        scenario.settings.names.keys = vec!["first".into(), "second".into()];
+        scenario.settings.timing.duration_ms = duration_ms;
         scenario.workload.operations = operations;
         scenario.workload.start_ms = 0;
-        scenario.messages.loss_ppm = loss_ppm;
+        scenario.settings.messages.loss_ppm = loss_ppm;
         if !is_swarm {
             scenario.swarm = None;
         }
 
-        let possible_kinds = Nemesis::possible_kinds(&scenario.topology());
+        let possible_kinds = Nemesis::possible_kinds(&scenario.settings.topology());
         let nemesis = scenario.nemesis.as_mut().unwrap();
         nemesis.faults = faults;
         nemesis.kinds = kinds.into_iter().filter(|kind| possible_kinds.contains(kind)).collect();
@@ -92,15 +92,14 @@ proptest! {
     ) {
         let options = RunOptions::default();
         let original = match run(&scenario, system, seed, &options) {
-            Err(RunError::InvalidScenario(error)) => {
+            Err(error) if error.class == ErrorClass::InvalidInput => {
                 prop_assert!(scenario.validate().is_err(), "a valid scenario was refused: {error}");
                 return Err(TestCaseError::reject("the scenario is invalid"));
             }
             result => result?,
         };
 
-        let recording = Scenario::parse("recording", &original.to_recording().to_toml())?;
-        let replayed = run(&recording, system, seed, &options)?;
+        let replayed = fixtures::replay(&original, system);
         prop_assert_eq!(replayed.outcome.to_recorded_verdict(), original.outcome.to_recorded_verdict());
     }
 }
@@ -111,7 +110,7 @@ fn recording_loads_even_if_the_run_had_more_message_faults_than_a_file_can_list(
     let mut run = fixtures::passing_run();
     run.message_faults = vec![MessageFault { key, action: MessageFaultKind::Lose, us: 0 }; MAX_MESSAGE_FAULTS + 1];
 
-    Scenario::parse("recording", &run.to_recording().to_toml()).unwrap();
+    Recording::parse("recording", &run.to_recording().to_toml()).unwrap();
 }
 
 #[test]
@@ -128,6 +127,68 @@ fn patterns_add_no_more_faults_than_a_recording_can_list() {
     nemesis.failover_ms = 0;
 
     let run = run(&scenario, RAFT, 0, &RunOptions::default()).unwrap();
-    Scenario::parse("recording", &run.to_recording().to_toml()).unwrap();
+    Recording::parse("recording", &run.to_recording().to_toml()).unwrap();
     assert_eq!(run.plan.faults().len(), MAX_FAULTS);
+}
+
+const VERSION_1: &str = r#"
+version = 1
+name = "old"
+title = "A listed fault and a generated one"
+sites = [{ name = "here", nodes = 3, clients = 1 }]
+required_leader = "n1"
+faults = [{ at_ms = 1000, for_ms = 100, fault = "crash", target = "n1" }]
+nemesis = { faults = 1, start_ms = 1000, until_ms = 3000, min_ms = 100, max_ms = 200 }
+
+[explicit]
+seed = 7
+system = "raft"
+verdict = { verdict = "pass", digest = "00000000000000000000000000000001" }
+schedule = [
+  { at_ms = 1000, for_ms = 100, fault = "crash", target = "n1" },
+  { at_ms = 2000, for_ms = 100, fault = "crash", target = "n1" },
+]
+script = [[1, 0, 2000000, "put k1=1"]]
+"#;
+
+fn origins(recording: &Recording) -> Vec<Origin> {
+    recording.spec.faults.iter().map(|fault| fault.origin).collect()
+}
+
+#[test]
+fn recording_of_version_1_is_converted() {
+    let recording = Recording::parse("old", VERSION_1).unwrap();
+    let requirements = Requirements {
+        failover: FailoverRule::IfElected,
+        needs_fault: true,
+        required_leader: Some("n1".into()),
+        ..Requirements::for_listed_faults()
+    };
+    assert_eq!(recording.spec.requirements, requirements);
+    assert_eq!(origins(&recording), [Origin::Listed, Origin::Generated]);
+    assert_eq!(recording.verdict.digest, None);
+
+    let text = recording.to_toml();
+    assert!(text.starts_with("version = 2\n"), "{text}");
+    assert_eq!(Recording::parse("new", &text).unwrap(), recording);
+}
+
+#[test]
+fn conversion_relaxes_the_requirements_of_a_violation_and_of_a_search() {
+    let violation = Recording::parse("old", &VERSION_1.replace("\"pass\"", "\"violation\"")).unwrap();
+    assert_eq!(violation.spec.requirements.acknowledgements, AckScope::SentOnly);
+    assert_eq!(violation.spec.requirements.faults, FaultRule::Supported);
+
+    let sampled = Recording::parse("old", &format!("is_sampled = true{VERSION_1}")).unwrap();
+    assert_eq!(origins(&sampled), [Origin::Background, Origin::Generated]);
+    assert_eq!(sampled.spec.requirements.failover, FailoverRule::UnlessPromised);
+    assert!(sampled.spec.ends_on_failure);
+}
+
+#[test]
+fn recording_with_the_faults_of_a_scenario_is_refused() {
+    let mut text = Recording::parse("old", VERSION_1).unwrap().to_toml();
+    text.push_str("[[faults]]\nat_ms = 500\nfault = 'crash'\ntarget = 'n2'\n");
+
+    assert_eq!(Recording::parse("new", &text).unwrap_err().problem, "unknown field `faults`");
 }

@@ -1,6 +1,6 @@
 //! Tests that an invalid scenario file produces an error that points to the line and states what is allowed.
 
-use schism_core::scenario::{Scenario, load};
+use schism_core::scenario::{Recording, RunInput, load, load_recording};
 
 /// A valid file that the tests break one line at a time.
 const VALID: &str = include_str!("scenario_errors/lesson.toml");
@@ -11,7 +11,7 @@ const SYSTEMS: [&str; 2] = ["raft", "dual-primary"];
 fn error_after_replacing(from: &str, to: &str) -> String {
     assert_eq!(VALID.matches(from).count(), 1, "`{from}` should occur exactly once");
     let text = VALID.replacen(from, to, 1);
-    match Scenario::parse_for_systems("lesson.toml", &text, Some(&SYSTEMS)) {
+    match RunInput::parse("lesson.toml", &text, Some(&SYSTEMS)) {
         Ok(_) => panic!("`{to}` was accepted"),
         Err(error) => error.to_plain_text(),
     }
@@ -19,7 +19,7 @@ fn error_after_replacing(from: &str, to: &str) -> String {
 
 #[test]
 fn valid_file_is_accepted() {
-    Scenario::parse_for_systems("lesson.toml", VALID, Some(&SYSTEMS)).unwrap();
+    RunInput::parse("lesson.toml", VALID, Some(&SYSTEMS)).unwrap();
 }
 
 /// Each `replace [FROM, TO]` line of the snapshot introduces one mistake and is followed by its error. To add a case,
@@ -38,17 +38,17 @@ fn errors_show_location_and_allowed_values() {
 #[test]
 fn line_endings_change_neither_errors_nor_values() {
     let error = |ending| {
-        let text = Vec::from_iter(VALID.lines()).join(ending).replace("version = 1", "version = 2");
-        Scenario::parse("lesson.toml", &text).unwrap_err().to_plain_text()
+        let text = Vec::from_iter(VALID.lines()).join(ending).replace("version = 1", "version = 3");
+        Recording::parse("lesson.toml", &text).unwrap_err().to_plain_text()
     };
     assert_eq!(error("\r\n"), error("\n"));
     let text = VALID.replace("\"A lesson\"", "'''\r\nA lesson'''\r\ndescription = '''a\r\nb'''");
-    assert_eq!(Scenario::parse("lesson.toml", &text).unwrap().description, "a\nb");
+    assert_eq!(Recording::parse("lesson.toml", &text).unwrap().spec.settings.description, "a\nb");
 }
 
 #[test]
 fn parser_accepts_any_system_name() {
-    Scenario::parse("lesson.toml", &VALID.replace("[expect.raft]", "[expect.rafd]")).unwrap();
+    Recording::parse("lesson.toml", &VALID.replace("[expect.raft]", "[expect.rafd]")).unwrap();
 }
 
 #[test]
@@ -56,7 +56,13 @@ fn file_is_loaded_by_path() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("lesson.toml");
     std::fs::write(&path, VALID).unwrap();
-    assert_eq!(load(path.to_str().unwrap()).unwrap().name, "lesson");
+    assert_eq!(load_recording(&path).unwrap().spec.settings.name, "lesson");
+    assert_eq!(load(path.to_str().unwrap()).unwrap_err().problem, "the file is a recording");
+
+    std::fs::write(&path, VALID.split_once("[explicit]").unwrap().0).unwrap();
+    assert_eq!(load(path.to_str().unwrap()).unwrap().settings.name, "lesson");
+    assert_eq!(load_recording(&path).unwrap_err().problem, "the file is not a recording");
+
     std::fs::write(&path, b"\xff").unwrap();
     assert!(load(path.to_str().unwrap()).unwrap_err().to_plain_text().contains("cannot read"));
     std::fs::write(&path, "").unwrap();
@@ -92,9 +98,9 @@ fn errors_state_the_exceeded_limit() {
     // Flapping every millisecond is allowed for 14 seconds, but not for two minutes.
     let flapping = "fault = \"flapping\"\ngroups = [[\"n1\"], [\"n2\"]]\ndown_ms = 1\nup_ms = 1";
     let text = VALID.replacen("fault = \"crash\"\ntarget = \"n2\"", flapping, 1);
-    Scenario::parse("lesson.toml", &text).unwrap();
+    Recording::parse("lesson.toml", &text).unwrap();
     let longer = text.replacen("duration_ms = 20000\n", "duration_ms = 120000\n", 1);
-    let error = Scenario::parse("lesson.toml", &longer).unwrap_err().to_plain_text();
+    let error = Recording::parse("lesson.toml", &longer).unwrap_err().to_plain_text();
     assert!(
         error.contains("flapping faults would change the link state too many times (120002)")
             && error.contains("allowed: 100000"),
@@ -105,7 +111,7 @@ fn errors_state_the_exceeded_limit() {
 #[test]
 fn oversized_file_is_rejected_before_parsing() {
     let text = format!("{VALID}\nstory = [{}]", "1,".repeat(1_500_000));
-    let error = Scenario::parse("lesson.toml", &text).unwrap_err().to_plain_text();
+    let error = Recording::parse("lesson.toml", &text).unwrap_err().to_plain_text();
     assert!(error.contains("allowed: 16777216 bytes, 1500000 values"), "{error}");
 }
 

@@ -8,14 +8,16 @@ use schism_core::fault::kinds::{FaultKindId, Messages, OneWay, Partition};
 use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism_core::fault::nemesis_ranges::NemesisRanges;
 use schism_core::fault::sampler::FaultParameterSampler;
-use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use schism_core::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Origin, Target};
 use schism_core::fault::trigger::TriggerEvent;
 use schism_core::kv::{Key, Op};
+use schism_core::run::generate;
 use schism_core::scenario::recorded_inputs::RecordedInputs;
 use schism_core::scenario::{
-    AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, ExplicitRun, LatencyConfig, Nemesis,
-    RecordedVerdict, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SwarmConfig, SweepTolerance, SystemExpectation,
-    TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources, load,
+    AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, LatencyConfig, Nemesis, RecordedLeaders,
+    RecordedVerdict, Recording, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SkippedFault,
+    SwarmConfig, SweepTolerance, SystemExpectation, TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources,
+    load,
 };
 use schism_core::sim::SimulatorKind;
 use schism_core::trace::digest::Digest;
@@ -49,18 +51,18 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
     assert_eq!(builtin_scenarios().map(|(_, scenario)| scenario).collect::<Vec<_>>(), built_in_scenarios());
     assert_eq!(builtin_scenarios().count(), 28);
     for (name, scenario) in builtin_scenarios() {
-        assert_eq!(scenario.name, name);
-        assert!(scenario.description.lines().count() >= 8, "{name} needs a description");
-        assert!(scenario.description.contains("Watch for"), "{name} should say what to watch for");
+        assert_eq!(scenario.settings.name, name);
+        assert!(scenario.settings.description.lines().count() >= 8, "{name} needs a description");
+        assert!(scenario.settings.description.contains("Watch for"), "{name} should say what to watch for");
         assert!(
-            scenario.expect.contains_key("dual-primary") || WITHOUT_DUAL_PRIMARY.contains(&name),
+            scenario.settings.expect.contains_key("dual-primary") || WITHOUT_DUAL_PRIMARY.contains(&name),
             "{name} should have an expectation for dual-primary"
         );
-        assert!(scenario.expect.len() >= 2, "{name} should compare at least two systems");
-        for (system, expectation) in &scenario.expect {
+        assert!(scenario.settings.expect.len() >= 2, "{name} should compare at least two systems");
+        for (system, expectation) in &scenario.settings.expect {
             assert!(expectation.because.ends_with('.'), "{name} should explain the behaviour of {system}");
         }
-        assert_eq!(scenario.expect["raft"].safety, ExpectedSafety::Holds);
+        assert_eq!(scenario.settings.expect["raft"].safety, ExpectedSafety::Holds);
         // `registers` shows what is possible without consensus, so it has no compare-and-swap.
         assert!((scenario.workload.cas > 0) != (name == "registers"), "only `registers` should lack cas: {name}");
         assert!(scenario.workload.get > 0, "{name} should have reads");
@@ -74,7 +76,7 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
 fn builtin_scenarios_load_by_path() {
     for (name, _) in built_in_sources() {
         let path = format!("{}/../../sims/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-        let copied = schism_core::scenario::load_for_systems(&path, Some(&schism_core::run::System::names()));
+        let copied = schism_core::scenario::load_input(&path, Some(&schism_core::run::System::names()));
         assert!(copied.is_ok(), "{name}: {}", copied.unwrap_err().to_plain_text());
     }
 }
@@ -102,8 +104,11 @@ fn builtin_scenarios_round_trip() {
 
 #[test]
 fn materialization_is_deterministic_and_fits_topology() {
-    for (name, scenario) in builtin_scenarios() {
-        let topology = scenario.topology();
+    for (name, mut scenario) in builtin_scenarios() {
+        // A swarm replaces the topology and the workload, and has tests of its own.
+        scenario.swarm = None;
+
+        let topology = scenario.settings.topology();
         for seed in [0, 1, 42, u64::MAX] {
             let run = scenario.generate(seed).unwrap();
             assert_eq!(run, scenario.generate(seed).unwrap());
@@ -111,12 +116,14 @@ fn materialization_is_deterministic_and_fits_topology() {
             // Each seat is requested by one client at each of two sites.
             let sale = scenario.workload.sale.then_some(2 * scenario.workload.keys);
             assert_eq!(run.script.len(), sale.unwrap_or(scenario.workload.operations) as usize);
-            assert!(run.schedule.faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
-            assert!(run.schedule.all_faults_end(), "every fault in {name} should end");
-            let duration_ms = scenario.timing.duration_ms;
-            let mut active = ActiveFaults::new(&topology, &run.schedule, scenario.messages, duration_ms).unwrap();
+
+            let schedule = FaultSchedule { faults: run.faults };
+            assert!(schedule.faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
+            assert!(schedule.all_faults_end(), "every fault in {name} should end");
+            let duration_ms = scenario.settings.timing.duration_ms;
+            let mut active = ActiveFaults::new(&topology, &schedule, scenario.settings.messages, duration_ms).unwrap();
             let idle = active.clone();
-            for edge in &FaultTimeline::from_schedule(&run.schedule, duration_ms).transitions {
+            for edge in &FaultTimeline::from_schedule(&schedule, duration_ms).transitions {
                 active.apply(edge, Some(HostId(1)));
             }
             assert_eq!(active, idle, "{name} should be healthy after its last fault");
@@ -131,15 +138,15 @@ fn partitions_in_main_scenarios_outlast_takeover() {
         let scenario = load(name).unwrap();
         let longest =
             scenario.faults.iter().filter(|fault| fault.kind.is_partition()).filter_map(|fault| fault.for_ms).max();
-        assert!(longest.unwrap() > 3 * scenario.takeover_timeout_ms(), "{name}");
+        assert!(longest.unwrap() > 3 * scenario.settings.takeover_timeout_ms(), "{name}");
     }
 }
 
 #[test]
 fn chaos_scenario_has_documented_size() {
     let chaos = load("chaos").unwrap();
-    assert_eq!(chaos.sites.iter().map(|site| site.nodes).sum::<u16>(), 5);
-    assert!(chaos.timing.duration_ms >= 60_000 && chaos.workload.operations >= 5_000);
+    assert_eq!(chaos.settings.sites.iter().map(|site| site.nodes).sum::<u16>(), 5);
+    assert!(chaos.settings.timing.duration_ms >= 60_000 && chaos.workload.operations >= 5_000);
     for seed in 0..50 {
         let faults = chaos.generate(seed).unwrap().faults;
         let process_or_link = faults.iter().filter(|fault| !matches!(fault.kind, FaultKind::Messages { .. }));
@@ -149,32 +156,38 @@ fn chaos_scenario_has_documented_size() {
 
 #[test]
 fn large_recording_is_readable_and_round_trips() {
-    let mut chaos = load("chaos").unwrap();
-    let run = chaos.generate(7).unwrap();
-    let operations = run.script.len();
-    chaos = chaos.to_explicit("raft", 7);
-    chaos.explicit.as_mut().unwrap().seed = u64::MAX;
-    let text = chaos.to_toml();
+    let spec = load("chaos").unwrap().generate(7).unwrap();
+    let operations = spec.script.len();
+    let recording = Recording::without_result(spec.with_seed(u64::MAX), "raft");
+
+    let text = recording.to_toml();
     assert!(text.lines().all(|line| line.len() <= 400), "no line should exceed 400 bytes");
     let rows = text.lines().filter(|line| line.starts_with("  [") && line.len() < 60).count();
     assert!(rows >= operations, "expected one short line per operation");
-    assert_eq!(Scenario::parse("chaos-explicit", &text).unwrap(), chaos);
-    // An explicit scenario no longer depends on the seed or the generators.
-    assert_eq!(chaos.generate(99).unwrap(), run);
+    assert_eq!(Recording::parse("chaos", &text).unwrap(), recording);
+
+    // The faults and operations of a recording do not depend on the seed.
+    let reseeded = generate(recording, schism_kv::RAFT, 99).unwrap();
+    assert_eq!(reseeded.faults, spec.faults);
+    assert_eq!(reseeded.script, spec.script);
 }
 
 #[test]
 fn latency_lookup_is_by_site_and_symmetric() {
     let scenario = load("five-data-centres").unwrap();
-    let topology = scenario.topology();
+    let topology = scenario.settings.topology();
     let latency_ns = |a: &str, b: &str| {
-        scenario.one_way_latency_ns(&topology, topology.host_by_name(a).unwrap(), topology.host_by_name(b).unwrap())
+        scenario.settings.one_way_latency_ns(
+            &topology,
+            topology.host_by_name(a).unwrap(),
+            topology.host_by_name(b).unwrap(),
+        )
     };
     assert_eq!(latency_ns("n1", "n5"), 115_000_000);
     assert_eq!(latency_ns("n5", "n1"), 115_000_000);
     assert_eq!(latency_ns("n5", "frankfurt.clients"), 115_000_000);
     assert_eq!(latency_ns("n1", "frankfurt.clients"), 5_000_000);
-    assert_eq!(load("chaos").unwrap().latency.one_way_ms("west", "east"), 10);
+    assert_eq!(load("chaos").unwrap().settings.latency.one_way_ms("west", "east"), 10);
 }
 
 fn any_chaos() -> impl Strategy<Value = MessageChaos> {
@@ -269,20 +282,38 @@ fn any_message_fault() -> impl Strategy<Value = MessageFault> {
 }
 
 prop_compose! {
-    fn any_explicit()(
+    fn any_recording()(
+        scenario in any_scenario(),
+        origin in prop::sample::select(&[Origin::Listed, Origin::Generated, Origin::Background, Origin::Enumerated]),
+        ends_on_failure in any::<bool>(),
         seed in any::<u64>(),
         schedule in prop::collection::vec(any_fault(), 0..5),
         script in any_script(),
         message_faults in prop::option::of(prop::collection::vec(any_message_fault(), 0..20)),
         digest in any::<u128>(),
         checks in prop::sample::subsequence(vec![CheckName::LostWrite, CheckName::Liveness], 0..3),
-    ) -> ExplicitRun {
-        let verdict = RecordedVerdict { verdict: Verdict::Violation, checks, ended_early_ms: None, digest: Digest(digest) };
+    ) -> Recording {
+        let verdict =
+            RecordedVerdict { verdict: Verdict::Violation, checks, ended_early_ms: None, digest: Some(Digest(digest)) };
         let programs = (0..seed % 3).map(|index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest))).collect();
         let test_executable = (seed % 2 == 0).then_some(Digest(digest));
         let inputs = RecordedInputs { test_executable, programs, ..RecordedInputs::default() };
-        let leaders = (0..seed % 40).map(|index| ["", "n2"][index as usize % 2].to_owned()).collect();
-        ExplicitRun { seed, system: "dual-primary".into(), schedule, script, message_faults, verdict, leaders, inputs }
+
+        let skipped = SkippedFault { kind: FaultKindId::Crash, origin, reason: "never triggered".into() };
+        let mut spec = RunSpec {
+            faults: schedule.into_iter().map(|fault| Fault { origin, ..fault }).collect(),
+            skipped_faults: vec![skipped; (seed % 3) as usize],
+            script,
+            message_faults,
+            ends_on_failure,
+            ..scenario.generate(seed).unwrap()
+        };
+
+        let system = "dual-primary";
+        let nodes = (0..seed % 40).map(|index| ["", "n2"][index as usize % 2].to_owned()).collect();
+        spec.requirements.recorded_leaders = Some(RecordedLeaders { system: system.into(), nodes });
+
+        Recording { verdict, inputs, ..Recording::without_result(spec, system) }
     }
 }
 
@@ -330,7 +361,6 @@ prop_compose! {
         shares in (0.0..0.5f64, 0.5..=1.0f64),
         safety in prop::sample::select(vec![ExpectedSafety::Holds, ExpectedSafety::SplitBrain, ExpectedSafety::Violated, ExpectedSafety::MayBreak]),
         live in prop::option::of(any::<bool>()),
-        explicit in prop::option::of(any_explicit()),
     ) -> Scenario {
         let site = |name: &str, nodes, clients, witness| SiteConfig { name: name.into(), nodes, clients, witness, standby: clients == 4 };
         let (local_ms, wan_ms, between) = latency;
@@ -341,22 +371,19 @@ prop_compose! {
         let strands_majority = live == Some(true);
         let tolerate = live.map(|_| SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() });
         let expectation = SystemExpectation { safety, live, strands_majority, because: "So.".into(), availability, tolerate };
-        Scenario {
-            coverage: vec![CoveragePoint::SnapshotInstalled],
-            required_leader: witness.then(|| "a".into()),
-            swarm: None,
+        let settings = RunSettings {
             sim: live.map(|live| if live { SimulatorKind::Turmoil } else { SimulatorKind::Fast }),
             snapshot_entries: None,
             retained_entries: None,
             entries_per_message: None,
-            pre_vote: None, max_sessions: None, journal_slack_bytes: None, bootstrap: None,
-            enumerate: None,
+            pre_vote: None,
+            max_sessions: None,
+            journal_slack_bytes: None,
+            bootstrap: None,
             disk_bytes: None,
             crash_model: None,
             requires_raft_state: false,
-requires_available_reconfiguration: false,
-            is_sampled: false,
-            version: 1,
+            requires_available_reconfiguration: false,
             name,
             title,
             description,
@@ -372,13 +399,17 @@ requires_available_reconfiguration: false,
                 takeover_after_ms,
                 ..TimingConfig::default()
             },
-            workload: WorkloadConfig { start_ms: 0, ..workload },
             names: DisplayNames { clients: vec!["Ana".into()], keys: vec!["14C".into()] },
             messages,
+            expect: [("raft".to_string(), expectation)].into(),
+        };
+
+        Scenario {
             faults,
             nemesis,
-            expect: [("raft".to_string(), expectation)].into(),
-            explicit,
+            coverage: vec![CoveragePoint::SnapshotInstalled],
+            required_leader: witness.then(|| "a".into()),
+            ..Scenario::new(settings, WorkloadConfig { start_ms: 0, ..workload })
         }
     }
 }
@@ -392,6 +423,14 @@ proptest! {
         let parsed = Scenario::parse("generated", &text);
         prop_assert!(parsed.is_ok(), "{:?}\n{text}", parsed);
         prop_assert_eq!(parsed.unwrap(), scenario);
+    }
+
+    #[test]
+    fn any_recording_round_trips(recording in any_recording()) {
+        let text = recording.to_toml();
+        let parsed = Recording::parse("generated", &text);
+        prop_assert!(parsed.is_ok(), "{:?}\n{text}", parsed);
+        prop_assert_eq!(parsed.unwrap(), recording);
     }
 }
 
@@ -418,6 +457,13 @@ fn fields<T: serde::de::DeserializeOwned>() -> BTreeSet<String> {
     expected.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
+/// Like [`fields`], for the top level of a scenario, whose fields only the parser knows.
+fn top_level_fields() -> BTreeSet<String> {
+    let help = Scenario::parse("unknown", "version = 1\nno_such_field = 1").unwrap_err().help.unwrap();
+    let (_, allowed) = help.split_once("allowed: ").unwrap_or_else(|| panic!("{help}"));
+    allowed.split(", ").map(str::to_owned).collect()
+}
+
 #[test]
 fn fault_reference_documents_every_field() {
     let page = std::fs::read_to_string("../../docs/reference/faults.md").unwrap();
@@ -427,15 +473,15 @@ fn fault_reference_documents_every_field() {
     let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
     let defaults =
         Scenario::parse("docs/reference/faults.md", &file.lines().take(9).collect::<Vec<_>>().join("\n")).unwrap();
-    let TimingConfig { takeover_after_ms, failover_ms, response_ms, late_refusal_ms, .. } = shown.timing;
+    let TimingConfig { takeover_after_ms, failover_ms, response_ms, late_refusal_ms, .. } = shown.settings.timing;
     assert_eq!(
-        shown.timing,
-        TimingConfig { takeover_after_ms, failover_ms, response_ms, late_refusal_ms, ..defaults.timing },
+        shown.settings.timing,
+        TimingConfig { takeover_after_ms, failover_ms, response_ms, late_refusal_ms, ..defaults.settings.timing },
         "the documented values should be the defaults"
     );
-    assert_eq!((shown.workload, shown.messages), (defaults.workload, defaults.messages));
+    assert_eq!((shown.workload, shown.settings.messages), (defaults.workload, defaults.settings.messages));
     let tables = [
-        fields::<Scenario>(),
+        top_level_fields(),
         fields::<SiteConfig>(),
         fields::<SitePairLatency>(),
         fields::<TimingConfig>(),

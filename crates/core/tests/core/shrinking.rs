@@ -1,21 +1,21 @@
 //! Tests of the shrinker on real runs.
 
 use schism_core::check::CheckName;
-use schism_core::run::{RunOptions, System, run};
-use schism_core::scenario::{Scenario, load};
-use schism_core::shrink::{InProcessOracle, ShrinkLimits, shrink};
+use schism_core::run::{RunOptions, System};
+use schism_core::runner::InProcessRunner;
+use schism_core::scenario::{Recording, RunSpec, Scenario, load};
+use schism_core::shrink::{Failure, ShrinkLimits, Shrinker};
 use schism_kv::{DUAL_PRIMARY, RAFT_LOCAL_READS};
 
 #[test]
 fn probes_that_expose_a_split_brain_become_operations() {
     // Without a script, only the probes during a partition that never ends can conflict.
-    let mut scenario = load("split-brain").unwrap().prefer_fast().to_explicit("dual-primary", 7);
-    scenario.workload.keys = 1;
-    let explicit = scenario.explicit.as_mut().unwrap();
-    explicit.schedule[0].for_ms = None;
-    explicit.script.clear();
+    let mut spec = load("split-brain").unwrap().prefer_fast().generate(7).unwrap();
+    spec.workload.keys = 1;
+    spec.faults[0].for_ms = None;
+    spec.script.clear();
 
-    assert_cited_operations_are_listed(&scenario, DUAL_PRIMARY, CheckName::SplitBrain);
+    assert_cited_operations_are_listed(&spec, DUAL_PRIMARY, CheckName::SplitBrain);
 }
 
 #[test]
@@ -30,20 +30,21 @@ fn probes_that_expose_a_stale_read_become_operations() {
         timing = { tick_ms = 5, duration_ms = 40, heartbeat_ms = 50, election_min_ms = 100, election_max_ms = 160 }
         workload = { operations = 1, start_ms = 0, keys = 1 }
     "#;
-    let mut scenario = Scenario::parse("stale-read", text).unwrap().to_explicit("raft-local-reads", 7);
-    scenario.explicit.as_mut().unwrap().script.clear();
+    let mut spec = Scenario::parse("stale-read", text).unwrap().generate(7).unwrap();
+    spec.script.clear();
 
-    assert_cited_operations_are_listed(&scenario, RAFT_LOCAL_READS, CheckName::Linearizability);
+    assert_cited_operations_are_listed(&spec, RAFT_LOCAL_READS, CheckName::Linearizability);
 }
 
-/// Shrinks a run with seed 7, and checks that the file lists the operations of its certificate, with small values.
-fn assert_cited_operations_are_listed(scenario: &Scenario, system: System, check: CheckName) {
-    let oracle = InProcessOracle { system, options: RunOptions::default() };
+/// Shrinks a run, and checks that the file lists the operations of its certificate, with small values.
+fn assert_cited_operations_are_listed(spec: &RunSpec, system: System, check: CheckName) {
+    let runner = InProcessRunner { system, options: RunOptions::default() };
     let limits = ShrinkLimits { jobs: 1, simulated_ms: 500_000 };
-    let shrunk = shrink(scenario, check.name(), &oracle, &limits).unwrap();
+    let shrinker = Shrinker::new(&runner, system.name(), spec).unwrap();
+    let shrunk = shrinker.minimize(Failure::Check(check), &limits).unwrap();
 
-    let recording = Scenario::parse("shrunk", &shrunk.scenario.to_toml()).unwrap();
-    let replayed = run(&recording, system, 7, &oracle.options).unwrap();
+    let recording = Recording::parse("shrunk", &shrunk.recording.to_toml()).unwrap();
+    let replayed = runner.execute(&recording.spec).unwrap();
     assert_eq!(replayed.outcome.most_specific_failure(), Some(check));
 
     let script = &replayed.plan.load.script;

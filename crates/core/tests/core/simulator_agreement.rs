@@ -35,8 +35,8 @@ fn assert_simulators_agree(system: System) {
     let mut gaps = Vec::new();
     for (scenario, outcomes) in scenarios.into_iter().zip(results) {
         let mut served_percent = |outcome: RunOutcome| {
-            if let Some(expected) = scenario.expect.get(system.name()) {
-                let mut problems = unmet_expectations(&scenario, &outcome);
+            if let Some(expected) = scenario.settings.expect.get(system.name()) {
+                let mut problems = unmet_expectations(&scenario.settings, &outcome);
                 // A generated schedule may be inconclusive. A handwritten one must not be, unless the scenario
                 // tolerates it.
                 if expected.safety == ExpectedSafety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none()
@@ -55,7 +55,7 @@ fn assert_simulators_agree(system: System) {
         if seeds.count() >= 10 {
             let line = format!(
                 "{system} in {}: availability on turmoil minus fast is {mean:+.1} points (standard error {error:.1})",
-                scenario.name
+                scenario.settings.name
             );
             println!("{line}");
             if mean.abs() > 1.0 + 4.0 * error {
@@ -103,7 +103,7 @@ fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
             let leaders =
                 tenures(&raft.trace).into_iter().filter(|tenure| (tenure.from_ns..tenure.until_ns).contains(&t_ns));
             leaders
-                .map(|tenure| scenario.sites[raft.plan.spec.topology.site_index(tenure.node).unwrap()].nodes)
+                .map(|tenure| scenario.settings.sites[raft.plan.spec.topology.site_index(tenure.node).unwrap()].nodes)
                 .collect()
         };
         assert_eq!(site_sizes_of_leaders(from_ns), [2]);
@@ -142,7 +142,7 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
         match event.kind {
             EventKind::Send { message, .. } => drop(sent_ns.insert(message, event.t_ns)),
             EventKind::Deliver { from, message, .. } if sent_ns.contains_key(&message) => {
-                let latency_ns = scenario.one_way_latency_ns(&run.plan.spec.topology, from, event.host);
+                let latency_ns = scenario.settings.one_way_latency_ns(&run.plan.spec.topology, from, event.host);
                 assert_eq!(event.t_ns - sent_ns[&message], latency_ns, "{event:?}");
                 delivered += 1;
             }

@@ -1,5 +1,6 @@
 //! Tests that a ticket sale with interactive customers replays identically from its recording.
 
+use crate::fixtures::replay;
 use schism_core::clients::InteractiveCustomers;
 use schism_core::fault::kinds::{Crash, Partition, Pause};
 use schism_core::fault::schedule::{FaultKind, Target};
@@ -7,8 +8,8 @@ use schism_core::history::Operation;
 use schism_core::host::sim_state::SimState;
 use schism_core::kv::{Key, Response};
 use schism_core::rng;
-use schism_core::run::{CompletedRun, RunHooks, RunOptions, System, run, run_with_hooks};
-use schism_core::scenario::{Scenario, find_built_in};
+use schism_core::run::{CompletedRun, RunHooks, RunOptions, System, execute_with_hooks};
+use schism_core::scenario::find_built_in;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -63,10 +64,12 @@ impl InteractiveCustomers for SimulatedClass {
 
 fn run_with_class(system: System, seed: u64) -> (CompletedRun, Rc<SimulatedClass>) {
     let mut scenario = find_built_in("seat-14c").expect("the scenario should be built in");
-    (scenario.faults, scenario.workload.keys, scenario.timing.duration_ms) = (Vec::new(), 20, UNTIL_MS);
+    (scenario.faults, scenario.workload.keys, scenario.settings.timing.duration_ms) = (Vec::new(), 20, UNTIL_MS);
     let class = Rc::new(SimulatedClass { seed, active_faults: RefCell::default(), receipts: RefCell::default() });
     let hooks = RunHooks { customers: Some(class.clone()), ..RunHooks::default() };
-    let run = run_with_hooks(&scenario, system, seed, &RunOptions::default(), hooks).expect("the run should complete");
+
+    let spec = scenario.generate(seed).unwrap();
+    let run = execute_with_hooks(&spec, system, &RunOptions::default(), hooks).expect("the run should complete");
     (run, class)
 }
 
@@ -77,9 +80,7 @@ fn interactive_run_replays_identically() {
             let (live, class) = run_with_class(system, seed);
             assert!(live.plan.load.script.len() > 50, "too few purchases: {}", live.plan.load.script.len());
             assert_eq!(live.plan.faults().len(), 3);
-            let file = live.to_recording().to_toml();
-            let recorded = Scenario::parse("played.toml", &file).unwrap();
-            let replayed = run(&recorded, system, seed, &RunOptions::default()).unwrap();
+            let replayed = replay(&live, system);
             assert_eq!(replayed.outcome.digest, live.outcome.digest, "{system} {seed}");
             // The responses that the customers received match the history.
             let sold = |run: &CompletedRun| {

@@ -1,10 +1,13 @@
 //! Tests of event-triggered faults. Such a fault must start when its trigger event occurs, and a recording of the run
 //! must replay without the trigger.
 
+use crate::fixtures::replay;
 use schism_core::fault::kinds::{Clock, Crash, FaultKind, Isolate, Messages, PowerLoss};
 use schism_core::fault::schedule::{Fault, MessageChaos, Target};
 use schism_core::fault::trigger::{Trigger, TriggerEvent};
+use schism_core::plan::create_generator;
 use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, compare, run};
+use schism_core::runner::InProcessRunner;
 use schism_core::scenario::{Scenario, load};
 use schism_core::trace::EventKind;
 use schism_kv::{RAFT, RAFT_MEMORY};
@@ -12,9 +15,9 @@ use schism_kv::{RAFT, RAFT_MEMORY};
 /// Returns a four-second scenario with three nodes. The first leader is elected early in the run.
 fn small_scenario(faults: Vec<Fault>) -> Scenario {
     let mut scenario = load("every-fault").unwrap();
-    scenario.sites.truncate(1);
+    scenario.settings.sites.truncate(1);
     scenario.nemesis = None;
-    scenario.timing.duration_ms = 4000;
+    scenario.settings.timing.duration_ms = 4000;
     scenario.workload.operations = 120;
     scenario.faults = faults;
     scenario.validate().unwrap();
@@ -54,7 +57,7 @@ fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
         triggered_fault(2000, (TriggerEvent::SnapshotInstalled, 0), Crash { target: trigger_host() }),
     ];
     let scenario = small_scenario(faults);
-    let simulators = [(SimulatorKind::Turmoil, scenario.timing.tick_ms), (SimulatorKind::Fast, 1)];
+    let simulators = [(SimulatorKind::Turmoil, scenario.settings.timing.tick_ms), (SimulatorKind::Fast, 1)];
     for ((simulator, tick_ms), seed) in
         simulators.into_iter().flat_map(|simulator| [0, 1, 2].map(|seed| (simulator, seed)))
     {
@@ -78,7 +81,7 @@ fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
         });
         assert_eq!(starts.collect::<Vec<_>>(), (0..fired.len() as u32).map(|fault| (fault, None)).collect::<Vec<_>>());
         let text = first.to_recording().to_toml();
-        let replayed = run_raft(&Scenario::parse("again", &text).unwrap(), seed);
+        let replayed = replay(&first, RAFT);
         assert_eq!(replayed.outcome, first.outcome);
         assert_eq!(replayed.trace.events, first.trace.events);
         assert_eq!(replayed.to_recording().to_toml(), text);
@@ -88,17 +91,17 @@ fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
 #[test]
 fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
     let mut scenario = Scenario { swarm: None, ..load("service").unwrap() };
-    (scenario.timing.duration_ms, scenario.workload.operations) = (10_000, 200);
+    (scenario.settings.timing.duration_ms, scenario.workload.operations) = (10_000, 200);
     let nemesis = scenario.nemesis.as_mut().unwrap();
     (nemesis.faults, nemesis.until_ms) = (0, 9_003);
     for (simulator, seed) in [(SimulatorKind::Turmoil, 0), (SimulatorKind::Fast, 1)] {
         let first = run_raft(&scenario.clone().with_simulator(simulator), seed);
         let faults = first.plan.faults();
         assert!(faults.len() > 3 && faults.iter().all(|fault| fault.end_ms().unwrap() <= 9_003), "{faults:?}");
-        let replayed = run_raft(&Scenario::parse("again", &first.to_recording().to_toml()).unwrap(), seed);
+        let replayed = replay(&first, RAFT);
         assert_eq!(replayed.outcome, first.outcome);
     }
-    scenario.sites.truncate(1);
+    scenario.settings.sites.truncate(1);
     assert!(scenario.validate().unwrap_err().to_string().contains("patterns need at least three nodes"));
 }
 
@@ -114,25 +117,30 @@ fn membership_fault_that_is_never_triggered_does_not_affect_the_run() {
         workload = { operations = 300, start_ms = 200 }
         faults = [{ at_ms = 1000, for_ms = 500, fault = "membership", voters = ["n1", "n2"], when = { event = "snapshot_sent" } }]"#;
     let first = run_raft(&Scenario::parse("untriggered", text).unwrap(), 0);
-    let recording = Scenario::parse("again", &first.to_recording().to_toml()).unwrap();
-    assert!(recording.explicit.as_ref().unwrap().schedule.is_empty());
-    assert_eq!(run_raft(&recording, 0).outcome.digest, first.outcome.digest);
+    assert!(first.to_recording().spec.faults.is_empty());
+    assert_eq!(replay(&first, RAFT).outcome.digest, first.outcome.digest);
 }
 
 #[test]
 fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
     let mut scenario = load("service").unwrap().prefer_fast();
-    (scenario.timing.election_min_ms, scenario.timing.election_max_ms, scenario.workload.operations) =
-        (2000, 3000, 100);
-    let adapted = schism_core::run::adapt_scenario(&scenario, RAFT, None).unwrap();
-    let profile = adapted.swarm.unwrap().profile.unwrap();
+    (
+        scenario.settings.timing.election_min_ms,
+        scenario.settings.timing.election_max_ms,
+        scenario.workload.operations,
+    ) = (2000, 3000, 100);
+
+    let runner = InProcessRunner { system: RAFT, options: RunOptions::default() };
+    let cluster = RAFT.instantiate(&scenario.settings).cluster;
+    let generator = create_generator(scenario.into(), &*cluster, &runner).unwrap();
+    let profile = generator.profile().unwrap();
     assert!(
         profile.failover_ms > Some(4000) && profile.records_log && profile.assumptions.nodes == [3, 2, 4, 1, 5],
         "{profile}"
     );
     for seed in 1..=8 {
-        let first = run_raft(&scenario, seed);
-        let replayed = run_raft(&Scenario::parse("again", &first.to_recording().to_toml()).unwrap(), seed);
+        let first = runner.execute(&generator.generate(seed).unwrap()).unwrap();
+        let replayed = replay(&first, RAFT);
         assert_eq!((replayed.outcome.digest, first.outcome.safety_violations().count()), (first.outcome.digest, 0));
     }
 }
@@ -142,7 +150,7 @@ fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
 fn every_trigger_event_is_reachable() {
     let unreached = |events: Vec<TriggerEvent>, system| {
         let mut scenario = load("every-fault").unwrap();
-        scenario.timing.duration_ms = 12_000;
+        scenario.settings.timing.duration_ms = 12_000;
         let slow = schism_core::fault::kinds::SlowDisk { target: Target("n1".into()), extra_ms: 100 };
         let timed = |at_ms, for_ms, kind: FaultKind| Fault::new(at_ms, Some(for_ms), kind);
         scenario.nemesis = None;
@@ -190,7 +198,7 @@ fn compared_systems_get_same_faults() {
         Crash { target: trigger_host() },
     )]);
     let systems = [RAFT, RAFT_MEMORY];
-    let compared = compare(&scenario, &systems, 2, &RunOptions::default()).unwrap();
+    let compared = compare(scenario, &systems, 2, &RunOptions::default()).unwrap();
     let schedules: Vec<_> = compared.runs.iter().map(|run| run.outcome.schedule_digest).collect();
     assert_eq!(schedules[0], schedules[1]);
 }

@@ -218,6 +218,7 @@ fn format_fragment(run: &CompletedRun, certificate: &Certificate) -> Option<Stri
 mod tests {
     use super::*;
     use CheckName::*;
+    use schism_core::sim::SimulationError;
 
     fn find(violations: &[(CheckName, u64)]) -> (Option<CheckName>, Option<CheckName>) {
         let violation = |&(check, at_ns): &(CheckName, u64)| Violation {

@@ -5,6 +5,7 @@ use schism_core::disk::block_device::BlockDevice;
 use schism_core::disk::sim_disk::DiskFile;
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::Host;
+use schism_core::run::RunPlan;
 use schism_core::scenario::Scenario;
 use schism_core::sim::simulate;
 use std::rc::Rc;
@@ -72,7 +73,8 @@ faults = [{faults}]
 "#
     );
     let scenario = Scenario::parse("lives", &text).unwrap();
-    simulate(&RunPlan::new(&scenario.generate(seed).unwrap()).spec, &Rc::new(node)).unwrap();
+    let run_spec = scenario.generate(seed).unwrap();
+    simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap();
 }
 
 /// Returns the counter value that the node reads each time it starts. An element is `None` if the database failed

@@ -74,7 +74,7 @@ fn injected_bugs_do_not_panic_the_engine() {
 fn durability_bugs_are_detected_without_faults() {
     let mut scenario = load(SCENARIO).unwrap().prefer_fast();
     scenario.nemesis = None;
-    (scenario.timing.duration_ms, scenario.workload.operations) = (5000, 600);
+    (scenario.settings.timing.duration_ms, scenario.workload.operations) = (5000, 600);
     let checks = |bug: Option<Bug>| {
         let system = bug.map_or(RAFT, |bug| bug.system());
         run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome.failed_checks()
@@ -89,14 +89,14 @@ fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
     let scenario = load(scenario).unwrap().prefer_fast();
     let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
     let buggy = outcome(bug.system());
-    assert_eq!(buggy.verdict, Verdict::Violation, "{bug} under {}", scenario.name);
+    assert_eq!(buggy.verdict, Verdict::Violation, "{bug} under {}", scenario.settings.name);
     let failed = buggy.failed_checks();
     assert!(
         [CheckName::Linearizability, CheckName::Liveness].iter().any(|check| failed.iter().any(|name| name == check)),
         "{failed:?}"
     );
     let correct = outcome(bug.info().base.system());
-    assert_eq!(correct.failed_checks(), [], "{} without {bug}", scenario.name);
+    assert_eq!(correct.failed_checks(), [], "{} without {bug}", scenario.settings.name);
 }
 
 /// Uses hand-written fault schedules to check that some bugs affect clients. Random seeds initially failed to expose
@@ -181,8 +181,8 @@ fn documentation_describes_every_bug_and_links_to_a_real_one() {
 fn single_disk_error_hits_snapshot_installation() {
     let mut scenario = load("every-fault").unwrap().prefer_fast();
     scenario.nemesis = None;
-    scenario.timing.duration_ms = 12_000;
-    let crash = Crash { target: Target("n3".into()) }.into();
+    scenario.settings.timing.duration_ms = 12_000;
+    let crash = Crash { target: Target("n3".into()) };
     let disk_errors = DiskErrors { target: Target("@there".into()), at_operation: Some(1) };
     scenario.faults = vec![
         Fault::new(3000, Some(4000), crash),

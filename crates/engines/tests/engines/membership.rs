@@ -13,7 +13,7 @@ fn retired_site() -> Scenario {
 }
 
 fn passing_run(mut scenario: Scenario) -> CompletedRun {
-    scenario.bootstrap = None;
+    scenario.settings.bootstrap = None;
     let run = run(&scenario, RAFT_RS, 0, &RunOptions::default()).unwrap();
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
     run
@@ -30,7 +30,7 @@ fn nodes_with_new_disks_found_a_cluster_only_if_they_are_told_to() {
 #[test]
 fn nodes_with_new_disks_hold_elections_once_they_have_rejoined() {
     let mut scenario = retired_site();
-    scenario.timing.duration_ms = 16_000;
+    scenario.settings.timing.duration_ms = 16_000;
     scenario.faults[0].for_ms = Some(5000);
     scenario.faults[1].at_ms = 11_000;
     scenario.faults.sort_by_key(|fault| fault.at_ms);

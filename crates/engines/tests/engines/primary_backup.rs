@@ -5,9 +5,9 @@ use schism_core::fault::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
 use schism_core::fault::nemesis::Nemesis;
 use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict};
+use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, execute_target};
 use schism_core::scenario::{Scenario, load};
-use schism_core::systems::Cluster;
+use schism_core::systems::{Cluster, Deployment};
 use schism_core::trace::{EventKind, Role};
 use schism_engines::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 
@@ -15,11 +15,11 @@ use schism_engines::systems::primary_backup::{PrimaryBackupCluster, ReplicationP
 fn fault_free_scenario() -> Scenario {
     let mut scenario = load("failover").unwrap();
     scenario.faults.clear();
-    scenario.expect.clear();
-    scenario.timing.tick_ms = 4;
-    scenario.timing.duration_ms = 8000;
-    scenario.latency.local_ms = 4;
-    scenario.latency.wan_ms = 12;
+    scenario.settings.expect.clear();
+    scenario.settings.timing.tick_ms = 4;
+    scenario.settings.timing.duration_ms = 8000;
+    scenario.settings.latency.local_ms = 4;
+    scenario.settings.latency.wan_ms = 12;
     scenario.workload.operations = 500;
     scenario.workload.start_ms = 500;
     scenario
@@ -28,8 +28,8 @@ fn fault_free_scenario() -> Scenario {
 /// Returns a twenty-second version of the named scenario whose nemesis omits the fault kinds in `without`.
 fn nemesis_scenario(name: &str, without: &[FaultKindId]) -> Scenario {
     let mut scenario = load(name).unwrap();
-    scenario.expect.clear();
-    scenario.timing.duration_ms = 20_000;
+    scenario.settings.expect.clear();
+    scenario.settings.timing.duration_ms = 20_000;
     scenario.workload.operations = 1600;
     scenario.faults.retain(|fault| fault.end_ms().is_some_and(|end| end <= 20_000));
     let kinds = scenario.nemesis.take().unwrap().kinds;
@@ -71,7 +71,7 @@ const POLICIES: [ReplicationPolicy; 3] =
 #[test]
 fn healthy_cluster_is_linearizable_without_failover() {
     let (quiet, mut lossy) = (fault_free_scenario(), fault_free_scenario());
-    lossy.messages =
+    lossy.settings.messages =
         MessageChaos { loss_ppm: 10_000, reorder_ppm: 30_000, reorder_ms: 60, duplicate_ppm: 20_000, jitter_ms: 2 };
     for policy in POLICIES {
         for seed in SeedRange::from_env(6).unwrap().iter() {

@@ -6,9 +6,9 @@ use schism_core::fault::nemesis::Nemesis;
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::fault::topology::TargetRole;
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, run};
+use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, execute, execute_target, run};
 use schism_core::scenario::{Scenario, load};
-use schism_core::systems::Cluster;
+use schism_core::systems::{Cluster, Deployment};
 use schism_engines::systems::QUORUM;
 use schism_engines::systems::quorum::{QuorumCluster, QuorumRules};
 
@@ -22,7 +22,7 @@ fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {
 /// Loads a scenario and replaces every compare-and-swap with a write.
 fn without_cas(name: &str) -> Scenario {
     let mut scenario = load(name).unwrap();
-    scenario.expect.clear();
+    scenario.settings.expect.clear();
     scenario.workload.put += std::mem::take(&mut scenario.workload.cas);
     scenario
 }
@@ -30,7 +30,7 @@ fn without_cas(name: &str) -> Scenario {
 /// Returns a 20-second version of the scenario whose nemesis injects the given fault kinds.
 fn with_nemesis(name: &str, kinds: &[FaultKindId]) -> Scenario {
     let mut scenario = without_cas(name);
-    scenario.timing.duration_ms = 20_000;
+    scenario.settings.timing.duration_ms = 20_000;
     scenario.workload.operations = 1600;
     scenario.faults.clear();
     let kinds = kinds.to_vec();
@@ -42,8 +42,8 @@ fn with_nemesis(name: &str, kinds: &[FaultKindId]) -> Scenario {
 #[test]
 fn single_node_runs_without_peers() {
     let mut scenario = without_cas("concurrent-cas");
-    scenario.sites.truncate(1);
-    (scenario.sites[0].nodes, scenario.names) = (1, Default::default());
+    scenario.settings.sites.truncate(1);
+    (scenario.settings.sites[0].nodes, scenario.settings.names) = (1, Default::default());
     assert_eq!(run(&scenario, QUORUM, 0, &RunOptions::default()).unwrap().outcome.verdict, Verdict::Pass);
 }
 
@@ -112,7 +112,9 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
         "expected a fault on the leader"
     );
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
-    assert_eq!(run_scenario(&run.to_recording()).outcome.verdict, Verdict::Pass, "replay of the recording");
+
+    let replayed = execute(&run.to_recording().spec, QUORUM, &RunOptions::default()).unwrap();
+    assert_eq!(replayed.outcome.verdict, Verdict::Pass, "replay of the recording");
 
     let leader_isolation = Isolate { target: Target("@leader".to_owned()), from_clients: false };
     let harmless = Fault::new(10_000, Some(2000), Isolate { target: Target("n1".to_owned()), from_clients: false });

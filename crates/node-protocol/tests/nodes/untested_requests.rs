@@ -118,7 +118,7 @@ fn comparison_shows_the_request_that_one_node_refused() {
         run_code(ONE_NODE, NodeService::Echo, &code)
     };
     let answers = run_with("node.reply(message, type='echo_ok', echo=message['body']['echo'])");
-    let comparison = compare_runs(&answers.scenario.clone(), vec![answers, run_with("raise Error(10)")]);
+    let comparison = compare_runs(vec![answers, run_with("raise Error(10)")]);
     let text = describe_system_difference(&comparison.first_availability_difference.unwrap());
     assert!(text.contains(r#""type":"echo""#) && text.contains(" ok at n1"), "{text}");
 }

@@ -163,8 +163,9 @@ impl TomlDocument<'_> {
         let table = &Spanned::new(value.span(), table);
 
         let head: ExplicitHead = self.deserialize_rest(table, EXPLICIT_FIELDS)?;
-        requirements.recorded_leaders =
-            head.leaders.map(|nodes| RecordedLeaders { system: head.system.clone(), nodes });
+        if let Some(nodes) = head.leaders {
+            requirements.recorded_leaders = Some(RecordedLeaders { system: head.system.clone(), nodes });
+        }
 
         let topology = settings.topology();
         let read_message_fault = |row: &DeValue| compact_row_format::read_message_fault(row, &topology);

@@ -40,7 +40,13 @@ pub(super) fn complete(recording: &mut Recording, scenario: &Scenario, is_sample
 }
 
 fn infer_origin(fault: &Fault, scenario: &Scenario) -> Origin {
-    match scenario.faults.iter().find(|listed| listed.at_ms == fault.at_ms && listed.kind == fault.kind) {
+    let is_same = |listed: &&Fault| match listed.when {
+        // A trigger changes the start, and may change the target.
+        Some(_) => listed.at_ms <= fault.at_ms && listed.for_ms == fault.for_ms && listed.kind.id() == fault.kind.id(),
+        None => listed.at_ms == fault.at_ms && listed.kind == fault.kind,
+    };
+
+    match scenario.faults.iter().find(is_same) {
         Some(listed) => listed.origin,
         None if scenario.enumerate.is_some() => Origin::Enumerated,
         None if scenario.nemesis.is_some() => Origin::Generated,

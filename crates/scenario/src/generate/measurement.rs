@@ -144,8 +144,9 @@ impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
     fn measure_size(&mut self, nodes: u16) {
         // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
         let is_promised = self.system.assumptions.nodes != FaultAssumptions::default().nodes;
-        let is_supported = |measured: &Measurement| {
-            measured.has_served && (measured.violation.is_none() || measured.is_unsafe || is_promised)
+        let is_supported = |measured: &Measurement| match measured.violation {
+            Some(_) => is_promised || measured.has_served && measured.is_unsafe,
+            None => measured.has_served,
         };
 
         let run = MeasurementRun::Size(nodes);

@@ -165,6 +165,6 @@ mod tests {
         assert_eq!((&*failed[0].explanation, &*failed[0].operations), ("first", &[vec![1, 2], vec![4]][..]));
         let trial = TrialResult { failed, ..TrialResult::default() };
         assert_eq!(trial.certificate_operations(), [1, 2, 4, 3]);
-        assert_eq!(trial.failure("split_brain").unwrap().operations, [[3]]);
+        assert_eq!(trial.failure(Failure::Check(CheckName::SplitBrain)).unwrap().operations, [[3]]);
     }
 }

@@ -2,12 +2,11 @@
 
 use super::candidate_search::edited;
 use super::*;
-use crate::{ExplicitRun, RecordedVerdict, Scenario, ScriptedOp, SiteConfig, SitePairLatency, materialize};
-use schism_check_core::{CheckName, Verdict};
+use crate::{Scenario, ScriptedOp, SiteConfig, SitePairLatency};
+use schism_check_core::CheckName;
 use schism_sim::fault::kinds::{Crash, MajoritiesRing, Messages, OneWay, Partition};
 use schism_sim::fault::message_chaos::{MessageChaos, MessageFault, MessageFaultKind, MessageKey};
 use schism_sim::fault::schedule::{Fault, FaultKind, Target};
-use schism_trace::digest::Digest;
 use schism_trace::kv::{Key, Op};
 use schism_trace::{HostId, MessageKind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,11 +23,11 @@ impl<F: Fn(&RunSpec) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
         }
         let fails = (self.0)(candidate);
         TrialResult {
-            failed: fails.then(|| FailedCheck::new("broken", "")).into_iter().collect(),
+            failed: fails.then(|| FailedCheck::new(BROKEN, "")).into_iter().collect(),
             verdict: if fails { "broken" } else { "passes" }.to_owned(),
             at_ns: Some(20_000_000_000),
             simulated_ms: candidate.settings.timing.duration_ms,
-            spec: Some(candidate.clone()),
+            recording: fails.then(|| Recording::without_result(candidate.clone(), "raft")),
             probes: Vec::new(),
         }
     }
@@ -36,35 +35,25 @@ impl<F: Fn(&RunSpec) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
 
 const LIMITS: ShrinkLimits = ShrinkLimits { jobs: 1, simulated_ms: u64::MAX };
 
-/// Returns one minute of `chaos` in explicit form, with a small script and a fault on every tenth message of one link.
-fn recorded(seed: u64) -> RunSpec {
-    let mut spec = Scenario::parse("chaos", include_str!("../../../../sims/chaos.toml")).unwrap();
-    spec.workload.operations = 200;
-    let materialized = materialize(&spec, seed);
+/// The failure that the fake oracles report.
+const BROKEN: Failure = Failure::Check(CheckName::Service);
+
+/// Returns one minute of `chaos`, with a small script and a fault on every tenth message of one link.
+fn recorded(seed: u64) -> Recording {
+    let mut scenario = Scenario::parse("chaos", include_str!("../../../../sims/chaos.toml")).unwrap();
+    scenario.workload.operations = 200;
+
     let message_fault = |n: u64| {
         let message_key = MessageKey { from: HostId(1), to: HostId(5), kind: MessageKind::AppendEntries, n: n * 10 };
         MessageFault { key: message_key, action: MessageFaultKind::Delay, us: 500 }
     };
-    spec.spec = Some(ExplicitRun {
-        seed,
-        system: "raft".into(),
-        schedule: materialized.faults.faults,
-        script: materialized.script,
-        message_faults: Some((0..30).map(message_fault).collect()),
-        verdict: RecordedVerdict {
-            verdict: Verdict::Violation,
-            checks: vec![CheckName::Service],
-            ended_early_ms: None,
-            digest: Digest(0),
-        },
-        leaders: Vec::new(),
-        inputs: Default::default(),
-    });
-    spec
+    let mut spec = scenario.generate(seed).unwrap();
+    spec.message_faults = Some((0..30).map(message_fault).collect());
+    Recording::without_result(spec, "raft")
 }
 
 fn has_kind(spec: &RunSpec, kind: &FaultKind) -> bool {
-    spec.faults.iter().any(|fault| fault.kind.name() == kind.name())
+    spec.faults.iter().any(|fault| fault.kind.id() == kind.id())
 }
 
 fn has_operation(spec: &RunSpec, id: u32) -> bool {
@@ -74,14 +63,14 @@ fn has_operation(spec: &RunSpec, id: u32) -> bool {
 #[test]
 fn shrinking_keeps_exactly_the_necessary_elements() {
     let recorded = recorded(3);
-    let run = &recorded;
-    let (first, second) = (run.faults[1].kind.clone(), run.faults[4].kind.clone());
-    let op = run.script[50].id;
+    let first = recorded.spec.faults[1].kind.clone();
+    let second = recorded.spec.faults[4].kind.clone();
+    let op = recorded.spec.script[50].id;
     let delayed = |spec: &RunSpec| spec.message_faults.iter().flatten().any(|message_fault| message_fault.key.n == 70);
     let oracle = FakeOracle(|spec: &RunSpec| {
         has_kind(spec, &first) && has_kind(spec, &second) && has_operation(spec, op) && delayed(spec)
     });
-    let shrunk = shrink(&recorded, "broken", &oracle, &LIMITS).unwrap();
+    let shrunk = shrink(&recorded, BROKEN, &oracle, &LIMITS).unwrap();
     assert!(shrunk.finished);
     let RunSize { faults, message_faults, operations, clients, keys, .. } = shrunk.after;
     let kinds = if first.name() == second.name() { 1 } else { 2 };
@@ -90,34 +79,35 @@ fn shrinking_keeps_exactly_the_necessary_elements() {
     assert!(shrunk.necessity.iter().all(|row| row.needed && row.verdict_without == "passes"), "{:?}", shrunk.necessity);
     assert_eq!(shrunk.necessity.len(), kinds + 1, "expected one row per fault and message fault, and none for jitter");
     assert_eq!(shrunk.recording.spec.seed, 3, "the seed should be unchanged");
-    assert!(shrunk.recording.spec.settings.expect.is_empty() && shrunk.recording.spec.nemesis.is_none());
+    assert!(shrunk.recording.spec.settings.expect.is_empty() && shrunk.recording.spec.reactions.is_empty());
+
     // The result round-trips through TOML.
-    let text = shrunk.recording.spec.to_toml();
-    assert_eq!(Scenario::parse("shrunk.toml", &text).unwrap(), shrunk.recording.spec);
+    let text = shrunk.recording.to_toml();
+    assert_eq!(Recording::parse("shrunk.toml", &text).unwrap(), shrunk.recording);
 }
 
 #[test]
 fn unnecessary_faults_are_removed_when_budget_runs_out() {
     let recorded = recorded(3);
-    let run = &recorded;
-    let (kind, op) = (run.faults[4].kind.clone(), run.script[50].id);
+    let kind = recorded.spec.faults[4].kind.clone();
+    let op = recorded.spec.script[50].id;
     let oracle = FakeOracle(|spec: &RunSpec| has_kind(spec, &kind) && has_operation(spec, op));
     // A budget of two full runs is too small for any reduction.
-    let limits = ShrinkLimits { jobs: 1, simulated_ms: 2 * recorded.settings.timing.duration_ms };
-    let shrunk = shrink(&recorded, "broken", &oracle, &limits).unwrap();
+    let limits = ShrinkLimits { jobs: 1, simulated_ms: 2 * recorded.spec.settings.timing.duration_ms };
+    let shrunk = shrink(&recorded, BROKEN, &oracle, &limits).unwrap();
     assert!(!shrunk.finished && shrunk.after.operations > 1, "{:?}", shrunk.after);
     assert_eq!((shrunk.before.faults > 1, shrunk.after.faults, shrunk.after.message_faults), (true, 1, 0));
     assert!(shrunk.necessity.iter().all(|row| row.needed), "{:?}", shrunk.necessity);
 }
 
-/// An oracle for which `broken` always fails, but comes first only while there is a fault.
+/// An oracle for which [`BROKEN`] always fails, but comes first only while there is a fault.
 struct TwoChecksOracle;
 
 impl ShrinkOracle for TwoChecksOracle {
     fn run(&self, candidate: &RunSpec) -> TrialResult {
         let mut trial = FakeOracle(|_: &RunSpec| true).run(candidate);
         if candidate.faults.is_empty() {
-            trial.failed.insert(0, FailedCheck::new("other", ""));
+            trial.failed.insert(0, FailedCheck::new(Failure::Check(CheckName::LostWrite), ""));
         }
         trial
     }
@@ -125,33 +115,33 @@ impl ShrinkOracle for TwoChecksOracle {
 
 #[test]
 fn most_specific_check_stays_the_most_specific() {
-    assert_eq!(shrink(&recorded(3), "broken", &TwoChecksOracle, &LIMITS).unwrap().after.faults, 1);
+    assert_eq!(shrink(&recorded(3), BROKEN, &TwoChecksOracle, &LIMITS).unwrap().after.faults, 1);
 }
 
 #[test]
 fn fault_that_only_hides_a_more_specific_failure_is_kept_but_not_called_needed() {
-    let shrunk = shrink(&recorded(3), "broken", &TwoChecksOracle, &LIMITS).unwrap();
+    let shrunk = shrink(&recorded(3), BROKEN, &TwoChecksOracle, &LIMITS).unwrap();
     assert!(matches!(shrunk.necessity[..], [FaultNecessity { needed: false, .. }]), "{:?}", shrunk.necessity);
 }
 
 #[test]
 fn fault_that_prevents_service_is_not_moved_into_the_start_up() {
-    /// An oracle for which any fault fails the named check.
-    struct FailsWithAnyFault(&'static str);
+    /// An oracle for which any fault causes the given failure.
+    struct FailsWithAnyFault(Failure);
 
     impl ShrinkOracle for FailsWithAnyFault {
         fn run(&self, candidate: &RunSpec) -> TrialResult {
             let mut trial = FakeOracle(|spec: &RunSpec| !spec.faults.is_empty()).run(candidate);
             for failed in &mut trial.failed {
-                failed.check = self.0.into();
+                failed.check = self.0;
             }
             trial
         }
     }
 
-    for check in ["liveness", "connected_majority"] {
-        let shrunk = shrink(&recorded(3), check, &FailsWithAnyFault(check), &LIMITS).unwrap().spec;
-        assert!(shrunk.faults[0].at_ms >= shrunk.timing.election_min_ms, "{check}");
+    for check in [CheckName::Liveness, CheckName::ConnectedMajority].map(Failure::Check) {
+        let shrunk = shrink(&recorded(3), check, &FailsWithAnyFault(check), &LIMITS).unwrap().recording.spec;
+        assert!(shrunk.faults[0].at_ms >= shrunk.settings.timing.election_min_ms, "{check}");
     }
 }
 
@@ -172,7 +162,7 @@ fn cancelled_search_returns_its_best_result_without_further_trials() {
     }
 
     let oracle = CancellingOracle(0.into());
-    let shrunk = shrink(&recorded(3), "broken", &oracle, &LIMITS).unwrap();
+    let shrunk = shrink(&recorded(3), BROKEN, &oracle, &LIMITS).unwrap();
     assert_eq!((shrunk.finished, oracle.0.into_inner().unwrap()), (false, 6));
     assert!(shrunk.after.faults > 0 && shrunk.after.duration_ms < shrunk.before.duration_ms, "{:?}", shrunk.after);
 }
@@ -198,7 +188,7 @@ fn random_condition(seed: u64) -> impl Fn(&RunSpec) -> bool + Sync {
 fn result_is_valid_failing_and_minimal_for_random_conditions() {
     for seed in 0..6 {
         let fails = random_condition(seed);
-        let shrunk = shrink(&recorded(seed), "broken", &FakeOracle(&fails), &LIMITS).unwrap();
+        let shrunk = shrink(&recorded(seed), BROKEN, &FakeOracle(&fails), &LIMITS).unwrap();
         let minimized = &shrunk.recording.spec;
         assert!(shrunk.finished && fails(minimized), "seed {seed}: {:?}", shrunk.after);
         for fault in 0..shrunk.after.faults {
@@ -222,13 +212,13 @@ fn result_is_valid_failing_and_minimal_for_random_conditions() {
 fn result_is_independent_of_job_count() {
     for seed in 0..3 {
         let shrunk = |jobs, simulated_ms| {
-            shrink(&recorded(seed), "broken", &FakeOracle(random_condition(seed)), &ShrinkLimits { jobs, simulated_ms })
+            shrink(&recorded(seed), BROKEN, &FakeOracle(random_condition(seed)), &ShrinkLimits { jobs, simulated_ms })
                 .unwrap()
         };
         assert_eq!(shrunk(1, u64::MAX), shrunk(4, u64::MAX));
         // This also holds if the budget runs out partway.
         let (one, four) = (shrunk(1, 2_000_000), shrunk(4, 2_000_000));
-        assert_eq!(one.spec, four.spec);
+        assert_eq!(one.recording, four.recording);
         assert_eq!((one.trials, one.finished), (four.trials, four.finished));
     }
 }
@@ -241,7 +231,7 @@ fn result_still_fails_when_budget_runs_out() {
         cost.fetch_add(spec.settings.timing.duration_ms, Ordering::Relaxed);
         fails(spec)
     });
-    let shrunk = shrink(&recorded(4), "broken", &oracle, &ShrinkLimits { jobs: 1, simulated_ms: 100_000 }).unwrap();
+    let shrunk = shrink(&recorded(4), BROKEN, &oracle, &ShrinkLimits { jobs: 1, simulated_ms: 100_000 }).unwrap();
     assert!(!shrunk.finished && fails(&shrunk.recording.spec));
     // The necessity table is always built, at one trial per remaining element.
     let table = shrunk.after.duration_ms * shrunk.necessity.len() as u64;
@@ -253,13 +243,15 @@ fn result_still_fails_when_budget_runs_out() {
 
 #[test]
 fn run_without_the_given_failure_is_rejected() {
-    let error = shrink(&recorded(1), "broken", &FakeOracle(|_: &RunSpec| false), &LIMITS).unwrap_err();
-    assert_eq!(error.to_string(), "cannot reproduce the broken failure: the run passes");
-    assert!(shrink(&recorded(1), "split_brain", &FakeOracle(|_: &RunSpec| true), &LIMITS).is_err());
+    let error = shrink(&recorded(1), BROKEN, &FakeOracle(|_: &RunSpec| false), &LIMITS).unwrap_err();
+    assert_eq!(error.to_string(), "cannot reproduce the service failure: the run passes");
+    assert!(
+        shrink(&recorded(1), Failure::Check(CheckName::SplitBrain), &FakeOracle(|_: &RunSpec| true), &LIMITS).is_err()
+    );
 }
 
 #[test]
-fn panic_is_shrunk_without_an_explicit_run() {
+fn panic_is_shrunk_without_a_recording() {
     struct Panics;
     impl ShrinkOracle for Panics {
         fn run(&self, candidate: &RunSpec) -> TrialResult {
@@ -268,7 +260,10 @@ fn panic_is_shrunk_without_an_explicit_run() {
             TrialResult { failed, verdict: "panics".into(), simulated_ms: 1, ..TrialResult::default() }
         }
     }
-    let recorded = edited(&recorded(1), |spec| spec.message_faults = None);
+
+    let mut recorded = recorded(1);
+    recorded.spec.message_faults = None;
+
     let shrunk = shrink(&recorded, Failure::Aborted, &Panics, &LIMITS).unwrap();
     let RunSize { faults, message_faults, operations, nodes, .. } = shrunk.after;
     assert_eq!((faults, message_faults, operations, nodes), (0, 0, 1, 1));
@@ -285,8 +280,8 @@ fn first_failing_candidate_is_accepted_and_later_ones_are_not_charged() {
     let oracle = FakeOracle(|spec: &RunSpec| RunSize::from_spec(spec).operations != 190);
     for jobs in [1, 3] {
         let limits = ShrinkLimits { jobs, ..LIMITS };
-        let mut search = ShrinkSearch::new(&recorded, "broken", &oracle, &limits).unwrap();
-        let without = |count| Some(list_reductions::without_operations(&recorded, 0, count));
+        let mut search = ShrinkSearch::new(&recorded, BROKEN, &oracle, &limits).unwrap();
+        let without = |count| Some(list_reductions::without_operations(&recorded.spec, 0, count));
         assert_eq!(search.try_candidates([None, without(10), without(20), without(30)]), Some(2));
         assert_eq!((RunSize::from_spec(search.best()).operations, search.trial_count()), (180, 3));
     }
@@ -297,7 +292,7 @@ fn ddmin_finds_jointly_necessary_operations() {
     let recorded = recorded(2);
     let needed = [7, 8, 150];
     let oracle = FakeOracle(|spec: &RunSpec| needed.iter().all(|id| has_operation(spec, *id)));
-    let mut search = ShrinkSearch::new(&recorded, "broken", &oracle, &LIMITS).unwrap();
+    let mut search = ShrinkSearch::new(&recorded, BROKEN, &oracle, &LIMITS).unwrap();
     ddmin(
         &mut search,
         1,
@@ -313,11 +308,11 @@ fn ddmin_finds_jointly_necessary_operations() {
 /// Returns a run with sites east (3 nodes, 2 clients) and west (2 nodes, 1 client). Hosts 1 to 5 are nodes, and 6
 /// and 7 are client hosts.
 fn two_sites() -> RunSpec {
-    let mut spec = recorded(1);
+    let mut spec = recorded(1).spec;
     spec.settings.sites[0].clients = 2;
     spec.settings.sites[1].clients = 1;
     let group = |names: &[&str]| -> Vec<Target> { names.iter().map(|name| Target((*name).into())).collect() };
-    let fault = |at_ms, kind| Fault::new(at_ms, Some(500), kind);
+    let fault = |at_ms, kind: FaultKind| Fault::new(at_ms, Some(500), kind);
     let op = |id, client, at_us, op| ScriptedOp { id, client, at_us, op, fixed_expectation: false, node: None };
     let message_fault = |from, to| {
         let message_key = MessageKey { from: HostId(from), to: HostId(to), kind: MessageKind::Request, n: 0 };
@@ -365,10 +360,9 @@ fn remaining_hosts_are_renumbered_everywhere() {
     assert_eq!(message_faults(&west_alone), [(3, 1)]);
     let script = &west_alone.script;
     assert_eq!(script.iter().map(|op| (op.id, op.client)).collect::<Vec<_>>(), [(9, 0)]);
-    assert_eq!((west_alone.workload.operations, west_alone.workload.cas), (1, 1));
+    assert!(matches!(script[0], ScriptedOp { at_us: 5_000_000, op: Op::Cas { .. }, .. }));
 
     // Without clients, east has no client host, so west's client host is renumbered.
-    assert_eq!(west_alone.workload.start_ms, 5000);
     let quiet_east = host_reductions::without_clients(&base, 0, 2).unwrap();
     assert_eq!(message_faults(&quiet_east), [(2, 3), (3, 5), (6, 4)]);
     assert_eq!(
@@ -402,7 +396,7 @@ fn scheduled_message_faults_and_jitter_can_be_removed() {
     let count = fault_descriptions(&base).len();
     let disturbed = edited(&base, |spec| {
         let chaos = MessageChaos { loss_ppm: 1000, ..MessageChaos::default() };
-        let kind = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos }.into();
+        let kind = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos };
         spec.faults.push(Fault::new(9000, Some(500), kind));
         spec.message_faults = None;
     });

@@ -16,7 +16,6 @@ use crate::host::lock;
 use crate::rng::seed_range::SEED_ENV_VAR;
 use crate::run::{CompletedRun, ErrorClass, RunError, RunOptions, RunTarget, execute_target};
 use crate::scenario::{RunSettings, RunSpec};
-use crate::shrink::ShrinkOracle;
 use schism_core::clock::interpose;
 use schism_core::disk::data_dir;
 use schism_core::disk::linux_namespaces::{check_can_mount, mount_namespace_command};

@@ -16,7 +16,7 @@ use schism::harness::{
 use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::kv::{Command, Op, Response};
-use schism::run::{CompletedRun, RunOptions};
+use schism::run::{CompletedRun, RunOptions, execute_target};
 use schism::scenario::Scenario;
 use schism::trace::EventKind;
 use schism_kv::kv::{DEFAULT_MAX_SESSIONS, KvStore};
@@ -92,8 +92,9 @@ async fn serve<Q: DeserializeOwned, R: Serialize>(host: &Host, port: u16, respon
 
 /// Runs one seed on the current thread, without the harness of `#[schism::test]`.
 pub(crate) fn run_service(service: impl Service, scenario: &Scenario, seed: u64) -> CompletedRun {
-    let target = run_target_for_service("test", service, scenario);
-    execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default()).unwrap()
+    let spec = scenario.generate(seed).unwrap();
+    let target = run_target_for_service("test", service, &spec.settings);
+    execute_target(&spec, &target, &RunOptions::default()).unwrap()
 }
 
 impl Service for SingleServer {

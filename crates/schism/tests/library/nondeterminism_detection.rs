@@ -14,6 +14,7 @@ use schism::trace::digest::{Digest, DigestHasher};
 use schism::trace::{EventKind, HostId, MessageKind, Trace};
 use schism_core::clients::ClusterSimulation;
 use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::run::RunPlan;
 use schism_core::runner::determinism;
 use schism_core::sim::simulate;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
@@ -165,7 +166,8 @@ faults = [{ fault = "crash", at_ms = 500, for_ms = 200, target = "n3" }]
 "#;
 
 fn simulate_with(leak: NondeterminismSource, seed: u64) -> Trace {
-    let plan = RunPlan::new(&Scenario::parse("leaks", SCENARIO).unwrap().generate(seed).unwrap());
+    let run_spec = Scenario::parse("leaks", SCENARIO).unwrap().generate(seed).unwrap();
+    let plan = RunPlan::new(&run_spec);
     let nodes = plan.spec.topology.node_ids().collect();
     let cluster = LeakyCluster { leak, nodes, store: Arc::default(), started: Instant::now() };
     let clients = ClusterSimulation::new(&plan.spec, &plan.load, Arc::new(cluster), None);

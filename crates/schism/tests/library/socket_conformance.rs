@@ -24,6 +24,7 @@ mod simulated {
 
     use schism::host::Host;
     use schism::net;
+    use schism::run::RunPlan;
     use schism::scenario::Scenario;
     use schism_core::executor::host_task::ProcessFuture;
     use schism_core::sim::simulate;
@@ -35,7 +36,8 @@ mod simulated {
     fn run(case: impl AsyncFn() + Copy + 'static) {
         let text =
             "version = 1\nname = \"one\"\ntitle = \"One node\"\nsites = [{ name = \"a\", nodes = 1, clients = 1 }]";
-        let mut spec = RunPlan::new(&Scenario::parse("one", text).unwrap().prefer_fast().generate(0).unwrap()).spec;
+        let run_spec = Scenario::parse("one", text).unwrap().prefer_fast().generate(0).unwrap();
+        let mut spec = RunPlan::new(&run_spec).spec;
         for latency_ms in [0, 5] {
             spec.latency_ns.fill(latency_ms * 1_000_000);
             let has_finished = Rc::new(Cell::new(false));

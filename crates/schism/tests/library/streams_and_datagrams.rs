@@ -2,10 +2,11 @@
 
 use schism::host::Host;
 use schism::scenario::Scenario;
-use schism::trace::HostId;
+use schism::trace::{EventKind, HostId, MessageKind};
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::event_recorder::EventRecorder;
-use schism_core::sim::{SimWorkload, simulate};
+use schism_core::run::RunPlan;
+use schism_core::sim::{SimWorkload, SimulationSpec, simulate};
 use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
@@ -45,10 +46,14 @@ workload = {{ operations = 1, start_ms = 100 }}
     Scenario::parse("two", &text).unwrap().prefer_fast()
 }
 
+fn simulation(faults: &str) -> SimulationSpec {
+    let spec = scenario(faults).generate(3).unwrap();
+    RunPlan::new(&spec).spec
+}
+
 fn observe(faults: &str, server: Program, client: Program) -> Vec<(u64, String)> {
     let log = Log::default();
-    simulate(&RunPlan::new(&scenario(faults).generate(3).unwrap()).spec, &Rc::new(two_nodes([server, client], &log)))
-        .unwrap();
+    simulate(&simulation(faults), &Rc::new(two_nodes([server, client], &log))).unwrap();
     let log = log.lock().unwrap();
     log.clone()
 }
@@ -230,17 +235,16 @@ fn slow_reader_applies_backpressure() {
     time_of(&log, "300000 bytes");
 }
 
+/// This is how the verdict recognizes a run in which duplication has no effect.
 #[test]
-fn duplication_on_streams_is_reported_as_ineffective() {
-    let ineffective = |messages: &str| {
-        let spec = RunPlan::new(&scenario(messages).generate(3).unwrap()).spec;
-        let (output, ()) = simulate(&spec, &Rc::new(two_nodes([listener, counter], &Log::default()))).unwrap();
-        let reasons = schism_core::verdict::inconclusive::inapplicable_faults::check(&spec, &output.trace, false);
-        reasons.into_iter().map(|reason| reason.message).collect::<Vec<String>>()
-    };
-    let alone = ineffective("messages = { duplicate_ppm = 500000, reorder_ms = 5 }");
-    assert!(alone.len() == 1 && alone[0].contains("duplication has no effect"), "{alone:?}");
-    assert!(ineffective("messages = { duplicate_ppm = 500000, loss_ppm = 1000, reorder_ms = 5 }").is_empty());
+fn streams_send_only_segments() {
+    let spec = simulation("messages = { duplicate_ppm = 500000, reorder_ms = 5 }");
+    let (output, ()) = simulate(&spec, &Rc::new(two_nodes([listener, counter], &Log::default()))).unwrap();
+
+    let sent_kind = |kind| if let EventKind::Send { class, .. } = kind { Some(class) } else { None };
+    let mut kinds: Vec<MessageKind> = output.trace.events.iter().filter_map(|event| sent_kind(event.kind)).collect();
+    kinds.dedup();
+    assert_eq!(kinds, [MessageKind::Segment]);
 }
 
 /// A workload wrapper that requests one runtime per host, as needed for third-party code that spawns its own tasks.
@@ -281,11 +285,7 @@ fn runtime_tasks_pause_and_crash_with_their_node() {
     let observations = |fault: &str| -> Vec<(u64, String)> {
         let log = Log::default();
         let faults = format!(r#"faults = [{{ fault = "{fault}", at_ms = 1200, for_ms = 2000, target = "n1" }}]"#);
-        simulate(
-            &RunPlan::new(&scenario(&faults).generate(3).unwrap()).spec,
-            &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log))),
-        )
-        .unwrap();
+        simulate(&simulation(&faults), &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log)))).unwrap();
         let observations = log.lock().unwrap();
         observations.iter().filter(|(_, text)| text.ends_with(" ms")).take(4).cloned().collect()
     };
@@ -301,7 +301,7 @@ fn runtime_tasks_pause_and_crash_with_their_node() {
 fn tick_larger_than_latency_adds_no_delay() {
     let observations = |tick_ms| {
         let log = Log::default();
-        let mut spec = RunPlan::new(&scenario("").generate(3).unwrap()).spec;
+        let mut spec = simulation("");
         spec.tick_ms = tick_ms;
         simulate(&spec, &Rc::new(RuntimePerHost(two_nodes([listener, counter], &log)))).unwrap();
         let observations = log.lock().unwrap();

@@ -301,6 +301,35 @@ impl ActiveFaults {
             }
         }
     }
+
+    /// Returns `true` if two sets of active faults are indistinguishable to the hosts.
+    ///
+    /// A crashed node observes nothing, but its clock continues to drift. Links between client hosts are unused.
+    pub fn is_equivalent(&self, other: &ActiveFaults) -> bool {
+        let topology = self.topology();
+        let is_crashed = |host: HostId| self.process_state(host).is_down();
+        let node = |active: &ActiveFaults, node: HostId| {
+            let ClockSkew { offset_ns, drift_ppm } = active.clock_state(node);
+            let observable = (!is_crashed(node)).then(|| (active.disk_state(node), offset_ns));
+            (active.process_state(node), drift_ppm, observable)
+        };
+        let is_same_link = |from: HostId, to: HostId| {
+            self.link_state(from, to).status() == other.link_state(from, to).status()
+                && MessageKind::ALL
+                    .iter()
+                    .all(|kind| self.message_chaos(from, to, *kind) == other.message_chaos(from, to, *kind))
+        };
+        let hosts = || (1..topology.host_count() as u16).map(HostId).filter(|host| !is_crashed(*host));
+        let nodes = topology.all_nodes();
+        let links = || hosts().flat_map(|from| hosts().map(move |to| (from, to)));
+        let mut used = links().filter(|(from, to)| from != to && (nodes.contains(*from) || nodes.contains(*to)));
+        self.members() == other.members()
+            && nodes.iter().all(|host| node(self, host) == node(other, host))
+            && nodes
+                .iter()
+                .all(|host| is_crashed(host) || self.named_process_states(host) == other.named_process_states(host))
+            && used.all(|(from, to)| is_same_link(from, to))
+    }
 }
 
 fn for_each_link_index(links: &LinkSet, hosts: usize, mut action: impl FnMut(usize)) {

@@ -117,10 +117,10 @@ mod tests {
     #[test]
     fn faults_display_as_readable_text() {
         let group = |names: &[&str]| names.iter().map(|name| Target((*name).into())).collect();
-        let kind = Partition { groups: vec![group(&["n1", "n2"]), group(&["west"])] }.into();
+        let kind = Partition { groups: vec![group(&["n1", "n2"]), group(&["west"])] };
         let fault = Fault::new(6000, Some(500), kind);
         assert_eq!(fault.to_string(), "partition n1, n2 | west, from 6.000 s to 6.500 s");
-        let kind = Isolate { target: Target("@leader".into()), from_clients: true }.into();
+        let kind = Isolate { target: Target("@leader".into()), from_clients: true };
         let fault = Fault::new(0, None, kind);
         assert_eq!(fault.to_string(), "isolation of @leader, from clients too, from 0.000 s to the end");
     }

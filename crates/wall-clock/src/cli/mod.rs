@@ -97,3 +97,37 @@ fn run_with_progress(
     bar.finish_and_clear();
     Ok(result?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::fault::kinds::FaultKindId;
+    use schism::scenario::load;
+
+    #[test]
+    fn swarm_gives_the_run_that_the_simulator_executes() {
+        let mut scenario = load("small-cluster").unwrap();
+        scenario.swarm.as_mut().unwrap().nodes = [5, 5];
+        let nemesis = scenario.nemesis.as_mut().unwrap();
+        nemesis.kinds = vec![FaultKindId::Partition, FaultKindId::Pause];
+        nemesis.patterns.clear();
+
+        let stores = [resolve_system("etcd").unwrap()];
+        schism_system_file::register_systems();
+        let system = System::from_trusted_name("etcd").unwrap();
+
+        for seed in 0..3 {
+            let simulated = schism::run::generate(scenario.clone(), system, seed).unwrap();
+            assert_eq!(simulated.settings.topology().node_count, 5);
+            assert_eq!(generate(scenario.clone().into(), &stores, seed).unwrap(), [simulated]);
+        }
+    }
+
+    #[test]
+    fn adaptive_scenario_is_refused() {
+        let stores = [resolve_system("etcd").unwrap()];
+        let error = generate(load("service").unwrap().into(), &stores, 0).unwrap_err();
+
+        assert!(matches!(&error, CliError::Input(message) if message.contains("must first measure")), "{error:?}");
+    }
+}

@@ -23,7 +23,7 @@ export function faultTemplates(kinds, targetType) {
 export const stoppingKinds = (kinds) => new Set(kinds.filter(({ impact }) => impact === "stopped").map(({ name }) => name));
 
 /** Returns a fault without the fields that the engine derived, in the form that the engine accepts. */
-export const withoutDerivedFields = ({ description, links, nodes, ...fault }) => fault;
+export const withoutDerivedFields = ({ description, links, nodes, origin, ...fault }) => fault;
 
 /** Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited. */
 export function createConfig(plan, seed, toml) {

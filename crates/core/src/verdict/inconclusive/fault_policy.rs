@@ -22,7 +22,7 @@ pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirem
         requirements.faults == FaultRule::Exercised || fault.cause().is_none_or(Cause::is_lack_of_support)
     };
     let faults: Vec<&FaultResult> = faults.iter().filter(is_relevant).collect();
-    let is_any_tested = faults.iter().any(|fault| fault.cause().is_none());
+    let is_any_tested = faults.iter().any(|fault| fault.origin != Origin::Background && fault.cause().is_none());
 
     let mut unmet = faults.clone();
     unmet.retain(|fault| is_required(fault, requirements, is_any_tested));
@@ -78,6 +78,7 @@ fn to_reason(fault: &FaultResult) -> Option<InconclusiveReason> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fault::kinds::FaultKindId;
     use Cause::*;
     use Origin::*;
     use UnmetRequirement::{FaultEffective, FaultExercised, RoleReported};
@@ -132,7 +133,7 @@ mod tests {
     fn search_needs_a_fault_but_no_use_of_disks() {
         let rows: &[Row<'_>] = &[
             (&[], &[FaultExercised]),
-            (&[(Background, Some(NoEffect))], &[FaultExercised]),
+            (&[(Background, TESTED)], &[FaultExercised]),
             (&[(Generated, TESTED), (Generated, Some(UnusedDisk))], &[]),
         ];
         assert_rows(

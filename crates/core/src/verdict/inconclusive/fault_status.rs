@@ -64,7 +64,7 @@ impl Cause {
     fn remedy(self) -> &'static str {
         match self {
             Cause::Unsupported | Cause::UnreportedLeader | Cause::Leaderless | Cause::UnusedDisk => {
-                "if the system does not need this kind, list it in `excluded_faults`"
+                "if that holds in every run, list the kind in `excluded_faults`"
             }
             Cause::NeverStarted | Cause::VacantRole | Cause::NoEffect => "run more seeds",
             Cause::TooShort => "run more seeds, or longer faults",
@@ -186,3 +186,6 @@ pub(crate) fn untested_kinds(results: &[FaultResult]) -> BTreeMap<FaultKindId, S
     }
     untested
 }
+
+#[cfg(test)]
+pub(super) mod tests;

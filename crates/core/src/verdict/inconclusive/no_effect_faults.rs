@@ -4,15 +4,14 @@
 //! the fault is redundant, such as a clock offset on a crashed node.
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
-use crate::fault::active_faults::ActiveFaults;
-use crate::fault::combined_effects::{ClockSkew, DiskState};
+use crate::fault::combined_effects::DiskState;
 use crate::fault::definition::FaultTiming;
 use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::fault::schedule::Fault;
 use crate::fault::topology::RoleHolders;
 use crate::metrics::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{SimulationSpec, SimulatorKind};
-use crate::trace::{Event, EventKind, HostId, MessageKind};
+use crate::trace::{Event, EventKind, HostId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the status of each fault that started but had no effect, by its index in the schedule.
@@ -103,40 +102,11 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
         for fault in active.active_indices().collect::<Vec<_>>().into_iter().rev() {
             let mut without = with.clone();
             without.end(fault);
-            if redundant.contains(&(fault as usize)) && !are_equivalent(&with, &without) {
+            if redundant.contains(&(fault as usize)) && !with.is_equivalent(&without) {
                 redundant.remove(&(fault as usize));
             }
             with = without;
         }
     }
     redundant
-}
-
-/// Returns `true` if two sets of active faults are indistinguishable to the hosts.
-///
-/// A crashed node observes nothing, but its clock continues to drift. Links between client hosts are unused.
-fn are_equivalent(left: &ActiveFaults, right: &ActiveFaults) -> bool {
-    let topology = left.topology();
-    let is_crashed = |host: HostId| left.process_state(host).is_down();
-    let node = |active: &ActiveFaults, node: HostId| {
-        let ClockSkew { offset_ns, drift_ppm } = active.clock_state(node);
-        let observable = (!is_crashed(node)).then(|| (active.disk_state(node), offset_ns));
-        (active.process_state(node), drift_ppm, observable)
-    };
-    let is_same_link = |from: HostId, to: HostId| {
-        left.link_state(from, to).status() == right.link_state(from, to).status()
-            && MessageKind::ALL
-                .iter()
-                .all(|kind| left.message_chaos(from, to, *kind) == right.message_chaos(from, to, *kind))
-    };
-    let hosts = || (1..topology.host_count() as u16).map(HostId).filter(|host| !is_crashed(*host));
-    let nodes = topology.all_nodes();
-    let links = || hosts().flat_map(|from| hosts().map(move |to| (from, to)));
-    let mut used = links().filter(|(from, to)| from != to && (nodes.contains(*from) || nodes.contains(*to)));
-    left.members() == right.members()
-        && nodes.iter().all(|host| node(left, host) == node(right, host))
-        && nodes
-            .iter()
-            .all(|host| is_crashed(host) || left.named_process_states(host) == right.named_process_states(host))
-        && used.all(|(from, to)| is_same_link(from, to))
 }

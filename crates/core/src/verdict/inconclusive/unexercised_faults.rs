@@ -140,8 +140,9 @@ impl<'a> ExerciseCheck<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::OperationStatus;
-    use crate::kv::{RequestId, Response};
+    use crate::verdict::inconclusive::fault_policy::unmet_requirements;
+    use crate::verdict::inconclusive::fault_status::FaultResult;
+    use crate::verdict::inconclusive::fault_status::tests::HandwrittenRun;
 
     /// Returns the reasons for a history of (client, key, is write, start in seconds) tuples.
     fn reasons(faults: &str, operations: &[(u32, u32, bool, u64)]) -> String {
@@ -152,20 +153,14 @@ mod tests {
 
     /// Like `reasons`, but accepts any kind of operation.
     fn reasons_for_ops(faults: &str, operations: &[(u32, Op, u64)]) -> String {
-        let text = format!(
-            "version = 1\nname = \"faults\"\ntitle = \"Faults\"\nsites = [{{ name = \"a\", nodes = 3, clients = 3 }}]\n{faults}"
-        );
-        let scenario = Scenario::parse("faults", &text).unwrap();
-        let operation = |(client, op, s): &(u32, Op, u64)| {
-            let (start_ns, request_id) = (s * 1_000_000_000, RequestId { session: 0, sequence: 0 });
-            let (end_ns, status) = (start_ns + 5_000_000, OperationStatus::Ok { outcome: Response::Done, by: None });
-            let (client, op) = (*client, *op);
-            Operation { id: 0, client, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
-        };
-        let history = History { operations: operations.iter().map(operation).collect() };
-        let unexercised =
-            check(&scenario, &RunPlan::new(&scenario.generate(1).unwrap()), &history, true, &BTreeMap::new());
-        unexercised.into_iter().map(|reason| reason.message).collect::<Vec<_>>().join("; ")
+        let run = HandwrittenRun::new(faults).with_operations(operations);
+        let check = ExerciseCheck::new(&run.evidence());
+        let result =
+            |fault: &Fault| FaultResult { kind: fault.kind.id(), origin: fault.origin, status: check.status(fault) };
+        let results: Vec<FaultResult> = run.spec.faults.iter().map(result).collect();
+
+        let reasons = unmet_requirements(&results, &run.spec.requirements);
+        reasons.into_iter().map(|reason| reason.message).collect::<Vec<_>>().join("; ")
     }
 
     fn partition(at_ms: u64, for_ms: u64) -> String {
@@ -260,18 +255,5 @@ mod tests {
         let nemesis = "[nemesis]\nfaults = 9\nstart_ms = 4000\nuntil_ms = 25000\nmin_ms = 1000\nmax_ms = 3000";
         assert_eq!(reasons(nemesis, &[(0, 1, true, 5), (1, 1, false, 5)]), "");
         assert_eq!(reasons(nemesis, &[]).matches("not exercised").count(), 1, "only one fault should be reported");
-    }
-
-    #[test]
-    fn fault_that_never_triggers_is_reported() {
-        // The plan is built before the run and still contains the fault. Remove it manually to simulate a trigger that
-        // never fired.
-        let text = "version = 1\nname = \"aimed\"\ntitle = \"Aimed\"\nsites = [{ name = \"a\", nodes = 3, clients = 3 }]\n\
-                    faults = [{ at_ms = 5, for_ms = 900, when = { event = \"snapshot_built\" }, fault = \"crash\", target = \"@there\" }]";
-        let scenario = Scenario::parse("aimed", text).unwrap();
-        let mut plan = RunPlan::new(&scenario.generate(1).unwrap());
-        plan.spec.schedule.faults.clear();
-        let found = check(&scenario, &plan, &History::default(), true, &BTreeMap::new());
-        assert!(found[0].message.starts_with("never triggered: crash"), "{found:?}");
     }
 }

@@ -20,22 +20,21 @@ impl<F: Fn(&RunSpec) -> Option<Evidence> + Sync> ShrinkOracle for HashingOracle<
         let evidence = (self.0)(candidate);
         let trial = FakeOracle(|_: &RunSpec| evidence.is_some()).run(candidate);
         let Some(Evidence(operations, at_ms)) = evidence else { return trial };
-        let failed = vec![FailedCheck { operations, ..FailedCheck::new("broken", "it is") }];
+        let failed = vec![FailedCheck { operations, ..FailedCheck::new(BROKEN, "it is") }];
         TrialResult { failed, at_ns: at_ms.map(|ms| ms * 1_000_000), ..trial }
     }
 }
 
 /// Formats the fields that shrinking changes, independently of the run file format.
 fn outline(spec: &RunSpec) -> String {
-    let run = spec;
     let mut text = format!("{:?} jitter {}", RunSize::from_spec(spec), spec.settings.messages.jitter_ms);
-    for fault in &run.faults {
+    for fault in &spec.faults {
         write!(text, "\n{} {:?} {}", fault.at_ms, fault.for_ms, fault.kind).unwrap();
     }
-    for op in &run.script {
+    for op in &spec.script {
         write!(text, "\n{} {} {} {:?}", op.id, op.client, op.at_us, op.op).unwrap();
     }
-    for message_fault in run.message_faults.iter().flatten() {
+    for message_fault in spec.message_faults.iter().flatten() {
         write!(text, "\n{:?}", message_fault.key).unwrap();
     }
     text
@@ -45,9 +44,9 @@ fn outline(spec: &RunSpec) -> String {
 fn summarize_case(name: &str, simulated_s: u64, fails: impl Fn(&RunSpec) -> Option<Evidence> + Sync) -> String {
     let oracle = HashingOracle(fails, Mutex::new(0));
     let limits = ShrinkLimits { jobs: 1, simulated_ms: simulated_s * 1000 };
-    let shrunk = shrink(&recorded(3), "broken", &oracle, &limits).unwrap();
+    let shrunk = shrink(&recorded(3), BROKEN, &oracle, &limits).unwrap();
     let sequence_hash = *oracle.1.lock().unwrap();
-    let parallel = shrink(&recorded(3), "broken", &oracle, &ShrinkLimits { jobs: 3, ..limits }).unwrap();
+    let parallel = shrink(&recorded(3), BROKEN, &oracle, &ShrinkLimits { jobs: 3, ..limits }).unwrap();
     assert_eq!(shrunk, parallel, "{name}");
     let RunSize { faults, message_faults, operations, nodes, clients, keys, duration_ms } = shrunk.after;
     let needed = shrunk.necessity.iter().filter(|row| row.needed).count();
@@ -109,7 +108,7 @@ fn needs_cas() -> impl Fn(&RunSpec) -> Option<Evidence> + Sync {
         let script = spec.script.iter();
         script.filter(|op| matches!(op.op, Op::Cas { .. })).map(|op| op.id).collect()
     };
-    let needed = cas(&recorded(3))[..4].to_vec();
+    let needed = cas(&recorded(3).spec)[..4].to_vec();
     move |spec| {
         let fails = needed.iter().all(|id| has_operation(spec, *id)) && cas(spec).contains(&needed[1]);
         fails.then(|| Evidence(Vec::new(), None))
@@ -118,11 +117,10 @@ fn needs_cas() -> impl Fn(&RunSpec) -> Option<Evidence> + Sync {
 
 /// Requires a long, late fault, followed shortly by operations of two clients on different keys.
 fn needs_long_fault(spec: &RunSpec) -> Option<Evidence> {
-    let run = spec;
     let long_fault =
-        run.faults.iter().find(|fault| fault.for_ms.is_some_and(|length| length > 700) && fault.at_ms >= 1500)?;
+        spec.faults.iter().find(|fault| fault.for_ms.is_some_and(|length| length > 700) && fault.at_ms >= 1500)?;
     let soon = |op: &&ScriptedOp| op.at_us / 1000 >= long_fault.at_ms && op.at_us / 1000 < long_fault.at_ms + 2500;
-    let mut operations = run.script.iter().filter(soon);
+    let mut operations = spec.script.iter().filter(soon);
     let first = operations.next()?;
     let other = operations.find(|op| op.client != first.client && op.op.key() != first.op.key())?;
     (RunSize::from_spec(spec).nodes > 2)

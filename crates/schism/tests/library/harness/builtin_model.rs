@@ -88,7 +88,10 @@ fn lost_record_is_reported_and_shrunk_result_is_reused() {
 
 #[test]
 fn default_scenario_hits_two_millisecond_window() {
-    let scenario = schism::scenario::load("service").unwrap();
+    let mut scenario = schism::scenario::load("service").unwrap();
+    // A target serves only one run, so it cannot be measured first.
+    scenario.swarm = None;
+
     let verdict =
         |durability, seed| run_service(LogService { log: Arc::default(), durability }, &scenario, seed).outcome.verdict;
     let fails = |durability, seeds: u64| (0..seeds).any(|seed| verdict(durability, seed) == Verdict::Violation);

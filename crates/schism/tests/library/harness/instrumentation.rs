@@ -3,6 +3,7 @@
 use super::{env_assignment, failure_output, run, run_service};
 use schism::prelude::*;
 use schism::run::{RunOutcome, Verdict};
+use schism_core::check::CheckName;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};

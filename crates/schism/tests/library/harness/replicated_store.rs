@@ -500,7 +500,10 @@ fn correct_store_passes_swarm() -> ReplicatedStore {
 
 #[test]
 fn default_scenario_finds_each_bug_within_twenty_seeds() {
-    let scenario = schism::scenario::load("service").unwrap();
+    let mut scenario = schism::scenario::load("service").unwrap();
+    // A target serves only one run, so it cannot be measured first.
+    scenario.swarm = None;
+
     let variants =
         [Variant::AcceptsLateResponses, Variant::ForgetsVotes, Variant::UnconfirmedReads, Variant::LeasesTooLong];
     for variant in variants {

@@ -143,7 +143,7 @@ mod tests {
         let chaos =
             MessageChaos { loss_ppm: 500_000, reorder_ppm: 1, reorder_ms: 3, duplicate_ppm: 1_000_000, jitter_ms: 2 };
         let kinds = vec![MessageKind::Vote, MessageKind::Vote];
-        let kind = Messages { from: targets(&["n1"]), to: vec![], kinds, chaos }.into();
+        let kind = Messages { from: targets(&["n1"]), to: vec![], kinds, chaos };
         let faults = vec![Fault::new(0, None, kind)];
         let mut active = ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, baseline, 1000).unwrap();
         let chaos_at = |active: &ActiveFaults, from, to, kind| active.message_chaos(HostId(from), HostId(to), kind);

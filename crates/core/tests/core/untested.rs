@@ -1,0 +1,93 @@
+//! Tests that a pass names the checks and the kinds of fault that it has not tested.
+
+use crate::fixtures::passing_run;
+use schism_core::check::CheckName;
+use schism_core::fault::kinds::FaultKindId;
+use schism_core::run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, Verdict, run};
+use schism_core::scenario::Scenario;
+use schism_core::sweep::Untested;
+use schism_kv::{RAFT, RAFT_MEMORY};
+
+const CLUSTER: &str = r#"
+version = 1
+name = "untested"
+title = "Three nodes"
+sim = "fast"
+sites = [{ name = "here", nodes = 3, clients = 3 }]
+timing = { duration_ms = 6000, heartbeat_ms = 100, election_min_ms = 300, election_max_ms = 600 }
+workload = { operations = 100, start_ms = 500, keys = 2 }
+"#;
+
+#[track_caller]
+fn passing_outcome(faults: &str, system: System) -> RunOutcome {
+    let scenario = Scenario::parse("untested", &format!("{CLUSTER}{faults}")).unwrap();
+    let outcome = run(&scenario, system, 1, &RunOptions::default()).unwrap().outcome;
+    assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.inconclusive);
+    outcome
+}
+
+#[test]
+fn leader_completeness_holds_only_after_a_re_election() {
+    let status_after_crash = |target: &str| {
+        let faults = format!("faults = [{{ fault = 'crash', target = '{target}', at_ms = 2000, for_ms = 2000 }}]");
+        passing_outcome(&faults, RAFT).properties.0[&CheckName::LeaderCompleteness].clone()
+    };
+
+    assert!(matches!(status_after_crash("@follower"), PropertyStatus::NoEvidence { .. }));
+    assert!(matches!(status_after_crash("@leader"), PropertyStatus::Held { .. }));
+}
+
+#[test]
+fn pass_names_a_generated_kind_that_did_nothing() {
+    let nemesis = "[nemesis]
+        faults = 4
+        kinds = ['crash', 'slow_disk']
+        start_ms = 1000
+        until_ms = 3000
+        min_ms = 100
+        max_ms = 200
+        failover_ms = 2000";
+    let untested = passing_outcome(nemesis, RAFT_MEMORY).untested_faults;
+
+    assert_eq!(untested.len(), 1, "{untested:?}");
+    assert!(untested[&FaultKindId::SlowDisk].contains("no node stores data"), "{untested:?}");
+}
+
+/// Returns an outcome that has tested neither of two checks, and neither of two kinds of fault.
+fn untested_outcome(seed: u64) -> RunOutcome {
+    let reason = format!("seed {seed}");
+    let status = PropertyStatus::NoEvidence { reason: reason.clone() };
+    RunOutcome {
+        seed,
+        properties: PropertyTable([(CheckName::CatchUp, status.clone()), (CheckName::ReadIndex, status)].into()),
+        fault_kinds: [FaultKindId::Crash].into(),
+        untested_faults: [(FaultKindId::Crash, reason.clone()), (FaultKindId::Pause, reason)].into(),
+        ..passing_run().outcome
+    }
+}
+
+#[test]
+fn one_seed_is_enough_to_test_an_item_in_any_order() {
+    let mut outcomes = [0, 1, 2].map(untested_outcome);
+    outcomes[1].untested_faults.remove(&FaultKindId::Crash);
+    outcomes[1].properties.0.insert(CheckName::ReadIndex, PropertyStatus::Held { count: 1, unit: "read".into() });
+
+    for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+        let mut untested = Untested::default();
+        for seed in order {
+            untested.add(&outcomes[seed]);
+        }
+
+        assert_eq!(untested.describe_checks(), ["catch_up: seed 0"], "{order:?}");
+        assert_eq!(untested.describe_faults(), ["pause: seed 0"], "{order:?}");
+    }
+}
+
+#[test]
+fn run_that_ends_early_tests_no_fault() {
+    let mut untested = Untested::default();
+    untested.add(&untested_outcome(0));
+    untested.add(&RunOutcome { ended_early: true, untested_faults: [].into(), ..untested_outcome(1) });
+
+    assert_eq!(untested.describe_faults().len(), 2);
+}
