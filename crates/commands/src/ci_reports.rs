@@ -86,7 +86,7 @@ fn render_junit(results: &SeedResults) -> String {
     for SeedFailure { report, replay, .. } in &results.failures {
         let mut status = match report.class {
             class if summary.tally.tolerates(class) => TestCaseStatus::skipped(),
-            SeedClass::HarnessError => TestCaseStatus::non_success(NonSuccessKind::Error),
+            SeedClass::HarnessError | SeedClass::NoVerdict => TestCaseStatus::non_success(NonSuccessKind::Error),
             _ => TestCaseStatus::non_success(NonSuccessKind::Failure),
         };
         status.set_message(escape_control_chars(&report.reason)).set_description(replay.as_str());
@@ -186,7 +186,7 @@ mod tests {
             let outcome = RunOutcome { violations: violations.to_vec(), ..passing_outcome(seed) };
             results.add(&SeedEntry::Outcome(Box::new(outcome)), || None);
         }
-        let reason = "harness: <a|b> 100 %\nat \u{1b}[1m".into();
+        let reason = "<a|b> 100 %\nat \u{1b}[1m".into();
         results.add(&SeedEntry::NoOutcome(AbortedSeed { seed: 4, cause: ErrorClass::Panicked, reason }), || None);
         results
     }

@@ -267,7 +267,13 @@ impl SweepState<'_> {
             && self.results.summary.tally.should_give_up(error)
         {
             let command = self.results.reproduce_command(seed);
-            return Err(RunError::new(error.class, format!("seed {seed}: {error}\nreproduce: {command}")).into());
+            let summary = match self.results.summary.tally.seeds {
+                0 => String::new(),
+                earlier => format!("giving up after {} seeds without a verdict; ", earlier + 1),
+            };
+            return Err(
+                RunError::new(error.class, format!("{summary}seed {seed}: {error}\nreproduce: {command}")).into()
+            );
         }
 
         let result = result.map_err(|error| AbortedSeed { seed, cause: error.class, reason: error.message });

@@ -132,6 +132,9 @@ impl Requirements {
             self.failover = FailoverRule::UnlessPromised;
         }
 
+        // A system may exclude all kinds that one seed draws. The search as a whole must test a fault.
+        self.needs_fault = false;
+
         // A system may use its disks too rarely for one run to show it.
         self.needs_disk_use = false;
     }

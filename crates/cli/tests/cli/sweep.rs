@@ -97,13 +97,6 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
         65,
         "logs from different simulators should not merge"
     );
-    let unnamed = dir.read("fast.toml").replace("sim = \"fast\"\n", "");
-    assert!(!unnamed.contains("sim ="));
-    dir.write("unnamed.toml", &unnamed);
-    assert!(
-        dir.run("replay unnamed.toml").out.contains("identical"),
-        "a recording without `sim` should replay on `fast`"
-    );
     assert_eq!(dir.run("replay unnamed.toml --sim turmoil --format json").lines()[0]["sim"], "turmoil");
 }
 

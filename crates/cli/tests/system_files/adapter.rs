@@ -94,10 +94,11 @@ fn status_that_takes_seconds_is_accepted() {
 #[test]
 fn limit_of_the_simulator_stops_every_command_without_a_verdict() {
     let dir = write_store("none", "import signal; signal.raise_signal(signal.SIGTSTP)", SCENARIO);
-    for command in ["run", "shrink", "sweep"] {
+    for command in ["run", "shrink", "sweep --seeds 2"] {
         let output = assert_prints(&dir, &format!("{command} calm.toml {SYSTEM}"), 70, "does not support job control");
         assert_eq!(output.matches("cannot simulate").count(), 1, "{output}");
     }
+    assert_prints(&dir, &format!("sweep calm.toml {SYSTEM}"), 70, "giving up after 20 seeds");
 }
 
 #[test]
@@ -131,7 +132,7 @@ fn system_that_does_not_work_is_an_error() {
         assert_prints(&write_store(bug, prelude, &SCENARIO.replace("1500", "3000")), &run, 70, message);
     }
     let dir = write_store("none", "", SCENARIO);
-    assert_prints(&dir, &format!("run split-brain {SYSTEM}"), 70, "fake is a single server");
+    assert_prints(&dir, &format!("run split-brain {SYSTEM}"), 65, "is a single server");
     assert_prints(&dir, &format!("sweep service --enumerate nodes=2 {SYSTEM}"), 70, "declares `nodes = [1]`");
     edit(&dir, "store/fake.toml", r#"{ command = ["python3""#, r#"{ command = ["absent""#);
     assert_prints(&dir, &run, 70, "program `absent` not found or not executable; to install it: install python3");

@@ -71,6 +71,9 @@ fn search_draws_commands_and_lists_those_that_never_succeed() {
     let output = assert_prints(&dir, search, 0, "(commands that never succeeded) add_member, remove_member, stuck");
     assert!(output.contains("(successes) move"), "{output}");
     assert_prints(&dir, &format!("{search}:bug=copy-first --until-failure"), 1, "linearizability");
+
+    // This seed draws no command, and every other fault is excluded.
+    assert_prints(&dir, &search.replace("2..6", "2..3"), 2, "no seed tested a fault");
 }
 
 #[test]

@@ -242,7 +242,16 @@ impl SeedTally {
         if self.seeds == 0 || self.known > 0 && self.seeds == self.known + self.inconclusive {
             return Some(if self.seeds == 0 { "no seed ran" } else { "no seed passed" }.into());
         }
-        let check = self.unexercised.filter(|_| !self.rule.expects_violation)?.name();
+        if self.rule.expects_violation {
+            return None;
+        }
+
+        let is_search = self.rule.is_generated && self.rule.profile.is_some();
+        if is_search && self.untested.lacks_faults() {
+            return Some("no seed tested a fault; run more seeds, or exclude fewer kinds".into());
+        }
+
+        let check = self.unexercised?.name();
         Some(format!("no seed exercised {check}, which needs the long outage of a seed that ends in 1"))
     }
 

@@ -49,6 +49,11 @@ impl Untested {
         }
     }
 
+    /// Returns `true` if there have been runs, and none has tested any fault.
+    pub(super) fn lacks_faults(&self) -> bool {
+        self.checks.untested().any(|(check, _)| *check == CheckName::FaultCoverage)
+    }
+
     /// Describes the checks without evidence. Those with the same reason share a line.
     pub fn describe_checks(&self) -> Vec<String> {
         let mut by_reason: BTreeMap<&str, Vec<CheckName>> = BTreeMap::new();

@@ -440,7 +440,13 @@ fn docs_list_every_fault_trigger_event_and_coverage_point() {
     let document =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/faults.md")).unwrap();
     let row = |line: &str| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned());
-    let rows: Vec<String> = document.lines().filter_map(row).collect();
+    let describes_fields = |section: &&str| {
+        let title = section.lines().next().unwrap_or_default();
+        title.ends_with(" Fault origins") || title.ends_with(" Recordings")
+    };
+    let sections = document.split("\n##").filter(|section| !describes_fields(section));
+    let rows: Vec<String> = sections.flat_map(str::lines).filter_map(row).collect();
+
     let points = CoveragePoint::ALL.iter().map(|point| point.name());
     let events = TriggerEvent::ALL.iter().map(|event| event.name());
     let names: Vec<&str> = FaultKind::NAMES.iter().copied().chain(events).chain(points).collect();

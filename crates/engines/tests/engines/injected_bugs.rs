@@ -4,8 +4,8 @@ use schism_core::check::CheckName;
 use schism_core::fault::kinds::{Crash, DiskErrors};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::fault::trigger::{Trigger, TriggerEvent};
-use schism_core::run::{RunOptions, Verdict, run};
-use schism_core::scenario::load;
+use schism_core::run::{RunOptions, Verdict, execute, generate, run};
+use schism_core::scenario::{load, load_input};
 use schism_engines::systems::injected_bugs::Bug;
 use schism_kv::RAFT;
 
@@ -86,17 +86,19 @@ fn durability_bugs_are_detected_without_faults() {
 
 /// Asserts that `bug` violates linearizability or liveness in this run, and that the base system passes.
 fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
-    let scenario = load(scenario).unwrap().prefer_fast();
-    let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
+    let mut spec = generate(load_input(scenario, None).unwrap(), bug.system(), seed).unwrap();
+    spec.settings.prefer_fast();
+
+    let outcome = |system| execute(&spec, system, &RunOptions::default()).unwrap().outcome;
     let buggy = outcome(bug.system());
-    assert_eq!(buggy.verdict, Verdict::Violation, "{bug} under {}", scenario.settings.name);
+    assert_eq!(buggy.verdict, Verdict::Violation, "{bug} under {scenario}");
     let failed = buggy.failed_checks();
     assert!(
         [CheckName::Linearizability, CheckName::Liveness].iter().any(|check| failed.iter().any(|name| name == check)),
         "{failed:?}"
     );
     let correct = outcome(bug.info().base.system());
-    assert_eq!(correct.failed_checks(), [], "{} without {bug}", scenario.settings.name);
+    assert_eq!(correct.failed_checks(), [], "{scenario} without {bug}");
 }
 
 /// Uses hand-written fault schedules to check that some bugs affect clients. Random seeds initially failed to expose

@@ -61,7 +61,7 @@ fn failing_program_is_shrunk_and_replayed() {
 
 #[test]
 fn unusable_program_is_reported_with_the_reason() {
-    let missing = failure_report("not_installed", &[]);
+    let missing = failure_report("not_installed", &[]).replace('\n', " ");
     assert!(missing.contains("n2: program `no-such-program` not found"), "{missing}");
     let wrong_service = failure_report("echo_as_unique_ids", &[("SCHISM_SHRINK", "0")]);
     assert!(wrong_service.contains("failed with seed 0 (1 of 2): liveness"), "{wrong_service}");

@@ -8,9 +8,14 @@ use std::process::Command;
 
 #[track_caller]
 fn assert_aborts(run: &Run, reason: &str) {
+    assert_aborts_with(run, AbortCause::SimulatorLimit, reason);
+}
+
+#[track_caller]
+fn assert_aborts_with(run: &Run, expected: AbortCause, reason: &str) {
     let result = run.try_output();
     assert!(
-        matches!(&result, Err(SimulationError::Aborted(AbortCause::SimulatorLimit, message)) if message.contains(reason)),
+        matches!(&result, Err(SimulationError::Aborted(cause, message)) if *cause == expected && message.contains(reason)),
         "{result:?}"
     );
     assert_eq!(descendants(Path::new("/proc/thread-self")), [] as [&Path; 0]);
@@ -21,7 +26,11 @@ fn unsupported_features_are_named() {
     let program = Executable::compile("limits.c", &[]);
     assert_aborts(&Run::new(&[&program.path(), "syscall"]), "the system call `kcmp`");
     assert_aborts(&Run::new(&[&program.path(), "stop"]), "job control");
-    assert_aborts(&Run::new(&["missing-program"]), "`missing-program` on n1 at 0.000 s: no such executable");
+    assert_aborts_with(
+        &Run::new(&["missing-program"]),
+        AbortCause::MissingRequirement,
+        "`missing-program` on n1 at 0.000 s: no such executable",
+    );
 }
 
 #[test]
@@ -74,7 +83,7 @@ fn kill_from_outside_is_not_an_exit_status() {
 #[test]
 fn forbidden_namespaces_are_explained() {
     if let Some(path) = rerun_argument() {
-        return assert_aborts(&Run::new(&[path]), "cannot create namespaces");
+        return assert_aborts_with(&Run::new(&[path]), AbortCause::MissingRequirement, "cannot create namespaces");
     }
     let forbid = r#"echo 0 > /proc/sys/user/max_user_namespaces && exec "$@""#;
     let wrapper = ["unshare", "--map-root-user", "sh", "-c", forbid, "sh"];

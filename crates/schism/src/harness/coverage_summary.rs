@@ -7,7 +7,7 @@ use super::isolated_runner::TestRun;
 use super::site_coverage::SiteCoverage;
 use super::test_settings::TestSettings;
 use crate::scenario::CoveragePoint;
-use schism_viewer::terminal_style::wrap_text;
+use schism_viewer::terminal_style::{pluralize, wrap_text};
 use std::collections::BTreeMap;
 use std::io::Write;
 
@@ -54,10 +54,10 @@ impl CoverageSummary {
         coverage.iter().for_each(|(point, count)| *self.covered.entry(*point).or_default() += count);
     }
 
-    /// Prints the summary and a note on each group of `tolerated` seeds. Without such seeds, nothing is printed for a
+    /// Prints the summary and `caveats`, such as tolerated seeds and untested checks. Without any, nothing is printed for a
     /// single seed. A scripted test covers what its author chose, so its summary lists only the sites that it reached.
-    pub(crate) fn print_summary(&self, test: &TestSettings, tolerated: &[String]) {
-        let mut notes = [tolerated, &self.sites.format_summary(!test.is_scripted)].concat();
+    pub(crate) fn print_summary(&self, test: &TestSettings, caveats: &[String]) {
+        let mut notes = [caveats, &self.sites.format_summary(!test.is_scripted)].concat();
         notes.extend(self.has_threads.then(|| THREADS_NOTE.to_owned()));
         let mut lines = match test.is_scripted {
             true if notes.is_empty() => return,
@@ -65,7 +65,7 @@ impl CoverageSummary {
             false => self.format_lines(&test.libtest_name(), test.scenario),
         };
         lines.extend(notes.iter().map(|note| format!("  {}", wrap_text(note, LINE_WIDTH - 2, 4))));
-        if self.seeds > 1 || !tolerated.is_empty() {
+        if self.seeds > 1 || !caveats.is_empty() {
             // Ignore write errors: the summary is informational.
             let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
         }
@@ -91,7 +91,8 @@ impl CoverageSummary {
             labels.join(", ") + &group[0].2
         });
         let uncovered: Vec<String> = uncovered.collect();
-        let mut text = wrap_text(&format!("{name}: {} seeds passed. Covered: {covered}", self.seeds), LINE_WIDTH, 2);
+        let mut text =
+            wrap_text(&format!("{name}: {} passed. Covered: {covered}", pluralize(self.seeds, "seed")), LINE_WIDTH, 2);
         if !uncovered.is_empty() {
             text = format!(
                 "{text}\n  {}",

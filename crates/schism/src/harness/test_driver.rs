@@ -231,8 +231,7 @@ impl TestDriver {
         Ok(())
     }
 
-    /// Checks that a run and the replay of its recording are identical, and returns the result of the first. With thread
-    /// isolation, another seed runs in between.
+    /// Checks that a run and the replay of its recording are identical, and returns the result of the first.
     fn check_determinism(&self, spec: &RunSpec) -> Result<Result<TestRun, RunError>, TestFailure> {
         // A scripted test cannot replay a recording.
         let recording = if self.settings().is_scripted { RecordingPolicy::Never } else { RecordingPolicy::Always };
@@ -241,8 +240,11 @@ impl TestDriver {
         let Ok(first) = &result else { return Ok(result) };
 
         if self.settings().isolation == Isolation::Thread {
-            // Only its effect on the process matters.
-            let _ = self.run(&spec.with_seed(spec.seed.wrapping_add(1)), Capture::default());
+            // tokio drops tasks in an order that depends on their IDs modulo a power of two. One more run and one more
+            // task shift the IDs by an odd number, so that any dependence on them shows.
+            let _ = self.run(spec, Capture::default());
+            #[allow(clippy::disallowed_methods, reason = "the task is never run")]
+            drop(tokio::task::LocalSet::new().spawn_local(async {}));
         }
 
         determinism::check(self, spec, &first.summary, self.determinism_remedy(first))

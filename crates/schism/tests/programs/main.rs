@@ -173,7 +173,7 @@ fn limits_are_not_verdicts() {
         ("generated", "not started", "no-such-command: "),
         ("generated", "placeholder", "unknown placeholder {port}; expected one of: address, data, dir, election_ms"),
         ("generated", "thread", "used host.data_dir() of n1, so the run cannot be repeated"),
-        ("scripted", "varies", "this is a limit of the simulator, not a failure of the service"),
+        ("scripted", "varies", "a limit of the simulator and not a verdict on the program"),
     ] {
         let (passed, report) = run(test, &[(CASE_VAR, case)]);
         let report = report.replace('\n', " ");

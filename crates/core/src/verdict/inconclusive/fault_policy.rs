@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn search_needs_a_fault_but_no_use_of_disks() {
+    fn need_for_a_fault_and_for_the_use_of_disks_are_requirements() {
         let rows: &[Row<'_>] = &[
             (&[], &[FaultExercised]),
             (&[(Background, TESTED)], &[FaultExercised]),

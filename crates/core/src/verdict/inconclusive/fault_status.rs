@@ -123,7 +123,9 @@ impl FaultEvidence<'_> {
 
         if let Some(status) = features.unsupported_chaos_status(&self.spec.settings.messages) {
             // The message faults of the whole run are only a background if other faults are generated.
-            let origin = if self.spec.requirements.needs_fault { Origin::Background } else { Origin::Listed };
+            let has_generated =
+                self.spec.requirements.needs_fault || results.iter().any(|result| result.origin == Origin::Generated);
+            let origin = if has_generated { Origin::Background } else { Origin::Listed };
             results.push(FaultResult { kind: FaultKindId::Messages, origin, status });
         }
         results

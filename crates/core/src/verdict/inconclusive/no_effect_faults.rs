@@ -92,8 +92,13 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
             && (kind.role().is_none() || started[&fault].role_holders != RoleHolders::default())
     };
     let mut redundant: BTreeSet<usize> = started.keys().copied().filter(|fault| !has_acted_once(*fault)).collect();
-    for edge in &spec.timeline().transitions {
-        active.apply(edge, started.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
+
+    // No host observes the states between the transitions of one instant.
+    for edges in spec.timeline().transitions.chunk_by(|a, b| a.t_ns == b.t_ns) {
+        for edge in edges {
+            active.apply(edge, started.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
+        }
+
         // Skip the comparison if every active fault is already known to have an effect.
         if !active.active_indices().any(|fault| redundant.contains(&(fault as usize))) {
             continue;

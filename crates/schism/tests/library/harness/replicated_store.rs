@@ -530,7 +530,12 @@ fn passing_test_prints_coverage_summary() {
         line_count <= 4 && summary.contains(" Not covered: two concurrent leaders (use host.record_role)"),
         "{stderr}"
     );
-    assert_eq!(stderr_with(&[("SCHISM_SEED", "1")]), "", "a single-seed run should print no summary");
+
+    let single_seed = stderr_with(&[("SCHISM_SEED", "1")]);
+    assert!(
+        single_seed.contains(": 1 seed passed.") && single_seed.contains("No evidence for log_matching"),
+        "{single_seed}"
+    );
 }
 
 #[schism::test(isolation = "thread", seeds = 4)]
