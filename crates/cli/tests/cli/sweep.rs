@@ -97,7 +97,7 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
         65,
         "logs from different simulators should not merge"
     );
-    assert_eq!(dir.run("replay unnamed.toml --sim turmoil --format json").lines()[0]["sim"], "turmoil");
+    assert_eq!(dir.run("replay fast.toml --sim turmoil --format json").lines()[0]["sim"], "turmoil");
 }
 
 #[test]

@@ -133,7 +133,7 @@ fn system_that_does_not_work_is_an_error() {
     }
     let dir = write_store("none", "", SCENARIO);
     assert_prints(&dir, &format!("run split-brain {SYSTEM}"), 65, "is a single server");
-    assert_prints(&dir, &format!("sweep service --enumerate nodes=2 {SYSTEM}"), 70, "declares `nodes = [1]`");
+    assert_prints(&dir, &format!("sweep service --enumerate nodes=2 {SYSTEM}"), 65, "is a single server");
     edit(&dir, "store/fake.toml", r#"{ command = ["python3""#, r#"{ command = ["absent""#);
     assert_prints(&dir, &run, 70, "program `absent` not found or not executable; to install it: install python3");
     edit(&dir, "store/fake.toml", "title", "titel");

@@ -6,7 +6,7 @@
 //! | generated | at least one is tested |
 //! | background, enumerated | none |
 //!
-//! [`is_required`] has the exceptions.
+//! [`is_required`] and [`is_left_to_other_seeds`] have the exceptions.
 
 use super::fault_status::{Cause, FaultResult, FaultStatus};
 use super::reason::{InconclusiveReason, UnmetRequirement};
@@ -29,7 +29,7 @@ pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirem
 
     // A generator cannot know which of its faults will matter, so one is enough.
     let mut generated = faults.iter().filter(|fault| fault.origin == Origin::Generated);
-    if generated.clone().all(|fault| fault.cause().is_some()) {
+    if generated.clone().all(|fault| fault.cause().is_some()) && !is_left_to_other_seeds(&faults, requirements) {
         unmet.extend(generated.next());
     }
 
@@ -61,6 +61,16 @@ fn is_required(fault: &FaultResult, requirements: &Requirements, is_any_tested: 
 
         (Origin::Generated | Origin::Enumerated, _) => requirements.faults == FaultRule::AllSupported,
     }
+}
+
+/// Returns `true` if a run of a search has drawn kinds that the system does not support, among others that it does. That
+/// is too common to count as inconclusive, for example if the nodes never communicate. The search as a whole must test a
+/// fault, and it lists the kinds that no seed has tested.
+fn is_left_to_other_seeds(faults: &[&FaultResult], requirements: &Requirements) -> bool {
+    let is_unsupported = |fault: &&FaultResult| fault.cause().is_some_and(Cause::is_lack_of_support);
+    let has_drawn_unsupported = faults.iter().any(|fault| fault.origin == Origin::Generated && is_unsupported(fault));
+
+    !requirements.needs_fault && has_drawn_unsupported && !faults.iter().all(is_unsupported)
 }
 
 fn to_reason(fault: &FaultResult) -> Option<InconclusiveReason> {
@@ -116,11 +126,13 @@ mod tests {
             (&[(Generated, TESTED), (Generated, Some(NeverStarted))], &[]),
             (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[]),
             (&[(Generated, TESTED), (Generated, Some(Leaderless))], &[]),
-            (&[(Generated, Some(TooShort)), (Generated, Some(Unsupported))], &[FaultExercised]),
+            (&[(Generated, Some(TooShort)), (Generated, Some(NoEffect))], &[FaultExercised]),
             (&[(Listed, TESTED), (Generated, Some(NeverStarted))], &[FaultExercised]),
-            (&[(Background, TESTED), (Generated, Some(Unsupported))], &[FaultEffective]),
+            (&[(Background, TESTED), (Generated, Some(TooShort))], &[FaultExercised]),
+            (&[(Generated, Some(Unsupported))], &[FaultEffective]),
             (&[(Background, Some(UnusedDisk)), (Enumerated, Some(NoEffect))], &[]),
             // The exceptions.
+            (&[(Background, TESTED), (Generated, Some(Unsupported))], &[]),
             (&[(Listed, TESTED), (Listed, Some(VacantRole))], &[]),
             (&[(Listed, Some(VacantRole))], &[FaultExercised]),
             (&[(Generated, TESTED), (Generated, Some(UnreportedLeader))], &[RoleReported]),
@@ -133,6 +145,7 @@ mod tests {
     fn need_for_a_fault_and_for_the_use_of_disks_are_requirements() {
         let rows: &[Row<'_>] = &[
             (&[], &[FaultExercised]),
+            (&[(Background, TESTED), (Generated, Some(Unsupported))], &[FaultEffective]),
             (&[(Background, TESTED)], &[FaultExercised]),
             (&[(Generated, TESTED), (Generated, Some(UnusedDisk))], &[]),
         ];
