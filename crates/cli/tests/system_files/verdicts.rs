@@ -57,16 +57,50 @@ fn exit_and_crash_of_a_child_fail_the_run_unless_they_are_expected() {
     assert_run(&dir, "failed-helper", 0, "held");
 }
 
-#[test]
-fn removal_explains_an_exit_only_until_the_node_has_joined_again() {
-    let dir = write_store("{ fault = 'membership', voters = ['n1', 'n2'], at_ms = 100, for_ms = 400 }");
+/// Creates a directory with a store whose members can change, and a scenario that removes n3 and adds it again.
+fn write_store_with_removal(other_faults: &str) -> TempDir {
+    let removal = "{ fault = 'membership', voters = ['n1', 'n2'], at_ms = 100, for_ms = 400 }";
+    let dir = write_store(&format!("{removal}, {other_faults}"));
+
     let commands = "[commands]\nremove_member.command = ['true']\nadd_member.command = ['sleep', '0']\n[protocol]";
     edit(&dir, "store.toml", "[protocol]", commands);
     edit(&dir, "short.toml", "get = 1,", "get = 30,");
+    dir
+}
+
+#[test]
+fn removal_explains_an_exit_only_until_the_node_has_joined_again() {
+    let dir = write_store_with_removal("");
     assert_run(&dir, "exit-after-2", 1, "no fault explains it");
 
     edit(&dir, "store.toml", "'0'", "'2'");
     assert_run(&dir, "exit-after-2", 0, "exit n3 at");
+}
+
+#[test]
+fn fault_after_the_node_has_joined_does_not_make_its_removal_explain_an_exit() {
+    let dir = write_store_with_removal("{ fault = 'crash', target = 'n2', at_ms = 2000, for_ms = 100 }");
+    assert_run(&dir, "exit-after-2", 1, "no fault explains it");
+}
+
+#[test]
+fn wipe_or_interrupted_join_explains_an_exit_only_for_the_recovery_time() {
+    let wiped = write_store("{ fault = 'wipe', target = 'n3', at_ms = 100, for_ms = 400 }");
+    edit(&wiped, "short.toml", "get = 1,", "get = 30,");
+    let interrupted = write_store_with_removal("{ fault = 'crash', target = 'n2', at_ms = 600, for_ms = 100 }");
+
+    for dir in [wiped, interrupted] {
+        edit(&dir, "short.toml", "duration_ms = 3000", "duration_ms = 10000");
+        assert_run(&dir, "exit-after-2", 0, "exit n3 at");
+        assert_run(&dir, "exit-after-8", 1, "no fault explains it");
+    }
+}
+
+#[test]
+fn failed_write_counts_as_a_fault_although_the_store_never_syncs() {
+    let dir = write_store("{ fault = 'full_disk', target = 'n1', at_ms = 1000, for_ms = 400 }");
+    edit(&dir, "short.toml", "get = 1,", "get = 30,");
+    assert_run(&dir, "correct", 0, "fault_coverage");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! otherwise take most of the time of a search.
 
 use crate::check::{OperationNames, SearchBudget, linearizability, lost_write};
-use crate::clients::{EndCondition, InterimReport, MemberAbsence};
+use crate::clients::{EndCondition, InterimReport};
 use crate::history::History;
 use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
 use crate::sim::{SimOutput, SimProgress, SimulationSpec};
@@ -20,9 +20,9 @@ const RECOVERY_DIVISOR: u64 = 4;
 pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
     let (spec, cluster, is_key_value) = (plan.spec.clone(), target.cluster.clone(), target.checker.is_none());
     let quiet_from_ns = spec.quiet_period_start_ns();
-    Box::new(move |progress, history, InterimReport { recovery_ns, absences }| {
-        let reads_until_ns = quiet_from_ns + recovery_ns / RECOVERY_DIVISOR;
-        let settle_ns = recovery_ns / RECOVERY_ELECTION_TIMEOUTS;
+    Box::new(move |progress, history, clients| {
+        let reads_until_ns = quiet_from_ns + clients.recovery_ns / RECOVERY_DIVISOR;
+        let settle_ns = clients.recovery_ns / RECOVERY_ELECTION_TIMEOUTS;
         let is_history_final = || {
             progress.now_ns >= reads_until_ns
                 || !may_have_lost_write(history, progress.now_ns.saturating_sub(settle_ns))
@@ -30,7 +30,7 @@ pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
         cluster.invalid_response().is_some()
             // An assertion on the final state may still come to hold.
             || progress.now_ns < quiet_from_ns && cluster.failed_assertion().is_some()
-            || has_failed_process(progress, &spec, history, &absences)
+            || has_failed_process(progress, &spec, history, &clients)
             || is_key_value && !is_linearizable(history) && is_history_final()
     })
 }
@@ -39,7 +39,7 @@ fn has_failed_process(
     progress: &SimProgress<'_>,
     spec: &SimulationSpec,
     history: &History,
-    absences: &[MemberAbsence],
+    clients: &InterimReport,
 ) -> bool {
     let output = progress.process_output();
     if output.panics.is_empty() && output.exits.is_empty() {
@@ -47,9 +47,17 @@ fn has_failed_process(
     }
     let spec = SimulationSpec { schedule: output.schedule.clone(), ..spec.clone() };
     let output = SimOutput { trace: progress.trace(), ..output };
+    let causes = ExitCauses {
+        output: &output,
+        spec: &spec,
+        history,
+        absences: &clients.absences,
+        recovery_ns: clients.recovery_ns,
+    };
+
     output.assertions.failure.is_some()
         || process_failures::check_panics(&output, &output.panics).is_some()
-        || process_failures::check_exits(&ExitCauses { output: &output, spec: &spec, history, absences }).is_some()
+        || process_failures::check_exits(&causes).is_some()
 }
 
 fn is_linearizable(history: &History) -> bool {

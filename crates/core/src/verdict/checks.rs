@@ -260,6 +260,7 @@ impl CheckInput<'_> {
             spec: &self.plan.spec,
             history: self.history,
             absences: &self.clients.absences,
+            recovery_ns: self.plan.load.recovery_ms * 1_000_000,
         }
     }
 

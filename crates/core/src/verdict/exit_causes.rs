@@ -8,6 +8,7 @@ use crate::history::{History, Operation};
 use crate::metrics::fault_spans::fault_spans;
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{Event, EventKind};
+use std::ops::Range;
 
 /// The records of a run that can explain an exit.
 pub(crate) struct ExitCauses<'a> {
@@ -15,6 +16,8 @@ pub(crate) struct ExitCauses<'a> {
     pub spec: &'a SimulationSpec,
     pub history: &'a History,
     pub absences: &'a [MemberAbsence],
+    /// The time within which a node must serve again after the faults.
+    pub recovery_ns: u64,
 }
 
 impl ExitCauses<'_> {
@@ -29,22 +32,20 @@ impl ExitCauses<'_> {
 
     /// Returns whether the node has been removed from the cluster, and may not have finished joining it again.
     fn follows_removal(&self, exit: &NodeExit) -> bool {
-        let earlier = self.absences.iter().filter(|absence| absence.from_ns <= exit.t_ns);
-        let Some(absence) = earlier.clone().rfind(|absence| absence.node == exit.host) else { return false };
+        let mut earlier = self.absences.iter().filter(|absence| absence.from_ns <= exit.t_ns);
+        let Some(absence) = earlier.rfind(|absence| absence.node == exit.host) else { return false };
         if self.acknowledged_since(absence.until_ns, exit).next().is_some() {
             return false;
         }
 
-        // Another fault can keep the node from joining for any length of time.
-        let spans = fault_spans(&self.output.trace);
-        let faults = spans.values().filter(|span| span.from_ns <= exit.t_ns && absence.from_ns <= span.until_ns);
-        if faults.count() > 1 {
-            return true;
-        }
+        // A follower may never acknowledge a request, so it has joined once it keeps running among stable members. That
+        // takes longer if it must first recover from another fault.
+        let joining = absence.from_ns..absence.until_ns.saturating_add(STARTUP_WINDOW_NS);
+        let faults = self.fault_periods();
+        let was_interrupted = faults.iter().any(|fault| fault.start <= joining.end && joining.start <= fault.end);
+        let required_ns = if was_interrupted { self.recovery_ns } else { STARTUP_WINDOW_NS };
 
-        // A follower may never acknowledge a request, so it has joined once it keeps running among stable members.
-        let stable_from_ns = earlier.map(|absence| absence.until_ns).fold(self.process_start_ns(exit), u64::max);
-        exit.t_ns < stable_from_ns.saturating_add(STARTUP_WINDOW_NS)
+        self.longest_stable_ns(absence.from_ns, exit) < required_ns
     }
 
     /// Returns whether the node has lost its disk, and may only now have learned that from its peers.
@@ -55,7 +56,47 @@ impl ExitCauses<'_> {
             .absences
             .iter()
             .any(|absence| absence.node == exit.host && (absence.from_ns..absence.until_ns).contains(&wipe_ns));
-        !is_part_of_removal && !self.acknowledged_since(wipe_ns, exit).any(Operation::is_acknowledged_write)
+        if is_part_of_removal {
+            return false;
+        }
+
+        let has_acknowledged = self.acknowledged_since(wipe_ns, exit).any(Operation::is_acknowledged_write);
+        !has_acknowledged && self.longest_stable_ns(wipe_ns, exit) < self.recovery_ns
+    }
+
+    /// Returns the length of the longest period between `from_ns` and `exit` in which its node ran, no fault was active,
+    /// and the members did not change.
+    fn longest_stable_ns(&self, from_ns: u64, exit: &NodeExit) -> u64 {
+        let mut unstable = self.fault_periods();
+        unstable.extend(self.absences.iter().map(|absence| absence.from_ns..absence.until_ns));
+        unstable.extend(self.downtimes(exit));
+
+        longest_gap(from_ns..exit.t_ns, unstable)
+    }
+
+    /// Returns the periods in which faults were active. For membership changes, the absences are more exact.
+    fn fault_periods(&self) -> Vec<Range<u64>> {
+        let mut spans = fault_spans(&self.output.trace);
+        spans.retain(|index, _| !matches!(self.spec.schedule.faults[*index].kind, FaultKind::Membership(_)));
+        spans.values().map(|span| span.from_ns..span.until_ns).collect()
+    }
+
+    /// Returns the periods before `exit` in which its node had no process.
+    fn downtimes(&self, exit: &NodeExit) -> Vec<Range<u64>> {
+        let mut downtimes = Vec::new();
+        let mut down_from_ns = None;
+
+        for event in self.events_until(exit).filter(|event| event.host == exit.host) {
+            match event.kind {
+                EventKind::Crash => down_from_ns = down_from_ns.or(Some(event.t_ns)),
+                EventKind::Start => {
+                    let from_ns = down_from_ns.take().unwrap_or(event.t_ns);
+                    downtimes.push(from_ns..event.t_ns);
+                }
+                _ => {}
+            }
+        }
+        downtimes
     }
 
     /// Returns whether the node's current disk has a damaged file, or has lost power after it ignored a sync. A process
@@ -106,5 +147,39 @@ impl ExitCauses<'_> {
 
     fn events_until(&self, exit: &NodeExit) -> impl Iterator<Item = &Event> {
         self.output.trace.events.iter().take_while(|event| event.t_ns <= exit.t_ns)
+    }
+}
+
+/// Returns the length of the longest part of `window` that none of `periods` covers or divides.
+fn longest_gap(window: Range<u64>, mut periods: Vec<Range<u64>>) -> u64 {
+    periods.retain(|period| period.start < window.end);
+    periods.sort_by_key(|period| period.start);
+
+    let mut longest = 0;
+    let mut gap_start = window.start;
+    for period in periods {
+        longest = longest.max(period.start.saturating_sub(gap_start));
+        gap_start = gap_start.max(period.end);
+    }
+    longest.max(window.end.saturating_sub(gap_start))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::longest_gap;
+
+    #[test]
+    fn gap_lies_within_the_window_and_outside_every_period() {
+        let cases = [
+            (vec![], 90),
+            (vec![0..5, 200..300], 90),
+            (vec![60..70, 0..20], 40),
+            (vec![20..80, 30..40], 20),
+            (vec![50..50, 90..u64::MAX], 40),
+            (vec![0..50, 50..u64::MAX], 0),
+        ];
+        for (periods, expected) in cases {
+            assert_eq!(longest_gap(10..100, periods.clone()), expected, "{periods:?}");
+        }
     }
 }

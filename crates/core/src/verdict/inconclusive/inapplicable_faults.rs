@@ -47,7 +47,7 @@ impl<'a> ObservedFeatures<'a> {
             used_links: BTreeSet::new(),
             has_roles: false,
             has_leader: false,
-            has_disk: false,
+            has_disk: !evidence.output.disk_failures.is_empty(),
             has_streams_only: true,
         };
 
@@ -106,9 +106,10 @@ impl<'a> ObservedFeatures<'a> {
     }
 
     fn missing_disk(&self, fault: &FaultKind) -> Option<FaultStatus> {
-        // A program may keep its data in a mapped file, whose writes reach the simulated disk only when it syncs them.
-        let may_lose_mapped_data = fault.id() == FaultKindId::PowerLoss && self.evidence.output.inputs.has_processes();
-        if !fault.is_disk_fault() || self.has_disk || may_lose_mapped_data {
+        // The trace does not show data that a program has not synced, such as writes to a mapped file.
+        let discards_data = matches!(fault.id(), FaultKindId::PowerLoss | FaultKindId::Wipe);
+        let may_discard_unseen_data = discards_data && self.evidence.output.inputs.has_processes();
+        if !fault.is_disk_fault() || self.has_disk || may_discard_unseen_data {
             return None;
         }
 
