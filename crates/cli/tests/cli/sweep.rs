@@ -217,8 +217,13 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
         for field in ["resumed", "compared"] {
             summary.as_object_mut().unwrap().remove(field);
         }
-        // Only a seed that has just run has a recording.
-        summary["symptoms"].as_object_mut().unwrap().values_mut().for_each(|symptom| drop(symptom["replay"].take()));
+        // Only a seed that has just run has a recording. The commands may thus differ, but not the runs that they start.
+        for symptom in summary["symptoms"].as_object_mut().unwrap().values_mut() {
+            let command = symptom["replay"].as_str().unwrap().strip_prefix("schism ").unwrap();
+            let replayed = dir.run_expecting(1, &format!("{command} --format json"));
+            let outcome: serde_json::Value = serde_json::from_str(replayed.out.lines().next().unwrap()).unwrap();
+            symptom["replay"] = outcome["digest"].as_str().unwrap().into();
+        }
         summary
     };
     assert!(resumed.last()["resumed"].as_u64() > Some(0));

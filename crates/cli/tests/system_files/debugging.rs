@@ -145,7 +145,8 @@ fn search_needs_no_scenario_and_its_failure_shrinks() {
     let file = found.split(' ').find(|word| word.starts_with("target/schism/")).unwrap();
     let shrunk = assert_prints(&dir, &format!("shrink {file} --system {broken} --format json"), 0, "power loss of n1");
     let count = |field: &str| shrunk.split(&format!("\"{field}\":")).nth(1)?.split(',').next()?.parse::<u32>().ok();
-    assert!(count("faults_after").unwrap() <= 2 && count("operations_after").unwrap() <= 20, "{shrunk}");
+    assert_eq!(count("faults_after"), Some(1), "{shrunk}");
+    assert!(count("operations_after").unwrap() <= 20, "{shrunk}");
 }
 
 #[test]

@@ -525,11 +525,8 @@ fn passing_test_prints_coverage_summary() {
     let summary = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(summary.contains(": 2 seeds passed. Covered: ") && summary.contains(" leader change ("), "{stderr}");
     assert!(summary.contains("a cluster of 1 is left out") && summary.contains("Settings not covered: "), "{stderr}");
-    let line_count = stderr.lines().take_while(|line| !line.contains("Measurement: ")).count();
-    assert!(
-        line_count <= 4 && summary.contains(" Not covered: two concurrent leaders (use host.record_role)"),
-        "{stderr}"
-    );
+    assert!(summary.contains(" Not covered: two concurrent leaders (use host.record_role)"), "{stderr}");
+    assert!(stderr.lines().count() <= 24, "the summary should fit on one screen: {stderr}");
 
     let single_seed = stderr_with(&[("SCHISM_SEED", "1")]);
     assert!(
