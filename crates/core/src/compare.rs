@@ -7,7 +7,7 @@
 //! * *safety*: the results differ **and** the operation is evidence in a safety violation. A different result alone is
 //!   not an error, because concurrent writes may be ordered either way and the systems have different latencies.
 
-use crate::check::CheckName;
+use crate::check::{Certificate, CheckName, Violation};
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{self, Op};
 use crate::metrics::fault_spans::fault_spans;
@@ -18,8 +18,9 @@ use crate::run::{
 use crate::scenario::{
     AvailabilityBound, ExpectedSafety, RunInput, RunSettings, RunSpec, SweepTolerance, SystemExpectation,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// The results of running several systems with the same schedule and script.
 #[derive(Debug, Clone)]
@@ -32,10 +33,44 @@ pub struct SystemComparison {
     pub first_safety_difference: Option<OperationDifference>,
     /// Whether every system behaved as the scenario expects.
     pub as_expected: bool,
-    /// A description of each unmet expectation.
-    pub unexpected: Vec<String>,
+    /// The expectations that the runs did not meet.
+    pub unexpected: Vec<UnmetExpectation>,
     /// The reasons why runs were inconclusive.
     pub inconclusive: Vec<String>,
+}
+
+/// An expectation of the scenario that a run did not meet. It is serialized as its text.
+#[derive(Debug, Clone)]
+pub struct UnmetExpectation {
+    /// What was expected, and what happened instead unless there is a certificate.
+    pub description: String,
+    /// The certificate of the violation that contradicts the expectation.
+    pub certificate: Option<Certificate>,
+}
+
+impl UnmetExpectation {
+    fn new(description: String) -> UnmetExpectation {
+        UnmetExpectation { description, certificate: None }
+    }
+
+    fn contradicted_by(violation: &Violation, description: String) -> UnmetExpectation {
+        UnmetExpectation { description, certificate: Some(violation.certificate.clone()) }
+    }
+}
+
+impl fmt::Display for UnmetExpectation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.certificate {
+            Some(certificate) => write!(f, "{}, but: {certificate}", self.description),
+            None => f.write_str(&self.description),
+        }
+    }
+}
+
+impl Serialize for UnmetExpectation {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
 }
 
 /// An operation that had different results on different systems.
@@ -246,72 +281,80 @@ pub fn find_tolerance(settings: &RunSettings, system: System) -> Option<&SweepTo
 /// Describes each way in which `outcome` fails the scenario's expectations. A system that the scenario does not mention
 /// is expected to be safe and live. An outcome holds only the system's name, so the system inherits known limitations only
 /// if it is registered.
-pub fn unmet_expectations(settings: &RunSettings, outcome: &RunOutcome) -> Vec<String> {
-    let default = SystemExpectation::default();
-    let expected = settings.expect.get(&outcome.system).unwrap_or(&default);
+pub fn unmet_expectations(settings: &RunSettings, outcome: &RunOutcome) -> Vec<UnmetExpectation> {
     let system = &outcome.system;
+    let default = SystemExpectation::default();
+    let expected = settings.expect.get(system).unwrap_or(&default);
+
     let mut unmet = Vec::new();
-    let safety_violations: Vec<_> = outcome.violations.iter().filter(|violation| violation.check.is_safety()).collect();
-    match expected.safety {
-        ExpectedSafety::Holds => unmet.extend(
-            safety_violations
-                .iter()
-                .take(1)
-                .map(|violation| format!("{system} was expected to be safe, but: {}", violation.certificate)),
-        ),
-        ExpectedSafety::SplitBrain => {
-            if !safety_violations.iter().any(|violation| violation.check == CheckName::SplitBrain) {
-                unmet.push(format!("{system} was expected to show a certified split-brain, but none was found"));
-            }
-        }
-        ExpectedSafety::Violated => {
-            if safety_violations.is_empty() {
-                unmet.push(format!("{system} was expected to violate safety, but no violation was found"));
-            }
-        }
-        ExpectedSafety::MayBreak => {}
-    }
+    unmet.extend(unmet_safety(expected.safety, outcome));
+
     // Overload can explain anything except a safety violation.
     if outcome.overloaded {
-        return if safety_violations.is_empty() { Vec::new() } else { unmet };
+        let is_unsafe = outcome.violations.iter().any(|violation| violation.check.is_safety());
+        return if is_unsafe { unmet } else { Vec::new() };
     }
-    let mut violation = outcome.violations.iter().filter(|violation| violation.check == CheckName::ConnectedMajority);
+
+    let violation_of = |check| outcome.violations.iter().find(|violation| violation.check == check);
     let tolerance = system.parse().map_or(expected.tolerate.as_ref(), |system| find_tolerance(settings, system));
-    match (expected.strands_majority, violation.next()) {
+    match (expected.strands_majority, violation_of(CheckName::ConnectedMajority)) {
         (false, Some(violation)) if tolerance.is_none_or(|known| known.unavailable_percent == 0) => {
-            unmet
-                .push(format!("{system} was expected to stay available during faults, but: {}", violation.certificate));
+            let description = format!("{system} was expected to stay available during faults");
+            unmet.push(UnmetExpectation::contradicted_by(violation, description));
         }
-        (true, None) => unmet
-            .push(format!("{system} was expected to be unavailable despite a connected majority, but was available")),
+        (true, None) => {
+            let description =
+                format!("{system} was expected to be unavailable despite a connected majority, but was available");
+            unmet.push(UnmetExpectation::new(description));
+        }
         _ => {}
     }
-    let lagging = outcome.violations.iter().find(|violation| violation.check == CheckName::CatchUp);
-    if let (Some(violation), ExpectedSafety::Holds) = (lagging, expected.safety) {
-        unmet.push(format!("{system} was expected to keep its replicas up to date, but: {}", violation.certificate));
+
+    if expected.safety == ExpectedSafety::Holds
+        && let Some(violation) = violation_of(CheckName::CatchUp)
+    {
+        let description = format!("{system} was expected to keep its replicas up to date");
+        unmet.push(UnmetExpectation::contradicted_by(violation, description));
     }
-    if let Some(violation) = outcome.violations.iter().find(|violation| violation.check == CheckName::Reconfiguration) {
-        unmet.push(format!(
-            "{system} was expected to stay available while its members change, but: {}",
-            violation.certificate
-        ));
+    if let Some(violation) = violation_of(CheckName::Reconfiguration) {
+        let description = format!("{system} was expected to stay available while its members change");
+        unmet.push(UnmetExpectation::contradicted_by(violation, description));
     }
-    match (expected.live, outcome.liveness) {
+    unmet.extend(unmet_liveness(expected, outcome));
+
+    let missed_bounds = expected.availability.iter().filter_map(|bound| describe_missed_bound(bound, outcome));
+    unmet.extend(missed_bounds.map(UnmetExpectation::new));
+    unmet
+}
+
+fn unmet_safety(expected: ExpectedSafety, outcome: &RunOutcome) -> Option<UnmetExpectation> {
+    let system = &outcome.system;
+    let violation = outcome.violations.iter().find(|violation| violation.check.is_safety());
+    let has_split_brain = outcome.violations.iter().any(|violation| violation.check == CheckName::SplitBrain);
+
+    let missing = match (expected, violation) {
+        (ExpectedSafety::Holds, Some(violation)) => {
+            return Some(UnmetExpectation::contradicted_by(violation, format!("{system} was expected to be safe")));
+        }
+        (ExpectedSafety::SplitBrain, _) if !has_split_brain => "show a certified split-brain, but none was found",
+        (ExpectedSafety::Violated, None) => "violate safety, but no violation was found",
+        _ => return None,
+    };
+    Some(UnmetExpectation::new(format!("{system} was expected to {missing}")))
+}
+
+fn unmet_liveness(expected: &SystemExpectation, outcome: &RunOutcome) -> Option<UnmetExpectation> {
+    let problem = match (expected.live, outcome.liveness) {
         (Some(true) | None, LivenessResult::Failed) => {
-            unmet.push(format!("{system} was expected to recover after the last fault, but did not do so in time"));
+            "was expected to recover after the last fault, but did not do so in time"
         }
         (Some(true), LivenessResult::NotRequired) => {
-            unmet.push(format!(
-                "{system} was expected to be live, but liveness was not checked because the faults left no connected majority"
-            ));
+            "was expected to be live, but liveness was not checked because the faults left no connected majority"
         }
-        (Some(false), LivenessResult::Ok) => {
-            unmet.push(format!("{system} was not expected to recover after the last fault, but did"));
-        }
-        _ => {}
-    }
-    unmet.extend(expected.availability.iter().filter_map(|bound| describe_missed_bound(bound, outcome)));
-    unmet
+        (Some(false), LivenessResult::Ok) => "was not expected to recover after the last fault, but did",
+        _ => return None,
+    };
+    Some(UnmetExpectation::new(format!("{} {problem}", outcome.system)))
 }
 
 fn describe_missed_bound(bound: &AvailabilityBound, outcome: &RunOutcome) -> Option<String> {

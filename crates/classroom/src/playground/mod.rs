@@ -27,6 +27,7 @@ use schism::run::System;
 use schism::run::{RunOptions, RunOutcome, SystemComparison, compare_while};
 use schism::scenario::{self, RunInput, RunSpec, Scenario, SiteConfig};
 use schism::trace::HostId;
+use schism_core::compare::UnmetExpectation;
 use schism_core::fault::effect::TargetResolver;
 use schism_core::fault::schedule::Fault;
 use schism_core::fault::topology::Topology;
@@ -154,7 +155,7 @@ struct RunResponse<'a> {
     target: &'static str,
     outcomes: Vec<&'a RunOutcome>,
     as_expected: bool,
-    unexpected: &'a [String],
+    unexpected: &'a [UnmetExpectation],
     /// The file name under which to save `toml`, which `command` runs.
     file: String,
     toml: String,

@@ -106,10 +106,12 @@ fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalS
     if verbose {
         lines.extend(describe_differences(comparison).iter().map(|text| wrap(text)));
     }
-    for reason in &comparison.unexpected {
-        // A reason can end in a certificate, which is not printed twice.
-        let is_shown = |(_, certificate): &(&str, &str)| certificates.iter().any(|text| text.ends_with(certificate));
-        let reason = reason.split_once(", but: ").filter(is_shown).map_or(reason.as_str(), |(expected, _)| expected);
+    for unmet in &comparison.unexpected {
+        // A certificate is not printed twice.
+        let certificate = unmet.certificate.as_ref().map(ToString::to_string);
+        let is_shown =
+            certificate.is_some_and(|certificate| certificates.iter().any(|text| text.ends_with(&certificate)));
+        let reason = if is_shown { unmet.description.clone() } else { unmet.to_string() };
         lines.push(style.paint(Highlight::Bad, &wrap(&format!("Not as expected: {reason}"))));
     }
     for reason in &comparison.inconclusive {

@@ -52,8 +52,10 @@ fn different_results_without_a_violation_are_not_unsafe() {
 fn each_kind_of_unmet_expectation_is_reported() {
     assert!(SPLIT_BRAIN.as_expected, "{:?}", SPLIT_BRAIN.unexpected);
     let (mut scenario, mut runs) = (scenario(), SPLIT_BRAIN.runs.clone());
-    let unmet =
-        |scenario: &Scenario, run: &CompletedRun| unmet_expectations(&scenario.settings, &run.outcome).join("; ");
+    let unmet = |scenario: &Scenario, run: &CompletedRun| {
+        let unmet = unmet_expectations(&scenario.settings, &run.outcome);
+        unmet.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+    };
     assert_eq!(unmet(&scenario, &runs[0]), "");
 
     scenario.settings.expect.insert("dual-primary".into(), SystemExpectation::default());
@@ -109,7 +111,7 @@ fn tolerance_applies_to_systems_that_inherit_expectations() {
     assert_eq!(unmet_expectations(&scenario.settings, &outcome).len(), 1);
     let known = SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
     scenario.settings.expect.get_mut("raft").unwrap().tolerate = Some(known);
-    assert_eq!(unmet_expectations(&scenario.settings, &outcome), Vec::<String>::new());
+    assert!(unmet_expectations(&scenario.settings, &outcome).is_empty());
 }
 
 #[test]
@@ -118,7 +120,7 @@ fn unavailable_reconfiguration_is_unexpected_but_safe() {
     outcome.violations.push(Violation { check: CheckName::Reconfiguration, certificate: Certificate::default() });
 
     assert_eq!(outcome.safety_violations().count(), 0);
-    assert!(unmet_expectations(&scenario().settings, &outcome).concat().contains("while its members change"));
+    assert!(unmet_expectations(&scenario().settings, &outcome)[0].description.contains("while its members change"));
 }
 
 #[test]

@@ -36,7 +36,8 @@ fn assert_simulators_agree(system: System) {
     for (scenario, outcomes) in scenarios.into_iter().zip(results) {
         let mut served_percent = |outcome: RunOutcome| {
             if let Some(expected) = scenario.settings.expect.get(system.name()) {
-                let mut problems = unmet_expectations(&scenario.settings, &outcome);
+                let unmet = unmet_expectations(&scenario.settings, &outcome);
+                let mut problems: Vec<String> = unmet.iter().map(ToString::to_string).collect();
                 // A generated schedule may be inconclusive. A handwritten one must not be, unless the scenario
                 // tolerates it.
                 if expected.safety == ExpectedSafety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none()

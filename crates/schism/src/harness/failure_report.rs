@@ -14,6 +14,8 @@ use std::path::Path;
 const MAX_LINES: usize = 22;
 const LINE_WIDTH: usize = 100;
 const MAX_EVIDENCE_LINES: usize = 4;
+/// Limits a long panic message. The last output of a program is shorter.
+const MAX_QUOTED_LINES: usize = 20;
 /// The maximum number of retried operations shown.
 const MAX_RETRIES: usize = 2;
 
@@ -101,14 +103,16 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     lines
 }
 
-/// Formats the explanation of a failure. The last output of a program keeps its line breaks.
+/// Formats the explanation of a failure. The lines after the first quote a program or a panic, and keep their line breaks.
 fn format_evidence(explanation: &str) -> Vec<String> {
-    let (summary, output) = match explanation.split_once('\n') {
-        Some((summary, output)) if summary.ends_with("its last output:") => (summary, output),
-        _ => (explanation, ""),
-    };
-    let output = output.lines().flat_map(|line| wrap_lines(line, 1, 4));
-    wrap_lines(summary, MAX_EVIDENCE_LINES, 2).into_iter().chain(output).collect()
+    let (summary, output) = explanation.split_once('\n').unwrap_or((explanation, ""));
+    let mut lines = wrap_lines(summary, MAX_EVIDENCE_LINES, 2);
+
+    lines.extend(output.lines().take(MAX_QUOTED_LINES).flat_map(|line| wrap_lines(line, 1, 4)));
+    if output.lines().count() > MAX_QUOTED_LINES {
+        lines.push("    ...".into());
+    }
+    lines
 }
 
 /// Returns the commands that reproduce a failure, and the paths of the files that were written for it.
