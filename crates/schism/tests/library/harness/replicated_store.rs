@@ -526,6 +526,9 @@ fn passing_test_prints_coverage_summary() {
     assert!(summary.contains(": 2 seeds passed. Covered: ") && summary.contains(" leader change ("), "{stderr}");
     assert!(summary.contains("a cluster of 1 is left out") && summary.contains("Settings not covered: "), "{stderr}");
     assert!(summary.contains(" Not covered: two concurrent leaders (use host.record_role)"), "{stderr}");
+
+    let coverage_lines = stderr.lines().take_while(|line| !line.contains("Measurement: "));
+    assert!(coverage_lines.count() <= 4, "{stderr}");
     assert!(stderr.lines().count() <= 24, "the summary should fit on one screen: {stderr}");
 
     let single_seed = stderr_with(&[("SCHISM_SEED", "1")]);
