@@ -98,7 +98,13 @@ impl KvStore {
         }
 
         let outcome = self.execute(&command.op);
-        self.sessions.insert(request_id.session, ClientSession { last: request_id.sequence, outcome });
+        self.sessions.insert(
+            request_id.session,
+            ClientSession {
+                last: request_id.sequence,
+                outcome,
+            },
+        );
         if self.sessions.len() > max_sessions.get() {
             self.sessions.pop_first();
         }
@@ -122,7 +128,10 @@ mod tests {
     use schism_core::kv::RequestId;
 
     fn command(session: u64, sequence: u64, op: Op) -> Command {
-        Command { request_id: RequestId { session, sequence }, op }
+        Command {
+            request_id: RequestId { session, sequence },
+            op,
+        }
     }
 
     /// Applies `command` to a store that keeps two sessions.
@@ -139,7 +148,10 @@ mod tests {
             assert_eq!(apply(&mut store, &put(session)), ApplyResult::Fresh(Response::Done));
         }
 
-        assert_eq!(apply(&mut store, &put(1)), ApplyResult::SessionExpired { newest_session: 3 });
+        assert_eq!(
+            apply(&mut store, &put(1)),
+            ApplyResult::SessionExpired { newest_session: 3 }
+        );
         assert_eq!(apply(&mut store, &put(2)), ApplyResult::Repeated(Response::Done));
         assert_eq!(store.get(key), Some(3));
         assert_eq!(store.sessions().len(), 2);
@@ -149,9 +161,20 @@ mod tests {
     fn retry_returns_cached_response_without_reapplying() {
         let mut store = KvStore::default();
         let key = Key(1);
-        let cas = command(1, 1, Op::Cas { key, expected: None, new: 10 });
+        let cas = command(
+            1,
+            1,
+            Op::Cas {
+                key,
+                expected: None,
+                new: 10,
+            },
+        );
         assert_eq!(apply(&mut store, &cas), ApplyResult::Fresh(Response::Swapped));
-        assert_eq!(apply(&mut store, &command(2, 1, Op::Put { key, value: 20 })), ApplyResult::Fresh(Response::Done));
+        assert_eq!(
+            apply(&mut store, &command(2, 1, Op::Put { key, value: 20 })),
+            ApplyResult::Fresh(Response::Done)
+        );
         assert_eq!(apply(&mut store, &cas), ApplyResult::Repeated(Response::Swapped));
         assert_eq!(store.get(key), Some(20), "the retry must not write again");
     }
@@ -162,7 +185,10 @@ mod tests {
         let key = Key(1);
         apply(&mut store, &command(1, 1, Op::Put { key, value: 1 }));
         apply(&mut store, &command(1, 2, Op::Put { key, value: 2 }));
-        assert_eq!(apply(&mut store, &command(1, 1, Op::Put { key, value: 1 })), ApplyResult::Stale);
+        assert_eq!(
+            apply(&mut store, &command(1, 1, Op::Put { key, value: 1 })),
+            ApplyResult::Stale
+        );
         assert_eq!(store.get(key), Some(2));
     }
 
@@ -171,10 +197,32 @@ mod tests {
         let mut store = KvStore::default();
         let key = Key(1);
         apply(&mut store, &command(1, 1, Op::Put { key, value: 5 }));
-        let missed = apply(&mut store, &command(1, 2, Op::Cas { key, expected: Some(4), new: 6 }));
+        let missed = apply(
+            &mut store,
+            &command(
+                1,
+                2,
+                Op::Cas {
+                    key,
+                    expected: Some(4),
+                    new: 6,
+                },
+            ),
+        );
         assert_eq!(missed, ApplyResult::Fresh(Response::Mismatch { found: Some(5) }));
         apply(&mut store, &command(1, 3, Op::Delete { key }));
-        let missed = apply(&mut store, &command(1, 4, Op::Cas { key, expected: Some(5), new: 6 }));
+        let missed = apply(
+            &mut store,
+            &command(
+                1,
+                4,
+                Op::Cas {
+                    key,
+                    expected: Some(5),
+                    new: 6,
+                },
+            ),
+        );
         assert_eq!(missed, ApplyResult::Fresh(Response::Mismatch { found: None }));
     }
 }

@@ -66,7 +66,14 @@ pub const RAFT_LOCAL_READS: System = System::new(&SystemDescriptor {
     title: "Raft with reads from any node's local state",
     kind: SystemKind::Design,
     factory: &|_, deployment| {
-        RaftCluster::new(deployment, RaftVariant { read_mode: ReadMode::Local, ..RaftVariant::default() }).into()
+        RaftCluster::new(
+            deployment,
+            RaftVariant {
+                read_mode: ReadMode::Local,
+                ..RaftVariant::default()
+            },
+        )
+        .into()
     },
     expectations_from: None,
     program: None,
@@ -79,7 +86,14 @@ pub const RAFT_MEMORY: System = System::new(&SystemDescriptor {
     title: "Raft without disk I/O",
     kind: SystemKind::Design,
     factory: &|_, deployment| {
-        RaftCluster::new(deployment, RaftVariant { medium: StorageMedium::Memory, ..RaftVariant::default() }).into()
+        RaftCluster::new(
+            deployment,
+            RaftVariant {
+                medium: StorageMedium::Memory,
+                ..RaftVariant::default()
+            },
+        )
+        .into()
     },
     expectations_from: Some("raft"),
     program: None,

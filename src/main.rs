@@ -11,7 +11,13 @@ use std::process::ExitCode;
 /// The systems of `crates/engines`, other than injected bugs. Any other unknown name is reported without a build.
 const OTHER_SYSTEMS: OtherSystems = OtherSystems {
     designs: &["primary-backup-async", "primary-backup-sync", "lease", "quorum"],
-    libraries: &["raft-rs", "raft-rs-fixed-timeout", "raft-paper", "raft-paper-figure-8", "omnipaxos"],
+    libraries: &[
+        "raft-rs",
+        "raft-rs-fixed-timeout",
+        "raft-paper",
+        "raft-paper-figure-8",
+        "omnipaxos",
+    ],
 };
 
 fn main() -> ExitCode {

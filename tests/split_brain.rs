@@ -133,7 +133,11 @@ prop_compose! {
 
 /// Returns the patterns that apply to the two stores.
 fn raft_patterns() -> Vec<FaultPattern> {
-    FaultPattern::VARIANTS.iter().copied().filter(|pattern| !pattern.needs_declaration()).collect()
+    FaultPattern::VARIANTS
+        .iter()
+        .copied()
+        .filter(|pattern| !pattern.needs_declaration())
+        .collect()
 }
 
 impl Case {
@@ -177,12 +181,21 @@ impl Case {
             jitter_ms: 0,
         };
         if self.loss_percent + self.reorder_percent + self.duplicate_percent > 0 {
-            let all_messages = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos };
+            let all_messages = Messages {
+                from: Vec::new(),
+                to: Vec::new(),
+                kinds: Vec::new(),
+                chaos,
+            };
             scenario.faults.push(timed_fault(0..self.duration_ms, all_messages));
         }
 
         if self.has_slow_clock {
-            let slow_clock = Clock { target: "n1".into(), offset_ms: 0, drift_ppm: -667_000 };
+            let slow_clock = Clock {
+                target: "n1".into(),
+                offset_ms: 0,
+                drift_ppm: -667_000,
+            };
             scenario.faults.push(timed_fault(0..self.duration_ms, slow_clock));
         }
 
@@ -222,7 +235,10 @@ fn raft_never_split_brains_in_generated_cases() -> Result<(), Failure> {
 
     // Guard against vacuity: the property would also hold if the faults had no effect.
     let rare = coverage.rare_situations();
-    assert!(rare.is_empty(), "Raft was safe, but too few cases reached {rare:?}; use PROPTEST_CASES=1000 or more");
+    assert!(
+        rare.is_empty(),
+        "Raft was safe, but too few cases reached {rare:?}; use PROPTEST_CASES=1000 or more"
+    );
     Ok(())
 }
 
@@ -230,10 +246,17 @@ fn raft_never_split_brains_in_generated_cases() -> Result<(), Failure> {
 #[test]
 fn no_guarded_situation_occurs_without_faults() {
     for nodes in 2..=7 {
-        let mut scenario = Scenario { nemesis: None, ..BASE.clone() };
+        let mut scenario = Scenario {
+            nemesis: None,
+            ..BASE.clone()
+        };
         scenario.swarm.as_mut().unwrap().nodes = [nodes; 2];
         for situation in situations::find(&run(&scenario, RAFT, nodes.into())) {
-            assert!(!situation.has_occurred, "{} occurred on {nodes} nodes without faults", situation.name);
+            assert!(
+                !situation.has_occurred,
+                "{} occurred on {nodes} nodes without faults",
+                situation.name
+            );
         }
     }
 }
@@ -244,7 +267,12 @@ fn no_guarded_situation_occurs_without_faults() {
 fn generated_cases_find_a_dual_primary_split_brain_and_shrink_it_to_one_fault() {
     // The failure is expected, so it is not persisted. Shrinking can end in a local minimum, so the environment must
     // not change the search.
-    let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(3), failure_persistence: None, ..config(100) };
+    let config = ProptestConfig {
+        cases: 100,
+        rng_seed: RngSeed::Fixed(3),
+        failure_persistence: None,
+        ..config(100)
+    };
     let has_no_split_brain = |run: &CompletedRun| !run.outcome.violates(CheckName::SplitBrain);
     let Err(failure) = check_property(config, cases(), DUAL_PRIMARY, Case::run, has_no_split_brain) else {
         panic!("dual-primary never split-brained");

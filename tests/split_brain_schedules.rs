@@ -38,16 +38,27 @@ fn check_raft(cases: &[Case], holds: impl Fn(&CompletedRun) -> bool) -> Result<V
 
 /// Counts the runs in which `check` had evidence, and found no violation.
 fn count_held(outcomes: &[RunOutcome], check: CheckName) -> usize {
-    outcomes.iter().filter(|outcome| outcome.properties.has_held(check) == Some(true)).count()
+    outcomes
+        .iter()
+        .filter(|outcome| outcome.properties.has_held(check) == Some(true))
+        .count()
 }
 
 /// Returns a case for every fault schedule within `bound`. `cargo run -- sweep --enumerate` takes larger bounds.
 fn every_schedule(bound: &str) -> Vec<Case> {
     let bound: ScheduleBound = bound.parse().unwrap();
-    let mut scenario = Scenario { enumerate: Some(bound.clone()), ..BASE.clone() };
+    let mut scenario = Scenario {
+        enumerate: Some(bound.clone()),
+        ..BASE.clone()
+    };
     scenario.settings.entries_per_message = Some(1);
 
-    (0..bound.count()).map(|seed| Case { scenario: scenario.clone(), seed }).collect()
+    (0..bound.count())
+        .map(|seed| Case {
+            scenario: scenario.clone(),
+            seed,
+        })
+        .collect()
 }
 
 #[test]
@@ -68,7 +79,11 @@ fn dual_primary_split_brains_under_every_long_partition() {
     let cases = every_schedule("nodes=4,phases=1,length=6,links=partitions");
     for run in run_in_parallel(&cases, |case| run(&case.scenario, DUAL_PRIMARY, case.seed)) {
         let faults = run.plan.faults();
-        assert_eq!(run.outcome.violates(CheckName::SplitBrain), !faults.is_empty(), "{faults:?}");
+        assert_eq!(
+            run.outcome.violates(CheckName::SplitBrain),
+            !faults.is_empty(),
+            "{faults:?}"
+        );
     }
 }
 
@@ -76,7 +91,11 @@ fn dual_primary_split_brains_under_every_long_partition() {
 /// generated cases, other faults often prevent both situations.
 #[test]
 fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
-    let mut scenario = Scenario { nemesis: None, faults: stall_first_leader(3), ..BASE.clone() };
+    let mut scenario = Scenario {
+        nemesis: None,
+        faults: stall_first_leader(3),
+        ..BASE.clone()
+    };
     scenario.swarm.as_mut().unwrap().nodes = [3; 2];
     scenario.settings.timing.duration_ms = 1300;
     scenario.settings.timing.late_refusal_ms = Some(50);
@@ -85,11 +104,18 @@ fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
     let mut cases = Vec::new();
     for (seed, attempt_timeout_ms) in (1..).zip([100, 1000].repeat(30)) {
         scenario.settings.timing.attempt_timeout_ms = attempt_timeout_ms;
-        cases.push(Case { scenario: scenario.clone(), seed });
+        cases.push(Case {
+            scenario: scenario.clone(),
+            seed,
+        });
     }
 
     for outcome in check_raft(&cases, is_safe_and_recovers)? {
-        assert!(outcome.leader_changes > 0, "the leader was not replaced with seed {}", outcome.seed);
+        assert!(
+            outcome.leader_changes > 0,
+            "the leader was not replaced with seed {}",
+            outcome.seed
+        );
     }
     Ok(())
 }
@@ -99,7 +125,10 @@ fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
 fn raft_serves_a_connected_majority_whichever_links_fail() -> Result<(), Failure> {
     let mut cases = every_schedule("nodes=3,phases=1,length=9,links=directed");
     // It takes five nodes for a leader to lose its quorum and still reach a member of the majority.
-    cases.push(Case { scenario: scenario::load("partial-partition").unwrap(), seed: 0 });
+    cases.push(Case {
+        scenario: scenario::load("partial-partition").unwrap(),
+        seed: 0,
+    });
 
     let outcomes = check_raft(&cases, is_safe_and_recovers)?;
 
@@ -118,8 +147,14 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
         let mut undisturbed = scenario.clone();
         undisturbed.settings.requires_available_reconfiguration = true;
 
-        cases.push(Case { scenario: undisturbed, seed });
-        cases.push(Case { scenario: interrupt_removal(scenario), seed });
+        cases.push(Case {
+            scenario: undisturbed,
+            seed,
+        });
+        cases.push(Case {
+            scenario: interrupt_removal(scenario),
+            seed,
+        });
     }
 
     let outcomes = check_raft(&cases, is_safe_and_recovers)?;
@@ -133,11 +168,17 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
 fn remove_and_add(voters: u16, removed: HostId) -> Scenario {
     let target = |node: HostId| Target(node.to_string());
     let learners = vec![target(HostId(voters + 1))];
-    let initial = Membership { voters: (1..=voters).map(HostId).map(target).collect(), learners };
+    let initial = Membership {
+        voters: (1..=voters).map(HostId).map(target).collect(),
+        learners,
+    };
     let mut reduced = initial.clone();
     reduced.voters.retain(|voter| *voter != target(removed));
 
-    let mut scenario = Scenario { nemesis: None, ..BASE.clone() };
+    let mut scenario = Scenario {
+        nemesis: None,
+        ..BASE.clone()
+    };
     scenario.swarm.as_mut().unwrap().nodes = [voters + 1; 2];
     // A pre-vote would keep the removed node from requesting votes at all.
     scenario.settings.pre_vote = Some(false);
@@ -146,7 +187,10 @@ fn remove_and_add(voters: u16, removed: HostId) -> Scenario {
         timed_fault(REMOVAL_MS, reduced),
         timed_fault(
             REMOVAL_MS.end..BASE.settings.timing.duration_ms,
-            SlowDisk { target: target(removed), extra_ms: 40 },
+            SlowDisk {
+                target: target(removed),
+                extra_ms: 40,
+            },
         ),
     ];
     scenario
@@ -158,11 +202,19 @@ fn interrupt_removal(mut scenario: Scenario) -> Scenario {
         from: vec!["n1".into()],
         to: Vec::new(),
         kinds: vec![MessageKind::AppendEntries],
-        chaos: MessageChaos { loss_ppm: 1_000_000, ..MessageChaos::NONE },
+        chaos: MessageChaos {
+            loss_ppm: 1_000_000,
+            ..MessageChaos::NONE
+        },
     };
 
     let start_ms = REMOVAL_MS.start;
-    scenario.faults.push(timed_fault(start_ms..start_ms + 150, lost_entries));
-    scenario.faults.push(timed_fault(start_ms + 100..start_ms + 150, Crash { target: "n1".into() }));
+    scenario
+        .faults
+        .push(timed_fault(start_ms..start_ms + 150, lost_entries));
+    scenario.faults.push(timed_fault(
+        start_ms + 100..start_ms + 150,
+        Crash { target: "n1".into() },
+    ));
     scenario
 }

@@ -5,7 +5,11 @@ use tonic_build::manual::{Builder, Method, Service};
 /// Defines a method with its request and response types.
 fn method(name: &str, route: &str, input: &str, output: &str) -> Method {
     let path = |message| format!("crate::messages::{message}");
-    let method = Method::builder().name(name).route_name(route).input_type(path(input)).output_type(path(output));
+    let method = Method::builder()
+        .name(name)
+        .route_name(route)
+        .input_type(path(input))
+        .output_type(path(output));
     method.codec_path("tonic_prost::ProstCodec").build()
 }
 

@@ -26,9 +26,17 @@ impl Node {
             return ClientReply::Refused { hint: None };
         }
         let timeout = self.layout.takeover_after;
-        match self.host.transport().call(holder, MessageKind::Request, payload, timeout, None).await {
+        match self
+            .host
+            .transport()
+            .call(holder, MessageKind::Request, payload, timeout, None)
+            .await
+        {
             Ok(bytes) => {
-                self.memory.borrow_mut().peer_table.on_response(holder, self.host.local_ns());
+                self.memory
+                    .borrow_mut()
+                    .peer_table
+                    .on_response(holder, self.host.local_ns());
                 decode(&bytes).unwrap_or(ClientReply::Unknown)
             }
             Err(RpcError::NotSent) => ClientReply::Refused { hint: None },
@@ -37,14 +45,22 @@ impl Node {
     }
 
     async fn execute(self: &Rc<Self>, shard: u16, command: &Command) -> ClientReply {
-        let Some(term) = self.serving_term(shard) else { return ClientReply::Refused { hint: None } };
-        let Some(outcome) = self.apply(command) else { return ClientReply::Unknown };
+        let Some(term) = self.serving_term(shard) else {
+            return ClientReply::Refused { hint: None };
+        };
+        let Some(outcome) = self.apply(command) else {
+            return ClientReply::Unknown;
+        };
         let upto = self.memory.borrow().peer_table.journal_end();
         if !self.wait_for_local_replication(shard, term, upto).await {
             return indeterminate_reply(command);
         }
         self.host.record_acknowledge(command.request_id, command.op.key(), term);
-        ClientReply::Ok { outcome, acknowledged_by: self.id(), term }
+        ClientReply::Ok {
+            outcome,
+            acknowledged_by: self.id(),
+            term,
+        }
     }
 
     /// Applies a command to the replica. Returns `None` if the command is older than the last command of its session.
@@ -83,7 +99,9 @@ impl Node {
                 let peer_table = &self.memory.borrow().peer_table;
                 self.neighbours().all(|neighbour| {
                     let has_updates = |neighbour| {
-                        peer_table.peer(neighbour).is_some_and(|peer| !peer.needs_exchange() && peer.acked >= upto)
+                        peer_table
+                            .peer(neighbour)
+                            .is_some_and(|peer| !peer.needs_exchange() && peer.acked >= upto)
                     };
                     !peer_table.is_responsive(neighbour, now_ns) || has_updates(neighbour)
                 })
@@ -99,5 +117,9 @@ impl Node {
 /// Returns the reply for a command that may or may not have been executed. A write is reported as unknown. A read has
 /// no side effects, so it is reported as refused.
 fn indeterminate_reply(command: &Command) -> ClientReply {
-    if command.op.is_write() { ClientReply::Unknown } else { ClientReply::Refused { hint: None } }
+    if command.op.is_write() {
+        ClientReply::Unknown
+    } else {
+        ClientReply::Refused { hint: None }
+    }
 }

@@ -24,7 +24,10 @@ impl Node {
         // Same-site peers may have updates that the previous holder had not yet acknowledged. Fetch them first.
         let is_caught_up = || {
             self.neighbours().all(|peer| {
-                let exchanged = memory.peer_table.peer(peer).is_some_and(|peer| peer.exchange_done >= barrier);
+                let exchanged = memory
+                    .peer_table
+                    .peer(peer)
+                    .is_some_and(|peer| peer.exchange_done >= barrier);
                 exchanged || !memory.peer_table.is_responsive(peer, now_ns)
             })
         };
@@ -33,7 +36,9 @@ impl Node {
 
     /// Returns the other nodes of this site.
     pub(crate) fn neighbours(&self) -> impl Iterator<Item = HostId> + '_ {
-        self.layout.peers(self.id()).filter(|peer| self.layout.are_neighbours(*peer, self.id()))
+        self.layout
+            .peers(self.id())
+            .filter(|peer| self.layout.are_neighbours(*peer, self.id()))
     }
 
     /// Processes a heartbeat from `peer`.
@@ -81,14 +86,20 @@ impl Node {
 
     fn update_shard_role(self: &Rc<Self>, shard: u16, now_ns: u64) {
         let claim = self.claim(shard);
-        let predecessors = || self.layout.succession_order(shard).take_while(|node| *node != self.id());
+        let predecessors = || {
+            self.layout
+                .succession_order(shard)
+                .take_while(|node| *node != self.id())
+        };
         if claim.holder == self.id() {
             let mut memory = self.memory.borrow_mut();
             let has_returned = |node: &HostId| {
                 memory.peer_table.is_responsive(*node, now_ns)
                     && memory.peer_table.peer(*node).is_some_and(|peer| peer.joined)
             };
-            let Some(successor) = predecessors().find(has_returned) else { return };
+            let Some(successor) = predecessors().find(has_returned) else {
+                return;
+            };
             if memory.handing_back.insert(shard) {
                 self.host.spawn(self.clone().hand_back(shard, claim, successor));
             }
@@ -101,7 +112,13 @@ impl Node {
         let is_eligible = self.layout.succession_order(shard).any(|node| node == self.id());
         if is_eligible && !memory.peer_table.is_alive(claim.holder, now_ns) && !predecessors().any(is_available) {
             drop(memory);
-            self.set_claim(shard, Claim { term: claim.term + 1, holder: self.id() });
+            self.set_claim(
+                shard,
+                Claim {
+                    term: claim.term + 1,
+                    holder: self.id(),
+                },
+            );
         }
     }
 
@@ -115,13 +132,22 @@ impl Node {
             let changed = self.changed.notified();
             let is_done = {
                 let memory = self.memory.borrow();
-                memory.peer_table.peer(successor).is_some_and(|peer| peer.exchange_done >= exchange)
+                memory
+                    .peer_table
+                    .peer(successor)
+                    .is_some_and(|peer| peer.exchange_done >= exchange)
             };
             if self.claim(shard) != claim || self.host.local_ns() >= deadline_ns {
                 break;
             }
             if is_done {
-                self.set_claim(shard, Claim { term: claim.term + 1, holder: successor });
+                self.set_claim(
+                    shard,
+                    Claim {
+                        term: claim.term + 1,
+                        holder: successor,
+                    },
+                );
                 break;
             }
             changed.await;

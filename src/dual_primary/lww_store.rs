@@ -53,7 +53,10 @@ impl Replica {
 
     /// Returns all key-value pairs, excluding tombstones.
     pub(crate) fn values(&self) -> BTreeMap<Key, Value> {
-        self.records.iter().filter_map(|(key, record)| Some((*key, record.value?))).collect()
+        self.records
+            .iter()
+            .filter_map(|(key, record)| Some((*key, record.value?)))
+            .collect()
     }
 
     /// Applies a write command exactly once, at `now_ns` on `node`. Returns the result and the update to replicate, if
@@ -71,9 +74,25 @@ impl Replica {
         let (outcome, written) = command.op.evaluate(self.get(key));
         let write = written.map(|value| {
             self.clock = now_ns.max(self.clock + 1);
-            (key, VersionedValue { value, version: Version { timestamp: self.clock, node }, request_id })
+            (
+                key,
+                VersionedValue {
+                    value,
+                    version: Version {
+                        timestamp: self.clock,
+                        node,
+                    },
+                    request_id,
+                },
+            )
         });
-        let session = Some((request_id.session, ClientSession { last: request_id.sequence, outcome }));
+        let session = Some((
+            request_id.session,
+            ClientSession {
+                last: request_id.sequence,
+                outcome,
+            },
+        ));
         let update = Update { write, session };
         self.merge(&update);
         (ApplyResult::Fresh(outcome), Some(update))
@@ -85,8 +104,9 @@ impl Replica {
             self.clock = self.clock.max(record.version.timestamp);
             self.records.get(key).is_none_or(|known| known.version < record.version)
         });
-        let session =
-            update.session.filter(|(id, session)| self.sessions.get(id).is_none_or(|known| known.last < session.last));
+        let session = update
+            .session
+            .filter(|(id, session)| self.sessions.get(id).is_none_or(|known| known.last < session.last));
         self.records.extend(write);
         self.sessions.extend(session);
         (write.is_some() || session.is_some()).then_some(Update { write, session })
@@ -94,8 +114,14 @@ impl Replica {
 
     /// Returns the full state as a list of updates.
     pub(crate) fn to_updates(&self) -> Vec<Update> {
-        let writes = self.records.iter().map(|(key, record)| Update { write: Some((*key, *record)), session: None });
-        let sessions = self.sessions.iter().map(|(id, session)| Update { write: None, session: Some((*id, *session)) });
+        let writes = self.records.iter().map(|(key, record)| Update {
+            write: Some((*key, *record)),
+            session: None,
+        });
+        let sessions = self.sessions.iter().map(|(id, session)| Update {
+            write: None,
+            session: Some((*id, *session)),
+        });
         writes.chain(sessions).collect()
     }
 }
@@ -108,7 +134,10 @@ mod tests {
     use schism_core::rng;
 
     fn command(session: u64, sequence: u64, op: Op) -> Command {
-        Command { request_id: RequestId { session, sequence }, op }
+        Command {
+            request_id: RequestId { session, sequence },
+            op,
+        }
     }
 
     #[test]
@@ -120,8 +149,15 @@ mod tests {
             for n in 1..6u64 {
                 let op = match n {
                     3 => Op::Delete { key },
-                    4 => Op::Cas { key, expected: None, new: n },
-                    _ => Op::Put { key: Key(n as u32 % 2), value: n * 10 + u64::from(node) },
+                    4 => Op::Cas {
+                        key,
+                        expected: None,
+                        new: n,
+                    },
+                    _ => Op::Put {
+                        key: Key(n as u32 % 2),
+                        value: n * 10 + u64::from(node),
+                    },
                 };
                 updates.extend(replica.apply(&command(u64::from(node), n, op), n * 7, HostId(node)).1);
             }
@@ -139,7 +175,11 @@ mod tests {
             shuffled.shuffle(&mut rng::stream(seed, "merge"));
             assert_eq!(merged(&shuffled), reference, "seed {seed}");
         }
-        assert_eq!(merged(&reference.to_updates()), reference, "the full state should reproduce the replica");
+        assert_eq!(
+            merged(&reference.to_updates()),
+            reference,
+            "the full state should reproduce the replica"
+        );
     }
 
     #[test]
@@ -149,17 +189,32 @@ mod tests {
         behind.merge(&early.unwrap());
         let (_, late) = behind.apply(&command(2, 1, Op::Put { key, value: 2 }), 10, HostId(2));
         ahead.merge(&late.unwrap());
-        assert_eq!(ahead.get(key), Some(2), "the later write should win although node 2's clock is behind");
+        assert_eq!(
+            ahead.get(key),
+            Some(2),
+            "the later write should win although node 2's clock is behind"
+        );
     }
 
     #[test]
     fn retry_is_deduplicated_by_another_replica() {
         let (key, mut first, mut second) = (Key(1), Replica::default(), Replica::default());
-        let cas = command(1, 1, Op::Cas { key, expected: None, new: 5 });
+        let cas = command(
+            1,
+            1,
+            Op::Cas {
+                key,
+                expected: None,
+                new: 5,
+            },
+        );
         let (applied, update) = first.apply(&cas, 1, HostId(1));
         assert_eq!(applied, ApplyResult::Fresh(Response::Swapped));
         second.merge(&update.unwrap());
-        assert_eq!(second.apply(&cas, 2, HostId(2)), (ApplyResult::Repeated(Response::Swapped), None));
+        assert_eq!(
+            second.apply(&cas, 2, HostId(2)),
+            (ApplyResult::Repeated(Response::Swapped), None)
+        );
         let older = command(1, 0, Op::Put { key, value: 9 });
         assert_eq!(second.apply(&older, 3, HostId(2)).0, ApplyResult::Stale);
     }
@@ -167,10 +222,24 @@ mod tests {
     #[test]
     fn failed_cas_is_cached_so_that_a_late_duplicate_cannot_succeed() {
         let (key, mut replica) = (Key(1), Replica::default());
-        let cas = command(1, 1, Op::Cas { key, expected: Some(7), new: 8 });
-        assert_eq!(replica.apply(&cas, 1, HostId(1)).0, ApplyResult::Fresh(Response::Mismatch { found: None }));
+        let cas = command(
+            1,
+            1,
+            Op::Cas {
+                key,
+                expected: Some(7),
+                new: 8,
+            },
+        );
+        assert_eq!(
+            replica.apply(&cas, 1, HostId(1)).0,
+            ApplyResult::Fresh(Response::Mismatch { found: None })
+        );
         replica.apply(&command(2, 1, Op::Put { key, value: 7 }), 2, HostId(1));
-        assert_eq!(replica.apply(&cas, 3, HostId(1)).0, ApplyResult::Repeated(Response::Mismatch { found: None }));
+        assert_eq!(
+            replica.apply(&cas, 3, HostId(1)).0,
+            ApplyResult::Repeated(Response::Mismatch { found: None })
+        );
         assert_eq!(replica.get(key), Some(7));
     }
 }

@@ -56,7 +56,10 @@ impl DualPrimaryCluster {
     pub(crate) fn new(deployment: &Deployment) -> DualPrimaryCluster {
         let layout = Arc::new(ShardLayout::new(deployment));
         let disk = |node| (node, Arc::new(Mutex::new(PersistentState::new(&layout))));
-        DualPrimaryCluster { disks: deployment.nodes().map(disk).collect(), layout }
+        DualPrimaryCluster {
+            disks: deployment.nodes().map(disk).collect(),
+            layout,
+        }
     }
 }
 
@@ -71,7 +74,11 @@ impl Cluster for DualPrimaryCluster {
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,
-            capabilities: SystemCapabilities { disks: false, members: false, leader: true },
+            capabilities: SystemCapabilities {
+                disks: false,
+                members: false,
+                leader: true,
+            },
             observability: Observability::Events,
             executor: ExecutorRequirement::Any,
             election_timeout: None,

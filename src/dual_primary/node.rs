@@ -30,9 +30,15 @@ impl PersistentState {
     pub(crate) fn new(layout: &ShardLayout) -> PersistentState {
         let first = |shard| Claim {
             term: 0,
-            holder: layout.succession_order(shard).next().expect("a home site should have nodes"),
+            holder: layout
+                .succession_order(shard)
+                .next()
+                .expect("a home site should have nodes"),
         };
-        PersistentState { replica: Replica::default(), claims: layout.shards().map(first).collect() }
+        PersistentState {
+            replica: Replica::default(),
+            claims: layout.shards().map(first).collect(),
+        }
     }
 }
 
@@ -79,8 +85,14 @@ impl Node {
             serving: vec![None; shards],
         };
         let (changed, heartbeat_now) = (Notify::new(), Notify::new());
-        let node =
-            Rc::new(Node { host: host.clone(), layout, disk, memory: RefCell::new(memory), changed, heartbeat_now });
+        let node = Rc::new(Node {
+            host: host.clone(),
+            layout,
+            disk,
+            memory: RefCell::new(memory),
+            changed,
+            heartbeat_now,
+        });
         for peer in node.layout.peers(host.id()) {
             host.spawn(node.clone().replicate_to(peer));
         }
@@ -138,9 +150,16 @@ impl Node {
     async fn send_heartbeat(self: Rc<Self>, peer: HostId) {
         let heartbeat = encode(&self.heartbeat_for(peer));
         let timeout = self.layout.takeover_after / 2;
-        let response = self.host.transport().call(peer, MessageKind::Heartbeat, heartbeat, timeout, None).await;
+        let response = self
+            .host
+            .transport()
+            .call(peer, MessageKind::Heartbeat, heartbeat, timeout, None)
+            .await;
         if let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) {
-            self.memory.borrow_mut().peer_table.on_response(peer, self.host.local_ns());
+            self.memory
+                .borrow_mut()
+                .peer_table
+                .on_response(peer, self.host.local_ns());
             self.on_heartbeat(peer, &heartbeat);
         }
     }
@@ -149,7 +168,10 @@ impl Node {
     pub(crate) fn heartbeat_for(&self, peer: HostId) -> Heartbeat {
         let is_relevant = |claim: &Claim| claim.holder == self.id() || claim.holder == peer;
         let disk = lock(&self.disk);
-        let claims = self.layout.shards().map(|shard| (shard, disk.claims[usize::from(shard)]));
+        let claims = self
+            .layout
+            .shards()
+            .map(|shard| (shard, disk.claims[usize::from(shard)]));
         Heartbeat {
             joined: self.memory.borrow().joined,
             claims: claims.filter(|(_, claim)| is_relevant(claim)).collect(),
@@ -159,9 +181,14 @@ impl Node {
     /// Handles a request. Returns `None` if it cannot be decoded.
     async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
         let from = incoming.from;
-        self.memory.borrow_mut().peer_table.on_message(from, self.host.local_ns());
+        self.memory
+            .borrow_mut()
+            .peer_table
+            .on_message(from, self.host.local_ns());
         match incoming.kind {
-            MessageKind::Request => Some(encode(&self.serve(from, decode(&incoming.payload)?, incoming.payload).await)),
+            MessageKind::Request => Some(encode(
+                &self.serve(from, decode(&incoming.payload)?, incoming.payload).await,
+            )),
             MessageKind::Heartbeat => {
                 self.on_heartbeat(from, &decode(&incoming.payload)?);
                 Some(encode(&self.heartbeat_for(from)))

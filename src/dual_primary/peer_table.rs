@@ -45,7 +45,13 @@ impl PeerTable {
     /// Creates a table in which every peer is considered alive and needs a full exchange.
     pub(crate) fn new(peers: impl Iterator<Item = HostId>, failure_timeout_ns: u64, now_ns: u64) -> PeerTable {
         let peers = peers.map(|peer| (peer, PeerState::default())).collect();
-        let mut peer_table = PeerTable { peers, failure_timeout_ns, exchanges: 0, journal: VecDeque::new(), base: 0 };
+        let mut peer_table = PeerTable {
+            peers,
+            failure_timeout_ns,
+            exchanges: 0,
+            journal: VecDeque::new(),
+            base: 0,
+        };
         peer_table.reset(now_ns);
         peer_table
     }
@@ -99,12 +105,16 @@ impl PeerTable {
 
     /// Returns `true` if a message from `peer` arrived within the failure timeout.
     pub(crate) fn is_alive(&self, peer: HostId, now_ns: u64) -> bool {
-        self.peers.get(&peer).is_some_and(|peer| now_ns.saturating_sub(peer.last_message_ns) < self.failure_timeout_ns)
+        self.peers
+            .get(&peer)
+            .is_some_and(|peer| now_ns.saturating_sub(peer.last_message_ns) < self.failure_timeout_ns)
     }
 
     /// Returns `true` if `peer` responded within the failure timeout.
     pub(crate) fn is_responsive(&self, peer: HostId, now_ns: u64) -> bool {
-        self.peers.get(&peer).is_some_and(|peer| now_ns.saturating_sub(peer.last_response_ns) < self.failure_timeout_ns)
+        self.peers
+            .get(&peer)
+            .is_some_and(|peer| now_ns.saturating_sub(peer.last_response_ns) < self.failure_timeout_ns)
     }
 
     /// Requests a full exchange with every peer and returns its number.
@@ -133,7 +143,9 @@ impl PeerTable {
     /// Starts an exchange of the current state with `peer` and returns its number.
     pub(crate) fn start_exchange(&mut self, peer: HostId) -> u64 {
         let end = self.journal_end();
-        let Some(peer) = self.peers.get_mut(&peer) else { return 0 };
+        let Some(peer) = self.peers.get_mut(&peer) else {
+            return 0;
+        };
         peer.exchanging = true;
         peer.acked = end;
         peer.exchange_requested
@@ -160,7 +172,11 @@ impl PeerTable {
 
     /// Returns up to `limit` updates that `peer` has not acknowledged, and the position after the last of them.
     pub(crate) fn pending(&self, peer: HostId, limit: usize) -> (Vec<Update>, u64) {
-        let from = self.peers.get(&peer).map_or(self.journal_end(), |peer| peer.acked).max(self.base);
+        let from = self
+            .peers
+            .get(&peer)
+            .map_or(self.journal_end(), |peer| peer.acked)
+            .max(self.base);
         let skip = (from - self.base) as usize;
         let updates: Vec<Update> = self.journal.iter().skip(skip).take(limit).copied().collect();
         let upto = from + updates.len() as u64;
@@ -173,8 +189,14 @@ impl PeerTable {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.acked = peer.acked.max(upto);
         }
-        let in_use = self.peers.values().filter(|peer| peer.exchanging || !peer.needs_exchange());
-        let keep = in_use.map(|peer| peer.acked).min().unwrap_or_else(|| self.journal_end());
+        let in_use = self
+            .peers
+            .values()
+            .filter(|peer| peer.exchanging || !peer.needs_exchange());
+        let keep = in_use
+            .map(|peer| peer.acked)
+            .min()
+            .unwrap_or_else(|| self.journal_end());
         while self.base < keep {
             self.journal.pop_front();
             self.base += 1;
@@ -190,8 +212,14 @@ mod tests {
     const B: HostId = HostId(2);
 
     fn update(n: u64) -> Update {
-        let session = crate::kv::ClientSession { last: n, outcome: schism_core::kv::Response::Done };
-        Update { write: None, session: Some((n, session)) }
+        let session = crate::kv::ClientSession {
+            last: n,
+            outcome: schism_core::kv::Response::Done,
+        };
+        Update {
+            write: None,
+            session: Some((n, session)),
+        }
     }
 
     fn exchanged() -> PeerTable {

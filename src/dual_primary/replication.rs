@@ -35,17 +35,32 @@ impl Node {
                 true
             };
             if !succeeded {
-                self.host.sleep(self.layout.heartbeat / if is_neighbour { 8 } else { 2 }).await;
+                self.host
+                    .sleep(self.layout.heartbeat / if is_neighbour { 8 } else { 2 })
+                    .await;
             }
         }
     }
 
     async fn send_batch(self: &Rc<Self>, peer: HostId, is_neighbour: bool) -> bool {
         let (updates, upto) = self.memory.borrow().peer_table.pending(peer, MAX_BATCH_SIZE);
-        let batch = encode(&UpdateBatch { heartbeat: self.heartbeat_for(peer), updates });
-        let timeout = if is_neighbour { self.layout.heartbeat } else { self.layout.takeover_after / 2 };
-        let response = self.host.transport().call(peer, MessageKind::Replicate, batch, timeout, None).await;
-        let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) else { return false };
+        let batch = encode(&UpdateBatch {
+            heartbeat: self.heartbeat_for(peer),
+            updates,
+        });
+        let timeout = if is_neighbour {
+            self.layout.heartbeat
+        } else {
+            self.layout.takeover_after / 2
+        };
+        let response = self
+            .host
+            .transport()
+            .call(peer, MessageKind::Replicate, batch, timeout, None)
+            .await;
+        let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) else {
+            return false;
+        };
         {
             let peer_table = &mut self.memory.borrow_mut().peer_table;
             peer_table.on_response(peer, self.host.local_ns());
@@ -58,17 +73,25 @@ impl Node {
     /// Exchanges the full state with `peer`. Both sides keep the newer version of each record.
     async fn exchange(self: &Rc<Self>, peer: HostId) -> bool {
         let number = self.memory.borrow_mut().peer_table.start_exchange(peer);
-        let full_state =
-            UpdateBatch { heartbeat: self.heartbeat_for(peer), updates: lock(&self.disk).replica.to_updates() };
+        let full_state = UpdateBatch {
+            heartbeat: self.heartbeat_for(peer),
+            updates: lock(&self.disk).replica.to_updates(),
+        };
         let timeout = self.layout.takeover_after / 2;
         let transport = self.host.transport();
         let call = transport.call(peer, MessageKind::AntiEntropy, encode(&full_state), timeout, None);
         let response = call.await.ok().and_then(|bytes| decode::<UpdateBatch>(&bytes));
         if let Some(batch) = &response {
-            self.memory.borrow_mut().peer_table.on_response(peer, self.host.local_ns());
+            self.memory
+                .borrow_mut()
+                .peer_table
+                .on_response(peer, self.host.local_ns());
             self.merge_and_forward(&batch.updates);
         }
-        self.memory.borrow_mut().peer_table.end_exchange(peer, number, response.is_some());
+        self.memory
+            .borrow_mut()
+            .peer_table
+            .end_exchange(peer, number, response.is_some());
         if let Some(batch) = &response {
             self.on_heartbeat(peer, &batch.heartbeat);
         }

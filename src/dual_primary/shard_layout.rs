@@ -30,15 +30,23 @@ impl ShardLayout {
     pub(crate) fn new(deployment: &Deployment) -> ShardLayout {
         let sites = deployment.sites.iter().enumerate();
         let site_nodes = |standby| {
-            let holders = deployment.sites.iter().filter(move |site| !site.witness && site.standby == standby);
+            let holders = deployment
+                .sites
+                .iter()
+                .filter(move |site| !site.witness && site.standby == standby);
             holders.map(|site| site.nodes.clone()).filter(|nodes| !nodes.is_empty())
         };
         let homes = site_nodes(false).count();
-        assert!(homes > 0, "expected at least one site that has nodes and is neither a witness nor a standby");
+        assert!(
+            homes > 0,
+            "expected at least one site that has nodes and is neither a witness nor a standby"
+        );
         ShardLayout {
             holders: site_nodes(false).chain(site_nodes(true)).collect(),
             homes,
-            sites: sites.flat_map(|(index, site)| site.nodes.iter().map(move |node| (*node, index))).collect(),
+            sites: sites
+                .flat_map(|(index, site)| site.nodes.iter().map(move |node| (*node, index)))
+                .collect(),
             heartbeat: deployment.heartbeat,
             takeover_after: deployment.takeover_after,
         }
@@ -98,7 +106,11 @@ mod tests {
             standby: name == standby,
         };
         ShardLayout::new(&Deployment {
-            sites: vec![site("east", &[1, 2], false), site("witness", &[5], true), site("west", &[3, 4], false)],
+            sites: vec![
+                site("east", &[1, 2], false),
+                site("witness", &[5], true),
+                site("west", &[3, 4], false),
+            ],
             heartbeat: Duration::from_millis(1),
             election_timeout: (Duration::from_millis(1), Duration::from_millis(1)),
             takeover_after: Duration::from_millis(1),
@@ -129,7 +141,10 @@ mod tests {
     fn standby_has_no_shard_but_can_take_over() {
         let layout = layout("east");
         assert_eq!(layout.shards().count(), 1);
-        assert_eq!(layout.succession_order(0).map(|node| node.0).collect::<Vec<_>>(), [3, 4, 1, 2]);
+        assert_eq!(
+            layout.succession_order(0).map(|node| node.0).collect::<Vec<_>>(),
+            [3, 4, 1, 2]
+        );
         assert!(!layout.is_witness(HostId(1)));
     }
 }

@@ -42,7 +42,11 @@ pub fn pipeline<'a, F: Future<Output = RpcResult<AppendResult<TypeConfig>>> + Se
                 return Poll::Pending;
             }
             let Some(next) = ready!(requests.poll_next_unpin(context)) else {
-                return if in_flight.is_empty() { Poll::Ready(None) } else { Poll::Pending };
+                return if in_flight.is_empty() {
+                    Poll::Ready(None)
+                } else {
+                    Poll::Pending
+                };
             };
             let request = match &mut unacknowledged {
                 None => unacknowledged.insert(next),
@@ -89,7 +93,12 @@ mod tests {
     fn request(indexes: Range<u64>) -> Request {
         let prev_log_id = log_id(indexes.start - 1);
         let entries = indexes.filter_map(log_id).map(Entry::new_blank).collect();
-        Request { vote: Vote::new_committed(1, 1.into()), prev_log_id, entries, leader_commit: prev_log_id }
+        Request {
+            vote: Vote::new_committed(1, 1.into()),
+            prev_log_id,
+            entries,
+            leader_commit: prev_log_id,
+        }
     }
 
     #[test]
@@ -98,14 +107,23 @@ mod tests {
         let requests = stream::iter([1..3, 3..3, 3..4, 4..5, 5..6].map(request));
         let opened = pipeline(requests, |request: Request| {
             let indexes: Vec<u64> = request.entries.iter().map(|entry| entry.log_id.index).collect();
-            lock(&sent).push((request.prev_log_id.unwrap().index, indexes, request.leader_commit.unwrap().index));
+            lock(&sent).push((
+                request.prev_log_id.unwrap().index,
+                indexes,
+                request.leader_commit.unwrap().index,
+            ));
             let (responder, response) = oneshot::channel();
             lock(&responders).push(Some(responder));
             response.map(|matched| Ok(Ok(matched.unwrap())))
         });
         let mut results = opened.now_or_never().unwrap().unwrap();
         let take_sent = || std::mem::take(&mut *lock(&sent));
-        let mut next = || results.next().now_or_never().map(|result| result.map(|result| result.unwrap().unwrap()));
+        let mut next = || {
+            results
+                .next()
+                .now_or_never()
+                .map(|result| result.map(|result| result.unwrap().unwrap()))
+        };
         let respond = |call: usize, index| lock(&responders)[call].take().unwrap().send(log_id(index)).is_ok();
 
         assert_eq!(next(), None);

@@ -45,7 +45,12 @@ type WriteResult = Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig,
 impl<M: StateMachine> RaftClientService<M> {
     /// Creates the service for the node `raft` on `host`.
     pub fn new(host: Host, raft: Raft<M>, applied_state: Arc<Mutex<RaftAppliedState>>, read_mode: ReadMode) -> Self {
-        RaftClientService { host, raft, applied_state, read_mode }
+        RaftClientService {
+            host,
+            raft,
+            applied_state,
+            read_mode,
+        }
     }
 
     /// Handles an encoded [`ClientRequest`] and returns the encoded reply. Returns `None` if the request cannot be
@@ -54,7 +59,9 @@ impl<M: StateMachine> RaftClientService<M> {
         let ClientRequest { command } = decode(payload)?;
         let reply = match (command.op, self.raft.as_leader()) {
             (Op::Get { key }, _) if self.read_mode == ReadMode::Local => self.read_applied(&command, key),
-            (_, Err(_)) => ClientReply::Refused { hint: self.responsive_leader() },
+            (_, Err(_)) => ClientReply::Refused {
+                hint: self.responsive_leader(),
+            },
             (Op::Get { key }, Ok(_)) => self.read(&command, key).await,
             (_, Ok(_)) => self.write(command).await,
         };
@@ -67,7 +74,9 @@ impl<M: StateMachine> RaftClientService<M> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let timeout = Duration::from_millis(self.raft.config().election_timeout_max);
-        let is_responsive = metrics.last_leader_contact.is_some_and(|contact| contact.elapsed() < timeout);
+        let is_responsive = metrics
+            .last_leader_contact
+            .is_some_and(|contact| contact.elapsed() < timeout);
         metrics.current_leader.filter(|_| is_responsive).map(host_id)
     }
 
@@ -88,9 +97,9 @@ impl<M: StateMachine> RaftClientService<M> {
             },
             // Only this error means that the command was not appended. `RaftError::forward_to_leader` also matches an
             // entry that was discarded here, which another node may still hold and a later leader may commit.
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
-                ClientReply::Refused { hint: forward.leader_id.map(host_id) }
-            }
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => ClientReply::Refused {
+                hint: forward.leader_id.map(host_id),
+            },
             Err(_) => ClientReply::Unknown,
         }
     }
@@ -112,7 +121,10 @@ impl<M: StateMachine> RaftClientService<M> {
     pub async fn confirm_leadership(&self) -> Result<(), Option<HostId>> {
         match Box::pin(self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
             Ok(_) => Ok(()),
-            Err(error) => Err(error.forward_to_leader().and_then(|forward| forward.leader_id).map(host_id)),
+            Err(error) => Err(error
+                .forward_to_leader()
+                .and_then(|forward| forward.leader_id)
+                .map(host_id)),
         }
     }
 
@@ -126,6 +138,10 @@ impl<M: StateMachine> RaftClientService<M> {
     /// Records that this node acknowledges `command`, and returns the reply.
     pub fn acknowledge(&self, command: &Command, outcome: Response, term: u64) -> ClientReply {
         self.host.record_acknowledge(command.request_id, command.op.key(), term);
-        ClientReply::Ok { outcome, acknowledged_by: self.host.id(), term }
+        ClientReply::Ok {
+            outcome,
+            acknowledged_by: self.host.id(),
+            term,
+        }
     }
 }

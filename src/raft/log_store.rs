@@ -45,7 +45,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
         &mut self,
         range: RB,
     ) -> io::Result<Vec<Entry>> {
-        Ok(lock(&self.state).log.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(lock(&self.state)
+            .log
+            .range(range)
+            .map(|(_, entry)| entry.clone())
+            .collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -58,7 +62,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let state = lock(&self.state);
-        Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last_position() })
+        Ok(LogState {
+            last_purged_log_id: state.purged,
+            last_log_id: state.last_position(),
+        })
     }
 
     async fn get_log_reader(&mut self) -> LogStore {
@@ -94,7 +101,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.enqueue(|| RaftStateChange::Append(entries.clone()));
-        lock(&self.state).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+        lock(&self.state)
+            .log
+            .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
         // Do not wait for the disk, so that a leader writes in parallel with its followers (Raft dissertation, section
         // 10.2.1). openraft counts this node towards a majority only after the callback.
         match &self.queue {

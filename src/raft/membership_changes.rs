@@ -29,10 +29,19 @@ pub async fn handle_reconfigure_request(
 ) -> Option<Vec<u8>> {
     let change = decode(payload)?;
     let timeout = Duration::from_millis(raft.config().election_timeout_max);
-    let result = Reconfiguration { host, raft, change, timeout }.run().await;
+    let result = Reconfiguration {
+        host,
+        raft,
+        change,
+        timeout,
+    }
+    .run()
+    .await;
 
     let response = result.unwrap_or_else(|error| match error.forward_to_leader() {
-        Some(forward) => ReconfigureResult::Refused { hint: forward.leader_id.map(host_id) },
+        Some(forward) => ReconfigureResult::Refused {
+            hint: forward.leader_id.map(host_id),
+        },
         None => ReconfigureResult::Unknown,
     });
     Some(encode(&response))
@@ -58,7 +67,9 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
 
         let nodes = self.identify_nodes(&current_voters).await;
         if nodes.keys().any(|id| current.membership().get_node(id).is_none()) {
-            configuration = self.commit(ChangeMembers::AddNodes(nodes.clone()), configuration).await?;
+            configuration = self
+                .commit(ChangeMembers::AddNodes(nodes.clone()), configuration)
+                .await?;
         }
         if nodes.len() < self.change.members.nodes().len() {
             return Ok(ReconfigureResult::Unknown);
@@ -72,7 +83,10 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
 
         // If the membership is already in effect, this commits it again in a new entry. A successful commit proves that
         // this node is still the leader, because a deposed leader cannot commit entries.
-        let changes = vec![ChangeMembers::ReplaceAllVoters(voters), ChangeMembers::ReplaceAllNodes(nodes)];
+        let changes = vec![
+            ChangeMembers::ReplaceAllVoters(voters),
+            ChangeMembers::ReplaceAllNodes(nodes),
+        ];
         self.commit(ChangeMembers::Batch(changes), configuration).await?;
         Ok(ReconfigureResult::Done)
     }
@@ -100,7 +114,11 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
             let matched = |learner| *metrics.replication.as_ref()?.get(learner)?;
             learners.iter().all(|learner| matched(learner) >= committed)
         };
-        self.raft.wait(Some(self.timeout)).metrics(have_caught_up, "learners catch up").await.is_ok()
+        self.raft
+            .wait(Some(self.timeout))
+            .metrics(have_caught_up, "learners catch up")
+            .await
+            .is_ok()
     }
 
     /// Commits `change` if `expected` is still the latest configuration, and returns the new one. The condition keeps an
@@ -110,9 +128,14 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
         change: ChangeMembers<NodeId, EmptyNode>,
         expected: Option<LogId>,
     ) -> Result<Option<LogId>, ChangeError> {
-        let is_unchanged = Precondition::LastMembershipLogId { last_membership_log_id: expected };
+        let is_unchanged = Precondition::LastMembershipLogId {
+            last_membership_log_id: expected,
+        };
         let keeps_former_voters_as_learners = true;
-        let response = self.raft.change_membership_if(change, keeps_former_voters_as_learners, [is_unchanged]).await?;
+        let response = self
+            .raft
+            .change_membership_if(change, keeps_former_voters_as_learners, [is_unchanged])
+            .await?;
         Ok(Some(response.log_id))
     }
 }

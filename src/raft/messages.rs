@@ -52,9 +52,10 @@ impl From<AppendResult<TypeConfig>> for AppendResponse {
     fn from(result: AppendResult<TypeConfig>) -> AppendResponse {
         match result {
             Ok(last) => Self::Matched(last),
-            Err(AppendError::Conflict { log_id, hint }) => {
-                Self::Conflict { log_id, hint: hint.map(|hint| hint.log_ids) }
-            }
+            Err(AppendError::Conflict { log_id, hint }) => Self::Conflict {
+                log_id,
+                hint: hint.map(|hint| hint.log_ids),
+            },
             Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
         }
     }
@@ -64,9 +65,10 @@ impl From<AppendResponse> for AppendResult<TypeConfig> {
     fn from(response: AppendResponse) -> AppendResult<TypeConfig> {
         match response {
             AppendResponse::Matched(last) => Ok(last),
-            AppendResponse::Conflict { log_id, hint } => {
-                Err(AppendError::Conflict { log_id, hint: hint.map(ConflictHint::new) })
-            }
+            AppendResponse::Conflict { log_id, hint } => Err(AppendError::Conflict {
+                log_id,
+                hint: hint.map(ConflictHint::new),
+            }),
             AppendResponse::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
         }
     }
@@ -95,24 +97,34 @@ impl MessageFields for VoteCall {
         let VoteRequest { vote, last_log_id, .. } = self.request;
         let (term, candidate) = (vote.leader_id.term, host_id(vote.leader_id.node_id));
         let pre_vote = if self.is_pre_vote { r#","pre_vote":true"# } else { "" };
-        format!(r#"{{"term":{term},"candidate_id":"{candidate}",{}{pre_vote}}}"#, position("last_log", last_log_id))
+        format!(
+            r#"{{"term":{term},"candidate_id":"{candidate}",{}{pre_vote}}}"#,
+            position("last_log", last_log_id)
+        )
     }
 }
 
 impl MessageFields for VoteResponse<TypeConfig> {
     fn to_json(&self) -> String {
-        format!(r#"{{"term":{},"vote_granted":{}}}"#, self.vote.leader_id.term, self.vote_granted)
+        format!(
+            r#"{{"term":{},"vote_granted":{}}}"#,
+            self.vote.leader_id.term, self.vote_granted
+        )
     }
 }
 
 impl MessageFields for AppendEntriesRequest<TypeConfig> {
     fn to_json(&self) -> String {
         let entries = self.entries.iter().map(|entry| entry.log_id);
-        let entries: Vec<_> =
-            entries.map(|id| format!(r#"{{"index":{},"term":{}}}"#, id.index, id.leader_id.term)).collect();
+        let entries: Vec<_> = entries
+            .map(|id| format!(r#"{{"index":{},"term":{}}}"#, id.index, id.leader_id.term))
+            .collect();
         let (term, previous) = (self.vote.leader_id.term, position("prev_log", self.prev_log_id));
         let commit = json!(self.leader_commit.map(|id| id.index));
-        format!(r#"{{"term":{term},{previous},"entries":[{}],"leader_commit":{commit}}}"#, entries.join(","))
+        format!(
+            r#"{{"term":{term},{previous},"entries":[{}],"leader_commit":{commit}}}"#,
+            entries.join(",")
+        )
     }
 }
 
@@ -129,7 +141,10 @@ impl MessageFields for AppendResponse {
 
 impl MessageFields for SnapshotRequest {
     fn to_json(&self) -> String {
-        let (term, last) = (self.vote.leader_id.term, position("last_included", self.meta.last_log_id));
+        let (term, last) = (
+            self.vote.leader_id.term,
+            position("last_included", self.meta.last_log_id),
+        );
         format!(r#"{{"term":{term},{last}}}"#)
     }
 }

@@ -83,7 +83,11 @@ impl RaftCluster {
             heartbeat_interval: millis(deployment.heartbeat),
             // A recent append replaces a heartbeat, as long as the two stay within an election timeout.
             heartbeat_min_interval: Some(
-                millis(deployment.heartbeat.min(deployment.election_timeout.0 - deployment.heartbeat)) / 2,
+                millis(
+                    deployment
+                        .heartbeat
+                        .min(deployment.election_timeout.0 - deployment.heartbeat),
+                ) / 2,
             ),
             election_timeout_min: millis(deployment.election_timeout.0),
             election_timeout_max: millis(deployment.election_timeout.1),
@@ -104,7 +108,10 @@ impl RaftCluster {
             ..defaults
         };
         let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
-        let members = deployment.nodes().map(|node| (NodeId::founder(node), EmptyNode {})).collect();
+        let members = deployment
+            .nodes()
+            .map(|node| (NodeId::founder(node), EmptyNode {}))
+            .collect();
 
         let max_sessions = deployment.max_sessions.unwrap_or(DEFAULT_MAX_SESSIONS);
         let state_machine = StateMachineOptions::new(snapshot_entries, max_sessions);
@@ -113,15 +120,29 @@ impl RaftCluster {
 
         let RaftVariant { medium, read_mode } = variant;
         RaftCluster {
-            config: Rc::new(RaftClusterConfig { config, members, medium, read_mode, state_machine, journal }),
-            nodes: deployment.nodes().map(|node| (node, SharedNodeState::new(deployment.bootstrap))).collect(),
+            config: Rc::new(RaftClusterConfig {
+                config,
+                members,
+                medium,
+                read_mode,
+                state_machine,
+                journal,
+            }),
+            nodes: deployment
+                .nodes()
+                .map(|node| (node, SharedNodeState::new(deployment.bootstrap)))
+                .collect(),
         }
     }
 }
 
 impl Cluster for RaftCluster {
     fn properties(&self) -> SystemProperties {
-        let Config { heartbeat_interval, election_timeout_min, .. } = *self.config.config;
+        let Config {
+            heartbeat_interval,
+            election_timeout_min,
+            ..
+        } = *self.config.config;
         let vote_timeout = RPCOption::new(Duration::from_millis(election_timeout_min)).soft_ttl();
         let append_timeout = Duration::from_millis(heartbeat_interval) * rpc_network::MAX_APPEND_HEARTBEATS;
         SystemProperties {
@@ -163,7 +184,10 @@ impl SystemUnderTest for RaftCluster {
     /// The safety of Raft does not depend on clocks (Raft paper, section 5.6), so generated faults may change the rate
     /// of a clock by as much as 60 %.
     fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
-        schism_core::systems::FaultAssumptions { max_drift_ppm: 600_000, ..Default::default() }
+        schism_core::systems::FaultAssumptions {
+            max_drift_ppm: 600_000,
+            ..Default::default()
+        }
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {

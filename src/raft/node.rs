@@ -70,7 +70,11 @@ pub struct SharedNodeState {
 impl SharedNodeState {
     /// Creates the state of a node that has never started.
     pub fn new(policy: BootstrapPolicy) -> SharedNodeState {
-        SharedNodeState { bootstrap: BootstrapFlag::new(policy), memory: Arc::default(), applied_state: Arc::default() }
+        SharedNodeState {
+            bootstrap: BootstrapFlag::new(policy),
+            memory: Arc::default(),
+            applied_state: Arc::default(),
+        }
     }
 }
 
@@ -93,11 +97,18 @@ pub(crate) async fn start_node(
 ) -> Result<Rc<RaftNode<KvStateMachine>>, Box<dyn Error>> {
     let (incarnation, disk, machine, queue) = match config.medium {
         // openraft rebuilds the state machine from the snapshot and the log.
-        StorageMedium::Memory => (Incarnation::Founder, shared.memory.clone(), RaftAppliedState::default(), None),
+        StorageMedium::Memory => (
+            Incarnation::Founder,
+            shared.memory.clone(),
+            RaftAppliedState::default(),
+            None,
+        ),
         StorageMedium::Disk => {
             let database = Database::open_with_options(host.disk(), TypeConfig::FORMAT, config.journal)?;
             let (mut disk, machine) = disk_layout::load_node_state(&database)?;
-            let incarnation = shared.bootstrap.load_or_create_incarnation(host, &database, &mut disk)?;
+            let incarnation = shared
+                .bootstrap
+                .load_or_create_incarnation(host, &database, &mut disk)?;
             let queue: WriteQueue<RaftStateChange> =
                 WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
             (incarnation, Arc::new(Mutex::new(disk)), machine, Some(queue))
@@ -128,9 +139,14 @@ pub async fn start_raft<M: StateMachine>(
     log: impl RaftLogStorage<TypeConfig>,
     machine: M,
 ) -> Result<Raft<M>, Box<dyn Error>> {
-    let id = NodeId { host: host.id(), incarnation };
+    let id = NodeId {
+        host: host.id(),
+        incarnation,
+    };
     let request_id = |entry: &Entry| entry_command(entry).map(|command| command.request_id);
-    let log = ObservedLog::new(log, host.clone()).without_disk_faults().with_request_ids(request_id);
+    let log = ObservedLog::new(log, host.clone())
+        .without_disk_faults()
+        .with_request_ids(request_id);
     let machine = ObservedStateMachine::new(machine, host.clone())
         .with_request_ids(request_id)
         .with_snapshot_hash(|data: &Vec<u8>| Some(rng::hash_bytes(0, data)));
@@ -160,7 +176,9 @@ impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
             ElectionFault::Timeout => self.raft.trigger().elect(false).await,
             ElectionFault::Transfer(successor) => {
                 // openraft would also make a learner the leader.
-                let Some(voter) = self.raft.voter_ids().find(|voter| voter.host == successor) else { return };
+                let Some(voter) = self.raft.voter_ids().find(|voter| voter.host == successor) else {
+                    return;
+                };
                 self.raft.trigger().transfer_leader(voter).await
             }
         };
@@ -171,8 +189,12 @@ impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
         match incoming.kind {
             MessageKind::Request => self.service.handle_request(&incoming.payload).await,
             MessageKind::Members => {
-                Box::pin(membership_changes::handle_reconfigure_request(&self.host, &self.raft, &incoming.payload))
-                    .await
+                Box::pin(membership_changes::handle_reconfigure_request(
+                    &self.host,
+                    &self.raft,
+                    &incoming.payload,
+                ))
+                .await
             }
             _ => rpc_network::handle_rpc(&self.raft, &incoming).await,
         }

@@ -22,7 +22,10 @@ pub struct NodeId {
 impl NodeId {
     /// Returns the ID of the founding member on `host`.
     pub fn founder(host: HostId) -> NodeId {
-        NodeId { host, incarnation: Incarnation::Founder }
+        NodeId {
+            host,
+            incarnation: Incarnation::Founder,
+        }
     }
 }
 

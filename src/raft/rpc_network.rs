@@ -48,7 +48,11 @@ impl RaftNetworkFactory<TypeConfig> for HostNetworkFactory {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> PeerClient {
-        PeerClient { host: self.host.clone(), target, append_timeout: Mutex::new(None) }
+        PeerClient {
+            host: self.host.clone(),
+            target,
+            append_timeout: Mutex::new(None),
+        }
     }
 }
 
@@ -139,8 +143,14 @@ impl PeerClient {
             return Err(RpcError::NotSent);
         }
 
-        let payload = encode_described(&Envelope { recipient: self.target, request });
-        self.host.transport().call(self.target.host, kind, payload, timeout, None).await
+        let payload = encode_described(&Envelope {
+            recipient: self.target,
+            request,
+        });
+        self.host
+            .transport()
+            .call(self.target.host, kind, payload, timeout, None)
+            .await
     }
 }
 
@@ -181,7 +191,14 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<TypeConfig>> {
-        self.request_vote(VoteCall { request, is_pre_vote: false }, option).await
+        self.request_vote(
+            VoteCall {
+                request,
+                is_pre_vote: false,
+            },
+            option,
+        )
+        .await
     }
 
     /// The default implementation grants every pre-vote without asking the peer, which disables the feature.
@@ -190,7 +207,14 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<TypeConfig>> {
-        self.request_vote(VoteCall { request, is_pre_vote: true }, option).await
+        self.request_vote(
+            VoteCall {
+                request,
+                is_pre_vote: true,
+            },
+            option,
+        )
+        .await
     }
 
     async fn full_snapshot(
@@ -200,7 +224,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let request = SnapshotRequest { vote, meta: snapshot.meta, data: snapshot.snapshot };
+        let request = SnapshotRequest {
+            vote,
+            meta: snapshot.meta,
+            data: snapshot.snapshot,
+        };
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
@@ -219,7 +247,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
 
 /// Asks the node on `target` for its ID. Returns `None` if there is no response within `timeout`.
 pub async fn request_node_id(host: &Host, target: HostId, timeout: Duration) -> Option<NodeId> {
-    let response = host.transport().call(target, MessageKind::Other, NODE_ID_REQUEST.to_vec(), timeout, None).await;
+    let response = host
+        .transport()
+        .call(target, MessageKind::Other, NODE_ID_REQUEST.to_vec(), timeout, None)
+        .await;
     decode(&response.ok()?)
 }
 
@@ -241,12 +272,22 @@ pub async fn handle_rpc(raft: &Raft<impl StateMachine>, incoming: &RpcRequest) -
             encode_described(&AppendResponse::from(result))
         }
         MessageKind::Vote => encode_described(&match decode(payload)? {
-            VoteCall { request, is_pre_vote: true } => Box::pin(raft.pre_vote(request)).await.ok()?,
-            VoteCall { request, is_pre_vote: false } => Box::pin(raft.vote(request)).await.ok()?,
+            VoteCall {
+                request,
+                is_pre_vote: true,
+            } => Box::pin(raft.pre_vote(request)).await.ok()?,
+            VoteCall {
+                request,
+                is_pre_vote: false,
+            } => Box::pin(raft.vote(request)).await.ok()?,
         }),
         MessageKind::InstallSnapshot => {
             let SnapshotRequest { vote, meta, data } = decode(payload)?;
-            encode(&Box::pin(raft.install_full_snapshot(vote, Snapshot { meta, snapshot: data })).await.ok()?)
+            encode(
+                &Box::pin(raft.install_full_snapshot(vote, Snapshot { meta, snapshot: data }))
+                    .await
+                    .ok()?,
+            )
         }
         // The trace has no kind of its own for a leadership transfer.
         MessageKind::Other => encode(&Box::pin(raft.handle_transfer_leader(decode(payload)?)).await.ok()?),

@@ -54,7 +54,10 @@ impl AsyncRuntime for HostRuntime {
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: HostInstant, future: F) -> Self::Timeout<R, F> {
-        Timeout { future: Box::pin(future), timer: Self::sleep_until(deadline) }
+        Timeout {
+            future: Box::pin(future),
+            timer: Self::sleep_until(deadline),
+        }
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {

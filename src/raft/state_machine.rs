@@ -34,13 +34,19 @@ impl StateMachineOptions {
     /// once in between.
     pub fn new(snapshot_entries: u64, max_sessions: NonZeroUsize) -> StateMachineOptions {
         let apply_batch = (snapshot_entries as usize / 2).clamp(1, MAX_APPLY_BATCH);
-        StateMachineOptions { max_sessions, apply_batch }
+        StateMachineOptions {
+            max_sessions,
+            apply_batch,
+        }
     }
 }
 
 impl Default for StateMachineOptions {
     fn default() -> StateMachineOptions {
-        StateMachineOptions { max_sessions: DEFAULT_MAX_SESSIONS, apply_batch: MAX_APPLY_BATCH }
+        StateMachineOptions {
+            max_sessions: DEFAULT_MAX_SESSIONS,
+            apply_batch: MAX_APPLY_BATCH,
+        }
     }
 }
 
@@ -100,7 +106,11 @@ impl KvStateMachine {
             let result = apply(&mut lock(&self.machine), entry, &mut effects);
             self.buffer_effects(effects);
             if let (Some(Command { request_id, op }), Some(ApplyResult::Fresh(_))) = (command, result) {
-                self.host.record(EventKind::Apply { request_id, key: op.key(), entry: Some(at) });
+                self.host.record(EventKind::Apply {
+                    request_id,
+                    key: op.key(),
+                    entry: Some(at),
+                });
             }
             if let Some(responder) = responder {
                 responder.send(result);
@@ -187,7 +197,10 @@ impl RaftStateMachine<TypeConfig> for KvStateMachine {
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        self.apply_with(entries, |state, entry, effects| state.apply(entry, self.options.max_sessions, effects)).await
+        self.apply_with(entries, |state, entry, effects| {
+            state.apply(entry, self.options.max_sessions, effects)
+        })
+        .await
     }
 
     async fn get_snapshot_builder(&mut self) -> KvStateMachine {
@@ -195,7 +208,10 @@ impl RaftStateMachine<TypeConfig> for KvStateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
-        let snapshot = StoredSnapshot { meta: meta.clone(), data };
+        let snapshot = StoredSnapshot {
+            meta: meta.clone(),
+            data,
+        };
         let machine = snapshot.decode_state().map_err(io::Error::other)?;
         self.replace_state(machine, snapshot).await
     }

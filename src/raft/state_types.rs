@@ -51,12 +51,18 @@ impl EngineTypes for TypeConfig {
     }
 
     fn snapshot_meta(applied: Option<LogId>, members: &Self::Members) -> Self::SnapshotMeta {
-        SnapshotMeta { last_log_id: applied, last_membership: members.clone() }
+        SnapshotMeta {
+            last_log_id: applied,
+            last_membership: members.clone(),
+        }
     }
 }
 
 impl From<StoredSnapshot> for Snapshot {
     fn from(stored: StoredSnapshot) -> Snapshot {
-        Snapshot { meta: stored.meta, snapshot: stored.data }
+        Snapshot {
+            meta: stored.meta,
+            snapshot: stored.data,
+        }
     }
 }

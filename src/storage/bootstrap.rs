@@ -33,7 +33,10 @@ pub struct BootstrapFlag {
 impl BootstrapFlag {
     /// Creates the option for the first start of one node.
     pub fn new(policy: BootstrapPolicy) -> BootstrapFlag {
-        BootstrapFlag { is_set: Rc::new(Cell::new(true)), policy }
+        BootstrapFlag {
+            is_set: Rc::new(Cell::new(true)),
+            policy,
+        }
     }
 
     /// Returns the incarnation in `state`, which was loaded from `database`. If the disk is new, first chooses one and

@@ -55,11 +55,17 @@ impl RowKey {
 
     fn decode(bytes: &[u8]) -> Option<RowKey> {
         let (kind, number) = bytes.split_first()?;
-        Some(RowKey(RowKind::from_repr(*kind)?, u64::from_be_bytes(number.try_into().ok()?)))
+        Some(RowKey(
+            RowKind::from_repr(*kind)?,
+            u64::from_be_bytes(number.try_into().ok()?),
+        ))
     }
 
     fn set(self, value: &impl Serialize) -> row_database::RowChange {
-        row_database::RowChange::Set { row: self.encode(), value: encode(value) }
+        row_database::RowChange::Set {
+            row: self.encode(),
+            value: encode(value),
+        }
     }
 
     /// Removes this row and all later rows of the same kind.
@@ -69,7 +75,10 @@ impl RowKey {
 
     /// Removes the rows of this kind from this one through number `last`, inclusive.
     fn remove_through(self, last: u64) -> row_database::RowChange {
-        row_database::RowChange::Remove { first: self.encode(), last: RowKey(self.0, last).encode() }
+        row_database::RowChange::Remove {
+            first: self.encode(),
+            last: RowKey(self.0, last).encode(),
+        }
     }
 }
 
@@ -120,7 +129,9 @@ fn read_state<E: EngineTypes>(
     let (mut values, mut sessions) = (BTreeMap::new(), BTreeMap::new());
     let (mut data, mut meta) = (None, None);
     let mut load_row = |(name, value): (&Vec<u8>, &Vec<u8>)| -> Result<(), DatabaseOpenError> {
-        let corrupt = || DatabaseOpenError::Corrupt { part: format!("the row {name:?}") };
+        let corrupt = || DatabaseOpenError::Corrupt {
+            part: format!("the row {name:?}"),
+        };
         let row = RowKey::decode(name).ok_or_else(corrupt)?;
         match row.0 {
             RowKind::Snapshot => data = Some(decode_row(row, value)?),
@@ -141,7 +152,9 @@ fn read_state<E: EngineTypes>(
         let is_entry = |name: &Vec<u8>| name.first() == Some(&(RowKind::Entry as u8));
         let last = rows.keys().rfind(|name| is_entry(name));
         let is_wanted = |name: &Vec<u8>| with_full_log || !is_entry(name) || Some(name) == last;
-        rows.iter().filter(|(name, _)| is_wanted(name)).try_for_each(&mut load_row)
+        rows.iter()
+            .filter(|(name, _)| is_wanted(name))
+            .try_for_each(&mut load_row)
     })?;
     disk.snapshot = meta.zip(data).map(|(meta, data)| StoredSnapshot { meta, data });
     applied_state.store = KvStore::from_parts(values, sessions);
@@ -166,7 +179,11 @@ fn push_row_changes<E: EngineTypes>(change: &StateChange<E>, rows: &mut Vec<row_
         StateChange::Committed(Some(committed)) => rows.push(RowKey(RowKind::Committed, 0).set(committed)),
         StateChange::Committed(None) => rows.push(RowKey(RowKind::Committed, 0).remove_from()),
         StateChange::Append(entries) => {
-            rows.extend(entries.iter().map(|entry| RowKey(RowKind::Entry, E::index(&E::position(entry))).set(entry)));
+            rows.extend(
+                entries
+                    .iter()
+                    .map(|entry| RowKey(RowKind::Entry, E::index(&E::position(entry))).set(entry)),
+            );
         }
         StateChange::Truncate(from) => rows.push(RowKey(RowKind::Entry, *from).remove_from()),
         StateChange::Purge(upto) => {
@@ -179,8 +196,18 @@ fn push_row_changes<E: EngineTypes>(change: &StateChange<E>, rows: &mut Vec<row_
             let effects = ApplyEffects {
                 last_applied: applied_state.applied,
                 membership: Some(applied_state.membership.clone()),
-                values: applied_state.store.values().iter().map(|(key, value)| (*key, Some(*value))).collect(),
-                sessions: applied_state.store.sessions().iter().map(|(id, session)| (*id, *session)).collect(),
+                values: applied_state
+                    .store
+                    .values()
+                    .iter()
+                    .map(|(key, value)| (*key, Some(*value)))
+                    .collect(),
+                sessions: applied_state
+                    .store
+                    .sessions()
+                    .iter()
+                    .map(|(id, session)| (*id, *session))
+                    .collect(),
                 expired_sessions: Vec::new(),
             };
             push_effects::<E>(&effects, rows);
@@ -195,10 +222,32 @@ fn push_row_changes<E: EngineTypes>(change: &StateChange<E>, rows: &mut Vec<row_
 fn push_effects<E: EngineTypes>(effects: &ApplyEffects<E>, rows: &mut Vec<row_database::RowChange>) {
     rows.extend(effects.values.iter().map(|(key, value)| {
         let row = RowKey(RowKind::Value, u64::from(key.0));
-        value.as_ref().map_or_else(|| row.remove_through(row.1), |value| row.set(value))
+        value
+            .as_ref()
+            .map_or_else(|| row.remove_through(row.1), |value| row.set(value))
     }));
-    rows.extend(effects.sessions.iter().map(|(id, session)| RowKey(RowKind::Session, *id).set(session)));
-    rows.extend(effects.expired_sessions.iter().map(|id| RowKey(RowKind::Session, *id).remove_through(*id)));
-    rows.extend(effects.membership.as_ref().map(|members| RowKey(RowKind::Membership, 0).set(members)));
-    rows.extend(effects.last_applied.as_ref().map(|upto| RowKey(RowKind::Applied, 0).set(upto)));
+    rows.extend(
+        effects
+            .sessions
+            .iter()
+            .map(|(id, session)| RowKey(RowKind::Session, *id).set(session)),
+    );
+    rows.extend(
+        effects
+            .expired_sessions
+            .iter()
+            .map(|id| RowKey(RowKind::Session, *id).remove_through(*id)),
+    );
+    rows.extend(
+        effects
+            .membership
+            .as_ref()
+            .map(|members| RowKey(RowKind::Membership, 0).set(members)),
+    );
+    rows.extend(
+        effects
+            .last_applied
+            .as_ref()
+            .map(|upto| RowKey(RowKind::Applied, 0).set(upto)),
+    );
 }

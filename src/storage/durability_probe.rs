@@ -59,13 +59,20 @@ pub fn durability_probe<E: EngineTypes>(
 
     move |database, changes| {
         let now_ns = host.now_ns();
-        let is_routine = changes
-            .iter()
-            .all(|change| matches!(change, StateChange::Append(_) | StateChange::Apply(_) | StateChange::Committed(_)));
+        let is_routine = changes.iter().all(|change| {
+            matches!(
+                change,
+                StateChange::Append(_) | StateChange::Apply(_) | StateChange::Committed(_)
+            )
+        });
         let can_use_live_database = {
             let mut last = lock(&last);
             let generation = database.generation();
-            if last.generation.replace(generation).is_some_and(|previous| previous != generation) {
+            if last
+                .generation
+                .replace(generation)
+                .is_some_and(|previous| previous != generation)
+            {
                 host.record(EventKind::JournalCompacted);
                 last.probes = 0;
                 last.was_routine = false;
@@ -95,7 +102,11 @@ pub fn durability_probe<E: EngineTypes>(
 
 fn surviving_state_events<E: EngineTypes>((disk, applied_state): &(DurableLog<E>, AppliedState<E>)) -> [EventKind; 2] {
     let (term, candidate) = disk.vote.as_ref().map_or((0, HostId::WORLD), E::term_and_candidate);
-    let log = EventKind::SurvivingLog { term, candidate, last: disk.last_position().as_ref().map(E::trace_position) };
+    let log = EventKind::SurvivingLog {
+        term,
+        candidate,
+        last: disk.last_position().as_ref().map(E::trace_position),
+    };
     let index = |at: &Option<E::Position>| at.as_ref().map_or(0, E::index);
     let purged = index(&disk.purged);
     // A follower that needs purged entries is sent the snapshot. If the snapshot ends before the purge point, that
@@ -106,7 +117,11 @@ fn surviving_state_events<E: EngineTypes>((disk, applied_state): &(DurableLog<E>
     let applied = index(&applied_state.applied);
     // Hash the state in the same way as a snapshot. At index 0, the state may have either no members or openraft's
     // initial membership. The store is the same in both cases, so hash only the store.
-    let state = if applied == 0 { encode(&applied_state.store) } else { encode(applied_state) };
+    let state = if applied == 0 {
+        encode(&applied_state.store)
+    } else {
+        encode(applied_state)
+    };
     let state = rng::hash_bytes(0, &state);
     [log, EventKind::SurvivingState { purged, applied, state }]
 }

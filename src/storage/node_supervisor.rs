@@ -54,7 +54,12 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
         response
     });
     let server_host = host.clone();
-    host.spawn(async move { server_host.serve(handler).await.expect("the node's port should be free") });
+    host.spawn(async move {
+        server_host
+            .serve(handler)
+            .await
+            .expect("the node's port should be free")
+    });
     loop {
         match start(&host).await {
             Ok(node) => {

@@ -105,7 +105,10 @@ impl<E: EngineTypes> Default for DurableLog<E> {
 impl<E: EngineTypes> DurableLog<E> {
     /// Returns the position of the last entry, or of the last purged entry if the log is empty.
     pub fn last_position(&self) -> Option<E::Position> {
-        self.log.last_key_value().map(|(_, entry)| E::position(entry)).or(self.purged)
+        self.log
+            .last_key_value()
+            .map(|(_, entry)| E::position(entry))
+            .or(self.purged)
     }
 }
 
@@ -132,7 +135,11 @@ pub struct AppliedState<E: EngineTypes> {
 
 impl<E: EngineTypes> Default for AppliedState<E> {
     fn default() -> AppliedState<E> {
-        AppliedState { store: KvStore::default(), applied: None, membership: E::Members::default() }
+        AppliedState {
+            store: KvStore::default(),
+            applied: None,
+            membership: E::Members::default(),
+        }
     }
 }
 
@@ -152,10 +159,14 @@ impl<E: EngineTypes> AppliedState<E> {
                 let oldest_session = self.store.oldest_session();
                 let applied = self.store.apply(&command, max_sessions);
 
-                effects.expired_sessions.extend(oldest_session.filter(|oldest| self.store.session(*oldest).is_none()));
+                effects
+                    .expired_sessions
+                    .extend(oldest_session.filter(|oldest| self.store.session(*oldest).is_none()));
                 let (key, session) = (command.op.key(), command.request_id.session);
                 effects.values.push((key, self.store.get(key)));
-                effects.sessions.extend(self.store.session(session).map(|last| (session, *last)));
+                effects
+                    .sessions
+                    .extend(self.store.session(session).map(|last| (session, *last)));
                 Some(applied)
             }
             LogPayload::Members(members) => {
@@ -178,7 +189,10 @@ impl<E: EngineTypes> AppliedState<E> {
     /// Returns an error if the state cannot be encoded.
     pub fn snapshot(&self) -> Result<StoredSnapshot<E>, postcard::Error> {
         let data = postcard::to_stdvec(self)?;
-        Ok(StoredSnapshot { meta: E::snapshot_meta(self.applied, &self.membership), data })
+        Ok(StoredSnapshot {
+            meta: E::snapshot_meta(self.applied, &self.membership),
+            data,
+        })
     }
 }
 

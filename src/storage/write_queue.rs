@@ -45,8 +45,17 @@ pub struct WriteQueue<C> {
 impl<C> Clone for WriteQueue<C> {
     fn clone(&self) -> WriteQueue<C> {
         let (host, database, queued) = (self.host.clone(), self.database.clone(), self.queued.clone());
-        let WriteQueue { write, failure_policy, .. } = *self;
-        WriteQueue { host, database, write, failure_policy, probe: self.probe.clone(), queued }
+        let WriteQueue {
+            write, failure_policy, ..
+        } = *self;
+        WriteQueue {
+            host,
+            database,
+            write,
+            failure_policy,
+            probe: self.probe.clone(),
+            queued,
+        }
     }
 }
 
@@ -62,8 +71,20 @@ impl<C: 'static> WriteQueue<C> {
     /// Creates a queue that writes to `database` on the disk of `host`.
     pub fn new(host: Host, database: Database, write: WriteBatchFn<C>) -> WriteQueue<C> {
         let (database, failure_policy) = (Arc::new(database), FlushFailurePolicy::Stop);
-        let queued = QueueState { changes: Vec::new(), waiters: Vec::new(), is_flushing: false, failed: None };
-        WriteQueue { host, database, write, failure_policy, probe: None, queued: Arc::new(Mutex::new(queued)) }
+        let queued = QueueState {
+            changes: Vec::new(),
+            waiters: Vec::new(),
+            is_flushing: false,
+            failed: None,
+        };
+        WriteQueue {
+            host,
+            database,
+            write,
+            failure_policy,
+            probe: None,
+            queued: Arc::new(Mutex::new(queued)),
+        }
     }
 
     /// Sets a probe that inspects the disk before each flush. The probe's events are recorded just before the sync,
@@ -72,7 +93,10 @@ impl<C: 'static> WriteQueue<C> {
         self,
         probe: impl Fn(&Database, &[C]) -> Option<[EventKind; 2]> + Send + Sync + 'static,
     ) -> WriteQueue<C> {
-        WriteQueue { probe: Some(Arc::new(probe)), ..self }
+        WriteQueue {
+            probe: Some(Arc::new(probe)),
+            ..self
+        }
     }
 
     /// Sets the reaction to a failed flush.
@@ -106,22 +130,34 @@ impl<C: 'static> WriteQueue<C> {
         let (sender, receiver) = oneshot::channel();
         // The receiver may have been dropped.
         self.flush(|result| drop(sender.send(result)));
-        receiver.await.unwrap_or_else(|_| Err(io::Error::other("the process ended before the flush completed")))
+        receiver
+            .await
+            .unwrap_or_else(|_| Err(io::Error::other("the process ended before the flush completed")))
     }
 
     async fn run(&self) {
         loop {
             let (changes, waiters, failed) = {
                 let mut queued = lock(&self.queued);
-                (std::mem::take(&mut queued.changes), std::mem::take(&mut queued.waiters), queued.failed.clone())
+                (
+                    std::mem::take(&mut queued.changes),
+                    std::mem::take(&mut queued.waiters),
+                    queued.failed.clone(),
+                )
             };
             let probe_events = self.probe.as_ref().and_then(|probe| probe(&self.database, &changes));
-            let written =
-                failed.map_or_else(|| (self.write)(&self.database, changes), |failed| Err(io::Error::other(failed)));
+            let written = failed.map_or_else(
+                || (self.write)(&self.database, changes),
+                |failed| Err(io::Error::other(failed)),
+            );
             tokio::time::sleep(self.host.disk_latency()).await;
             // After a failure, another process may own the disk by now.
             let owns_disk = written.is_ok() && self.database.is_usable();
-            probe_events.filter(|_| owns_disk).into_iter().flatten().for_each(|event| self.host.record(event));
+            probe_events
+                .filter(|_| owns_disk)
+                .into_iter()
+                .flatten()
+                .for_each(|event| self.host.record(event));
             let failed = match written.and_then(|()| self.database.sync()) {
                 Err(error) if self.failure_policy == FlushFailurePolicy::Ignore => {
                     tracing::warn!("flush failed: {error}");

@@ -91,7 +91,9 @@ pub(crate) fn machine_events() -> impl Strategy<Value = MachineEvent> {
 impl MachineEvent {
     /// Adds this event to a `scenario` with `nodes` nodes, together with the settings that it needs to have an effect.
     pub(crate) fn add_to(&self, scenario: &mut Scenario, nodes: u16) {
-        scenario.faults.extend(self.to_faults(nodes, scenario.settings.timing.duration_ms));
+        scenario
+            .faults
+            .extend(self.to_faults(nodes, scenario.settings.timing.duration_ms));
 
         match self.kind {
             // A write fails only once the journal has outgrown its first page.
@@ -125,11 +127,24 @@ impl MachineEvent {
 
         match self.kind {
             MachineEventKind::Demoted { is_partitioned } => {
-                let (first, second) = machines.into_iter().partition(|machine| *machine == target || machine.0 == "n1");
+                let (first, second) = machines
+                    .into_iter()
+                    .partition(|machine| *machine == target || machine.0 == "n1");
 
-                let mut faults = vec![timed_fault(rest_of_case, Membership { voters: others, learners: vec![target] })];
+                let mut faults = vec![timed_fault(
+                    rest_of_case,
+                    Membership {
+                        voters: others,
+                        learners: vec![target],
+                    },
+                )];
                 if is_partitioned {
-                    faults.push(timed_fault(replacement.start..duration_ms, Partition { groups: vec![first, second] }));
+                    faults.push(timed_fault(
+                        replacement.start..duration_ms,
+                        Partition {
+                            groups: vec![first, second],
+                        },
+                    ));
                 }
                 faults
             }
@@ -138,20 +153,38 @@ impl MachineEvent {
             MachineEventKind::SlowCatchUp { extra_ms } => vec![
                 timed_fault(self.at_ms..replacement.start, Crash { target: target.clone() }),
                 timed_fault(rest_of_case, SlowDisk { target, extra_ms }),
-                timed_fault(replacement.end..duration_ms, LeadershipTransfer { target: others[0].clone() }),
+                timed_fault(
+                    replacement.end..duration_ms,
+                    LeadershipTransfer {
+                        target: others[0].clone(),
+                    },
+                ),
             ],
             MachineEventKind::DiskLost { failed_operation: None } => vec![timed_fault(downtime, Wipe { target })],
             MachineEventKind::DiskLost { failed_operation } => vec![
                 timed_fault(downtime, Wipe { target: target.clone() }),
-                timed_fault(rest_of_case, DiskErrors { target, at_operation: failed_operation }),
+                timed_fault(
+                    rest_of_case,
+                    DiskErrors {
+                        target,
+                        at_operation: failed_operation,
+                    },
+                ),
             ],
             MachineEventKind::Replaced => vec![
                 timed_fault(self.at_ms..replacement.end, Membership::from_voters(others)),
                 timed_fault(replacement, Wipe { target }),
             ],
             MachineEventKind::MajorityRetired => retire_majority(&machines, rest_of_case, replacement),
-            MachineEventKind::JournalDamaged { truncate, gets_new_disk } => {
-                let damage = CorruptFile { target: target.clone(), file: String::new(), truncate };
+            MachineEventKind::JournalDamaged {
+                truncate,
+                gets_new_disk,
+            } => {
+                let damage = CorruptFile {
+                    target: target.clone(),
+                    file: String::new(),
+                    truncate,
+                };
                 let mut faults = vec![timed_fault(downtime, damage)];
                 if gets_new_disk {
                     faults.push(timed_fault(replacement, Wipe { target }));
@@ -164,12 +197,23 @@ impl MachineEvent {
             ],
             MachineEventKind::DiskFull => vec![timed_fault(rest_of_case, FullDisk { target })],
             MachineEventKind::DiskError { at_operation } => {
-                vec![timed_fault(rest_of_case, DiskErrors { target, at_operation: Some(at_operation) })]
+                vec![timed_fault(
+                    rest_of_case,
+                    DiskErrors {
+                        target,
+                        at_operation: Some(at_operation),
+                    },
+                )]
             }
             MachineEventKind::TornWrite { at_operation } | MachineEventKind::TornCompaction { at_operation } => {
                 // Only a compaction writes anywhere but at the end of the journal.
                 let from_seek = matches!(self.kind, MachineEventKind::TornCompaction { .. });
-                let power_loss = PowerLoss { target, torn: true, at_operation: Some(at_operation), from_seek };
+                let power_loss = PowerLoss {
+                    target,
+                    torn: true,
+                    at_operation: Some(at_operation),
+                    from_seek,
+                };
                 let restart_ms = self.at_ms.midpoint(duration_ms);
                 vec![
                     timed_fault(self.at_ms..restart_ms, power_loss.clone()),
@@ -182,13 +226,26 @@ impl MachineEvent {
 
 /// Returns the faults of [`MachineEventKind::LeaderLost`].
 fn lose_leader(isolated: &Target, isolation_ms: Range<u64>, campaigns: u64) -> Vec<Fault> {
-    let mut faults = vec![timed_fault(isolation_ms.clone(), Isolate { target: isolated.clone(), from_clients: false })];
+    let mut faults = vec![timed_fault(
+        isolation_ms.clone(),
+        Isolate {
+            target: isolated.clone(),
+            from_clients: false,
+        },
+    )];
     for campaign in 1..=campaigns {
         let at_ms = isolation_ms.start + campaign * CAMPAIGN_INTERVAL_MS;
-        faults.push(timed_fault(at_ms..isolation_ms.end, ElectionTimeout { target: isolated.clone() }));
+        faults.push(timed_fault(
+            at_ms..isolation_ms.end,
+            ElectionTimeout {
+                target: isolated.clone(),
+            },
+        ));
     }
 
-    let crash = Crash { target: "@leader".into() };
+    let crash = Crash {
+        target: "@leader".into(),
+    };
     faults.push(Fault::new(isolation_ms.end, None, crash));
     faults
 }

@@ -26,7 +26,10 @@ pub(crate) fn config(cases: u32) -> ProptestConfig {
         max_shrink_iters: 50,
         ..ProptestConfig::default()
     });
-    ProptestConfig { max_global_rejects: config.cases / 2 + 10, ..config }
+    ProptestConfig {
+        max_global_rejects: config.cases / 2 + 10,
+        ..config
+    }
 }
 
 /// Checks that the run of `system` `holds` in each case, and returns the situations that the conclusive runs reached.
@@ -48,7 +51,10 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
 
     // proptest would print a warning at its own limit, which nearly every failure reaches.
     let max_shrink_runs = config.max_shrink_iters;
-    let mut runner = TestRunner::new(ProptestConfig { max_shrink_iters: 1_000_000, ..config });
+    let mut runner = TestRunner::new(ProptestConfig {
+        max_shrink_iters: 1_000_000,
+        ..config
+    });
 
     let result = runner.run(&strategy, |case| {
         let mut search = search.borrow_mut();
@@ -61,7 +67,11 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
 
             let candidate = run(&case, system);
             let is_same = candidate.outcome.most_specific_failure() == check;
-            return if is_same && !holds(&candidate) { search.fail(candidate) } else { Ok(()) };
+            return if is_same && !holds(&candidate) {
+                search.fail(candidate)
+            } else {
+                Ok(())
+            };
         }
 
         let (listed, run) = runs.borrow_mut().next().expect("every case should be listed");
@@ -76,7 +86,12 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
         Ok(())
     });
 
-    let Search { tried, coverage, smallest_failure, .. } = search.into_inner();
+    let Search {
+        tried,
+        coverage,
+        smallest_failure,
+        ..
+    } = search.into_inner();
     match (result, smallest_failure) {
         (Ok(()), _) => {
             println!("The property holds in all {tried} cases.");
@@ -107,7 +122,10 @@ impl Search {
 
 /// Returns every case that a runner with `config` may try, in order. Persisted failures come first.
 fn list_cases<S: Strategy>(config: &ProptestConfig, strategy: &S) -> Vec<S::Value> {
-    let config = ProptestConfig { cases: config.cases + config.max_global_rejects, ..config.clone() };
+    let config = ProptestConfig {
+        cases: config.cases + config.max_global_rejects,
+        ..config.clone()
+    };
     let cases = RefCell::new(Vec::new());
     let record = |case| {
         cases.borrow_mut().push(case);

@@ -21,7 +21,11 @@ pub(crate) struct Situation {
 
 impl Situation {
     fn new(name: &'static str, required_percent: f64, has_occurred: bool) -> Situation {
-        Situation { name, required_percent, has_occurred }
+        Situation {
+            name,
+            required_percent,
+            has_occurred,
+        }
     }
 }
 
@@ -41,18 +45,31 @@ struct CoverageRow {
 impl Coverage {
     pub(crate) fn add(&mut self, run: &CompletedRun) {
         self.cases += 1;
-        for Situation { name, required_percent, has_occurred } in find(run) {
+        for Situation {
+            name,
+            required_percent,
+            has_occurred,
+        } in find(run)
+        {
             let cases = u32::from(has_occurred);
             match self.rows.iter_mut().find(|row| row.name == name) {
                 Some(row) => row.cases += cases,
-                None => self.rows.push(CoverageRow { name, required_percent, cases }),
+                None => self.rows.push(CoverageRow {
+                    name,
+                    required_percent,
+                    cases,
+                }),
             }
         }
     }
 
     /// Returns the names of the situations that too few cases reached.
     pub(crate) fn rare_situations(&self) -> Vec<&'static str> {
-        self.rows.iter().filter(|row| self.percent(row) < row.required_percent).map(|row| row.name).collect()
+        self.rows
+            .iter()
+            .filter(|row| self.percent(row) < row.required_percent)
+            .map(|row| row.name)
+            .collect()
     }
 
     fn percent(&self, row: &CoverageRow) -> f64 {
@@ -65,7 +82,14 @@ impl fmt::Display for Coverage {
         let heading = format!("situation ({} conclusive cases)", self.cases);
         writeln!(f, "{heading:<42}{:>6}{:>10}{:>10}", "cases", "share", "required")?;
         for row in &self.rows {
-            writeln!(f, "{:<42}{:>6}{:>8.1} %{:>8.1} %", row.name, row.cases, self.percent(row), row.required_percent)?;
+            writeln!(
+                f,
+                "{:<42}{:>6}{:>8.1} %{:>8.1} %",
+                row.name,
+                row.cases,
+                self.percent(row),
+                row.required_percent
+            )?;
         }
         Ok(())
     }
@@ -80,17 +104,29 @@ pub(crate) fn find(run: &CompletedRun) -> Vec<Situation> {
 }
 
 fn network_situations(run: &CompletedRun) -> Vec<Situation> {
-    let has_drop = |cause| has_event(run, |kind| matches!(kind, EventKind::Drop { reason, .. } if reason == cause));
+    let has_drop = |cause| {
+        has_event(
+            run,
+            |kind| matches!(kind, EventKind::Drop { reason, .. } if reason == cause),
+        )
+    };
     let has_partition = has_drop(DropReason::Partition);
     let has_loss = has_drop(DropReason::Loss);
-    let has_delay = run.message_faults.iter().any(|fault| fault.action == MessageFaultKind::Delay);
+    let has_delay = run
+        .message_faults
+        .iter()
+        .any(|fault| fault.action == MessageFaultKind::Delay);
     let has_reordering = has_delay && run.outcome.counters.messages_reordered > 0;
 
     vec![
         Situation::new("message_dropped_by_partition", 80.0, has_partition),
         Situation::new("message_lost", 40.0, has_loss),
         Situation::new("message_reordered", 40.0, has_reordering),
-        Situation::new("partition_loss_and_reordering", 20.0, has_partition && has_loss && has_reordering),
+        Situation::new(
+            "partition_loss_and_reordering",
+            20.0,
+            has_partition && has_loss && has_reordering,
+        ),
         Situation::new("message_duplicated", 25.0, run.outcome.counters.messages_duplicated > 0),
         Situation::new("cluster_split_in_half", 0.2, is_split_in_half(run)),
     ]
@@ -100,7 +136,12 @@ fn machine_situations(run: &CompletedRun) -> Vec<Situation> {
     let has_exit = |reason| run.outcome.exits.iter().any(|exit| exit.contains(reason));
     let all_nodes = run.plan.spec.topology.all_nodes();
     let is_removal = |kind| match kind {
-        EventKind::Members { voters, joint, learners, .. } => voters.union(joint).union(learners) != all_nodes,
+        EventKind::Members {
+            voters,
+            joint,
+            learners,
+            ..
+        } => voters.union(joint).union(learners) != all_nodes,
         _ => false,
     };
     let wipes = run.trace.events.iter().filter(|event| event.kind == EventKind::Wipe);
@@ -120,19 +161,41 @@ fn machine_situations(run: &CompletedRun) -> Vec<Situation> {
         Situation::new("node_stopped_by_failed_disk", 3.0, has_exit("disk failure")),
         Situation::new("node_stopped_by_full_disk", 0.2, has_exit("no storage space")),
         Situation::new("node_refused_damaged_journal", 0.5, has_exit("is corrupt")),
-        Situation::new("journal_compacted", 40.0, has_event(run, |kind| kind == EventKind::JournalCompacted)),
+        Situation::new(
+            "journal_compacted",
+            40.0,
+            has_event(run, |kind| kind == EventKind::JournalCompacted),
+        ),
     ]
 }
 
 fn protocol_situations(run: &CompletedRun) -> Vec<Situation> {
-    let has_expiry =
-        run.attempts.iter().any(|attempt| matches!(attempt.reply, Some((ClientReply::SessionExpired { .. }, _))));
+    let has_expiry = run
+        .attempts
+        .iter()
+        .any(|attempt| matches!(attempt.reply, Some((ClientReply::SessionExpired { .. }, _))));
     let mut situations = vec![
         Situation::new("session_expired", 8.0, has_expiry),
-        Situation::new("leadership_transfer_requested", 5.0, has_event(run, is_transfer_request)),
-        Situation::new("append_from_earlier_term", 40.0, has_stale_delivery(run, MessageKind::AppendEntries)),
-        Situation::new("vote_request_from_earlier_term", 30.0, has_stale_delivery(run, MessageKind::Vote)),
-        Situation::new("leader_elected_with_uncommitted_entries", 30.0, has_leader_with_backlog(run)),
+        Situation::new(
+            "leadership_transfer_requested",
+            5.0,
+            has_event(run, is_transfer_request),
+        ),
+        Situation::new(
+            "append_from_earlier_term",
+            40.0,
+            has_stale_delivery(run, MessageKind::AppendEntries),
+        ),
+        Situation::new(
+            "vote_request_from_earlier_term",
+            30.0,
+            has_stale_delivery(run, MessageKind::Vote),
+        ),
+        Situation::new(
+            "leader_elected_with_uncommitted_entries",
+            30.0,
+            has_leader_with_backlog(run),
+        ),
     ];
     for (point, hits) in &run.outcome.coverage {
         situations.push(Situation::new(point.name(), required_percent(*point), *hits > 0));
@@ -159,7 +222,14 @@ fn has_event(run: &CompletedRun, is_wanted: impl Fn(EventKind) -> bool) -> bool 
 
 /// Returns whether `kind` sends a leadership transfer. The only other request of its class is empty.
 fn is_transfer_request(kind: EventKind) -> bool {
-    let EventKind::Send { class: MessageKind::Other, payload, .. } = kind else { return false };
+    let EventKind::Send {
+        class: MessageKind::Other,
+        payload,
+        ..
+    } = kind
+    else {
+        return false;
+    };
     payload != schism_core::rng::hash_bytes(0, &[])
 }
 
@@ -191,10 +261,18 @@ fn has_election_with_learner(run: &CompletedRun) -> bool {
 /// Returns whether a partition left a node in contact with exactly half of the cluster, itself included.
 fn is_split_in_half(run: &CompletedRun) -> bool {
     let topology = &run.plan.spec.topology;
-    run.plan.faults().iter().filter(|fault| matches!(fault.kind, FaultKind::Partition(_))).any(|fault| {
-        let links = affected_links(&fault.kind, topology, None);
-        2 * topology.node_ids().filter(|node| links.contains(&(HostId(1), *node))).count() == topology.node_count
-    })
+    run.plan
+        .faults()
+        .iter()
+        .filter(|fault| matches!(fault.kind, FaultKind::Partition(_)))
+        .any(|fault| {
+            let links = affected_links(&fault.kind, topology, None);
+            2 * topology
+                .node_ids()
+                .filter(|node| links.contains(&(HostId(1), *node)))
+                .count()
+                == topology.node_count
+        })
 }
 
 /// Returns whether a request of this kind reached a node with a later term than its sender had.

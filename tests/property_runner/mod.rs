@@ -63,18 +63,32 @@ impl Failure {
         let run = minimize(failed, system);
         let recording = format!("target/schism/{}", recording_file_name(&run.to_recording(), ""));
         save_run(&run, Path::new(&recording)).unwrap();
-        Failure { number, run: Box::new(run), recording }
+        Failure {
+            number,
+            run: Box::new(run),
+            recording,
+        }
     }
 }
 
 /// Removes the faults, operations and nodes without which the most specific check still fails.
 fn minimize(failed: CompletedRun, system: System) -> CompletedRun {
-    let Some(check) = failed.outcome.most_specific_failure() else { return failed };
+    let Some(check) = failed.outcome.most_specific_failure() else {
+        return failed;
+    };
 
-    let runner = InProcessRunner { system, options: RunOptions::default() };
-    let limits = ShrinkLimits { jobs: rayon::current_num_threads(), simulated_ms: SHRINK_BUDGET_MS };
+    let runner = InProcessRunner {
+        system,
+        options: RunOptions::default(),
+    };
+    let limits = ShrinkLimits {
+        jobs: rayon::current_num_threads(),
+        simulated_ms: SHRINK_BUDGET_MS,
+    };
     let shrinker = Shrinker::new(&runner, system.name(), &failed.to_recording().spec).unwrap();
-    let minimal = shrinker.minimize(shrink::Failure::Check(check), &limits).expect("a recording should replay");
+    let minimal = shrinker
+        .minimize(shrink::Failure::Check(check), &limits)
+        .expect("a recording should replay");
 
     runner.execute(&minimal.recording.spec).unwrap()
 }
@@ -84,12 +98,20 @@ impl fmt::Debug for Failure {
         let Failure { number, run, recording } = self;
         match run.outcome.most_specific_failure() {
             Some(check) => {
-                writeln!(f, "case {number} fails {}, and was minimized to this run:", check.name())?;
+                writeln!(
+                    f,
+                    "case {number} fails {}, and was minimized to this run:",
+                    check.name()
+                )?;
                 f.write_str(&FailureReport(run).to_text(TerminalStyle::PLAIN))?;
             }
             None if run.outcome.two_writers_s > 0.0 => writeln!(f, "case {number} has two leaders that serve writes")?,
             None if run.outcome.is_conclusive() => writeln!(f, "case {number} passes every check, but not this test")?,
-            None => writeln!(f, "case {number} is inconclusive: {}", run.outcome.inconclusive.join("; "))?,
+            None => writeln!(
+                f,
+                "case {number} is inconclusive: {}",
+                run.outcome.inconclusive.join("; ")
+            )?,
         }
         write!(f, "replay: cargo run -- replay {recording}")
     }

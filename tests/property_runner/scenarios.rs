@@ -35,11 +35,28 @@ pub(crate) fn stall_first_leader(nodes: u16) -> Vec<Fault> {
         from: followers.clone(),
         to: vec![leader.clone()],
         kinds: vec![MessageKind::AppendEntriesReply],
-        chaos: MessageChaos { reorder_ppm: 1_000_000, reorder_ms: STALL_MS.end, ..MessageChaos::NONE },
+        chaos: MessageChaos {
+            reorder_ppm: 1_000_000,
+            reorder_ms: STALL_MS.end,
+            ..MessageChaos::NONE
+        },
     };
     vec![
         timed_fault(LATE_RESPONSES_MS, late_responses),
-        timed_fault(STALL_MS, OneWay { from: vec![leader.clone()], to: followers }),
-        timed_fault(STALL_MS, Clock { target: leader, offset_ms: 0, drift_ppm: -900_000 }),
+        timed_fault(
+            STALL_MS,
+            OneWay {
+                from: vec![leader.clone()],
+                to: followers,
+            },
+        ),
+        timed_fault(
+            STALL_MS,
+            Clock {
+                target: leader,
+                offset_ms: 0,
+                drift_ppm: -900_000,
+            },
+        ),
     ]
 }

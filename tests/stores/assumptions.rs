@@ -12,7 +12,11 @@ use schism_kv::{RAFT, RAFT_LOCAL_READS};
 fn assert_violates(name: &str, system: System, check: CheckName) -> Scenario {
     let scenario = load(&format!("sims/assumptions/{name}.toml")).unwrap();
     let outcome = run_expecting(Verdict::Violation, &scenario, system).outcome;
-    assert!(outcome.violates(check) && !outcome.violates(CheckName::Panic), "{:?}", outcome.failed_checks());
+    assert!(
+        outcome.violates(check) && !outcome.violates(CheckName::Panic),
+        "{:?}",
+        outcome.failed_checks()
+    );
     scenario
 }
 
@@ -28,7 +32,9 @@ fn cluster_must_be_founded_once() {
 fn disks_must_perform_their_syncs() {
     let mut scenario = assert_violates("ignored-syncs", RAFT, CheckName::LogDurability);
 
-    scenario.faults.retain(|fault| !matches!(fault.kind, FaultKind::LostSync(_)));
+    scenario
+        .faults
+        .retain(|fault| !matches!(fault.kind, FaultKind::LostSync(_)));
     run_expecting(Verdict::Pass, &scenario, RAFT);
 }
 

@@ -28,8 +28,14 @@ fn end_time(faults: &str, task: impl AsyncFn(&Host) + Copy + 'static) -> u64 {
 
 #[test]
 fn timer_follows_each_change_of_its_clock() {
-    assert_eq!(end_time(SLOW_CLOCK, async |host| host.sleep(Duration::from_millis(1500)).await), 20);
-    assert_eq!(end_time(SLOW_CLOCK, async |host| host.sleep(Duration::from_millis(3000)).await), 40);
+    assert_eq!(
+        end_time(SLOW_CLOCK, async |host| host.sleep(Duration::from_millis(1500)).await),
+        20
+    );
+    assert_eq!(
+        end_time(SLOW_CLOCK, async |host| host.sleep(Duration::from_millis(3000)).await),
+        40
+    );
 }
 
 #[test]
@@ -48,7 +54,10 @@ fn rpc_times_out_by_the_clock_of_the_caller() {
     let call_at_two_seconds = async |host: &Host| {
         tokio::time::sleep(Duration::from_secs(2)).await;
         let timeout = Duration::from_millis(100);
-        host.transport().call(HostId(2), MessageKind::Other, Vec::new(), timeout, None).await.unwrap_err();
+        host.transport()
+            .call(HostId(2), MessageKind::Other, Vec::new(), timeout, None)
+            .await
+            .unwrap_err();
     };
     assert_eq!(end_time(&faults, call_at_two_seconds), 22);
 }
@@ -59,9 +68,13 @@ fn failover_is_not_delayed_by_a_drift_that_has_ended() {
         { fault = "clock", target = "n2", drift_ppm = -900000, at_ms = 500, for_ms = 1500 },
         { fault = "clock", target = "n3", drift_ppm = -900000, at_ms = 500, for_ms = 1500 },
         { fault = "crash", target = "n1", at_ms = 2500 },"#;
-    let events = run_expecting(Verdict::Pass, &scenario_with(3, faults), RAFT).trace.events;
+    let events = run_expecting(Verdict::Pass, &scenario_with(3, faults), RAFT)
+        .trace
+        .events;
 
-    let elected =
-        events.iter().rfind(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. })).unwrap();
+    let elected = events
+        .iter()
+        .rfind(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }))
+        .unwrap();
     assert!((2_500_000_000..4_000_000_000).contains(&elected.t_ns), "{elected:?}");
 }

@@ -39,7 +39,10 @@ faults = [{faults}]
     );
     let scenario = Scenario::parse("lives", &text).unwrap();
     let run_spec = scenario.generate(seed).unwrap();
-    simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap().0.panics
+    simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node))
+        .unwrap()
+        .0
+        .panics
 }
 
 /// Opens a node's storage and saves a vote for each of `terms`.
@@ -84,7 +87,11 @@ fn foreign_data_is_rejected_and_left_unchanged() {
     let other = MemoryDevice::default();
     drop(schism_core::systems::row_database::Database::open(other.clone(), "schism quorum storage 1").unwrap());
     let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
-    for (device, found) in [(text, "Dear node"), (other, "schism quorum storage 1"), (zero_prefixed, "data behind")] {
+    for (device, found) in [
+        (text, "Dear node"),
+        (other, "schism quorum storage 1"),
+        (zero_prefixed, "data behind"),
+    ] {
         let before = device.to_bytes();
         let error = open_error(&device);
         assert!(error.contains(found) && error.contains("use an empty disk"), "{error}");
@@ -118,7 +125,10 @@ fn damage_at_any_byte_is_reported_or_harmless() {
     }
 
     let error = load_vote(with_flipped_bit(end - 100)).unwrap_err().to_string();
-    assert!(error.contains("is corrupt") && error.contains("restore the node from a peer"), "{error}");
+    assert!(
+        error.contains("is corrupt") && error.contains("restore the node from a peer"),
+        "{error}"
+    );
     assert!(load_vote(with_flipped_bit(end)).is_ok(), "a commit record may be torn");
 }
 
@@ -138,7 +148,12 @@ impl Cluster for TornRecordDetector {
             let bytes = copy.to_bytes();
             disk_layout::open_database::<TypeConfig>(copy.clone()).unwrap();
             // Recovery erases whatever follows the journal: a torn record, or a much longer obsolete journal.
-            let erased = copy.to_bytes().iter().zip(&bytes).filter(|(new, old)| new != old).count();
+            let erased = copy
+                .to_bytes()
+                .iter()
+                .zip(&bytes)
+                .filter(|(new, old)| new != old)
+                .count();
             self.has_found.fetch_or((1..8000).contains(&erased), Ordering::Relaxed);
         }
         self.cluster.node_process(host)
@@ -154,10 +169,17 @@ fn every_fault_scenario_tears_a_record() {
     let waits_for_seek = |fault: &Fault| matches!(fault.kind, FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }));
     let tears_a_record = |seed| {
         let target = RAFT.instantiate(&scenario.settings);
-        let detector = Arc::new(TornRecordDetector { cluster: target.cluster, has_found: AtomicBool::new(false) });
-        let target = RunTarget { cluster: detector.clone(), ..target };
-        let outcome =
-            execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default()).unwrap().outcome;
+        let detector = Arc::new(TornRecordDetector {
+            cluster: target.cluster,
+            has_found: AtomicBool::new(false),
+        });
+        let target = RunTarget {
+            cluster: detector.clone(),
+            ..target
+        };
+        let outcome = execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default())
+            .unwrap()
+            .outcome;
         if let Some(violation) = outcome.violations.first() {
             panic!("{} with seed {seed}: {}", scenario.settings.name, violation.certificate);
         }

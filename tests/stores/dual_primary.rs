@@ -13,8 +13,13 @@ const WITH_WITNESS: &str = "{ name = 'a', nodes = 2, clients = 3 }, { name = 'b'
 const LONG_PARTITION: &str = "{ fault = 'partition', at_ms = 2500, for_ms = 4000, groups = [['a'], ['b']] }";
 
 /// Message loss, reordering and duplication that never cause a long silence.
-const UNRELIABLE_NETWORK: MessageChaos =
-    MessageChaos { loss_ppm: 10_000, reorder_ppm: 30_000, reorder_ms: 60, duplicate_ppm: 20_000, jitter_ms: 2 };
+const UNRELIABLE_NETWORK: MessageChaos = MessageChaos {
+    loss_ppm: 10_000,
+    reorder_ppm: 30_000,
+    reorder_ms: 60,
+    duplicate_ppm: 20_000,
+    jitter_ms: 2,
+};
 
 fn scenario(sites: &str, faults: &str) -> Scenario {
     let text = format!(
@@ -33,16 +38,33 @@ fn scenario(sites: &str, faults: &str) -> Scenario {
 /// Runs a seed, and asserts that the clients are served and the replicas converge after the faults.
 fn run_to_recovery(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run(scenario, DUAL_PRIMARY, seed, &RunOptions::default()).unwrap();
-    let RunOutcome { liveness, converged, violations, .. } = &run.outcome;
-    assert!(*liveness == LivenessResult::Ok && *converged == Some(true), "seed {seed}: {violations:?}");
+    let RunOutcome {
+        liveness,
+        converged,
+        violations,
+        ..
+    } = &run.outcome;
+    assert!(
+        *liveness == LivenessResult::Ok && *converged == Some(true),
+        "seed {seed}: {violations:?}"
+    );
     run
 }
 
 /// Like [`run_to_recovery`], but also asserts that the run is linearizable and loses no writes.
 fn run_safely(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run_to_recovery(scenario, seed);
-    let RunOutcome { linearizable, lost_acked_writes, violations, .. } = &run.outcome;
-    assert_eq!((*linearizable, *lost_acked_writes), (Some(true), 0), "seed {seed}: {violations:?}");
+    let RunOutcome {
+        linearizable,
+        lost_acked_writes,
+        violations,
+        ..
+    } = &run.outcome;
+    assert_eq!(
+        (*linearizable, *lost_acked_writes),
+        (Some(true), 0),
+        "seed {seed}: {violations:?}"
+    );
     run
 }
 
@@ -50,7 +72,11 @@ fn run_safely(scenario: &Scenario, seed: u64) -> CompletedRun {
 fn holders(run: &CompletedRun) -> [(u64, HostId); 2] {
     [0, 1].map(KeyScope::Shard).map(|shard| {
         let roles = run.trace.events.iter().filter_map(|event| match event.kind {
-            EventKind::Role { role: Role::Leader, scope, term } if scope == shard => Some((term, event.host)),
+            EventKind::Role {
+                role: Role::Leader,
+                scope,
+                term,
+            } if scope == shard => Some((term, event.host)),
             _ => None,
         });
         roles.max().unwrap()
@@ -64,10 +90,19 @@ fn assert_linearizable_without_faults(seeds: std::ops::Range<u64>, messages: Mes
         scenario.settings.messages = messages;
 
         let run = run_safely(&scenario, seed);
-        let acked = run.history.operations.iter().filter(|operation| operation.outcome().is_some()).count();
+        let acked = run
+            .history
+            .operations
+            .iter()
+            .filter(|operation| operation.outcome().is_some())
+            .count();
         let acked_fraction = acked as f64 / run.history.operations.len() as f64;
         assert!(acked_fraction > 0.97, "seed {seed}: {acked_fraction}");
-        assert_eq!(holders(&run).map(|(term, _)| term), [0, 0], "seed {seed}: expected no takeover");
+        assert_eq!(
+            holders(&run).map(|(term, _)| term),
+            [0, 0],
+            "seed {seed}: expected no takeover"
+        );
     }
 }
 
@@ -86,8 +121,15 @@ fn long_partition_always_causes_split_brain() {
     for seed in 0..20 {
         let run = run_to_recovery(&scenario(TWO_SITES, LONG_PARTITION), seed);
         assert_eq!(run.outcome.linearizable, Some(false), "seed {seed}");
-        assert!(run.outcome.violates(CheckName::SplitBrain), "seed {seed}: no certificate");
-        assert_eq!(holders(&run).map(|(_, node)| node.0), [1, 4], "seed {seed}: shards should be handed back");
+        assert!(
+            run.outcome.violates(CheckName::SplitBrain),
+            "seed {seed}: no certificate"
+        );
+        assert_eq!(
+            holders(&run).map(|(_, node)| node.0),
+            [1, 4],
+            "seed {seed}: shards should be handed back"
+        );
     }
 }
 
@@ -95,7 +137,10 @@ fn long_partition_always_causes_split_brain() {
 fn witness_without_quorum_does_not_prevent_split_brain() {
     for seed in 0..20 {
         let run = run_to_recovery(&scenario(WITH_WITNESS, LONG_PARTITION), seed);
-        assert!(run.outcome.violates(CheckName::SplitBrain), "seed {seed}: no certificate");
+        assert!(
+            run.outcome.violates(CheckName::SplitBrain),
+            "seed {seed}: no certificate"
+        );
     }
 }
 
@@ -112,7 +157,11 @@ fn holder_crash_loses_no_writes() {
     let crash = "{ fault = 'crash', at_ms = 2500, for_ms = 3000, target = 'n1' }";
     for seed in 0..20 {
         let run = run_safely(&scenario(TWO_SITES, crash), seed);
-        assert_eq!(holders(&run)[0], (2, HostId(1)), "seed {seed}: expected a takeover and a handback");
+        assert_eq!(
+            holders(&run)[0],
+            (2, HostId(1)),
+            "seed {seed}: expected a takeover and a handback"
+        );
     }
 }
 

@@ -37,6 +37,10 @@ fn scenario_with(nodes: u16, faults: &str) -> Scenario {
 #[track_caller]
 fn run_expecting(verdict: Verdict, scenario: &Scenario, system: System) -> CompletedRun {
     let run = run(scenario, system, 0, &RunOptions::default()).unwrap();
-    assert_eq!(run.outcome.verdict, verdict, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
+    assert_eq!(
+        run.outcome.verdict, verdict,
+        "{:?} {:?}",
+        run.outcome.violations, run.outcome.inconclusive
+    );
     run
 }

@@ -21,7 +21,12 @@ fn voter_with_a_new_disk_is_added_again_and_counts_towards_a_majority() {
         { fault = "wipe", target = "n1", at_ms = 1000, for_ms = 200 },
         { fault = "crash", target = "n2", at_ms = 3500 },"#;
     let run = passing_run(3, faults);
-    assert!(run.history.operations.iter().any(|write| write.is_acknowledged_write() && write.start_ns > 4_000_000_000));
+    assert!(
+        run.history
+            .operations
+            .iter()
+            .any(|write| write.is_acknowledged_write() && write.start_ns > 4_000_000_000)
+    );
 }
 
 /// n1 was once the only voter. It is isolated while that configuration is the latest one on its new disk.
@@ -43,7 +48,13 @@ fn node_with_a_new_disk_does_not_elect_itself_while_it_replays_the_log() {
         _ => None,
     });
     assert_eq!(voters.last().unwrap(), "n1");
-    assert_eq!(tenures(&run.trace).iter().filter(|tenure| tenure.node == HostId(1)).count(), 1);
+    assert_eq!(
+        tenures(&run.trace)
+            .iter()
+            .filter(|tenure| tenure.node == HostId(1))
+            .count(),
+        1
+    );
 }
 
 #[test]
@@ -57,12 +68,21 @@ fn learner_receives_the_log_but_never_campaigns() {
     assert!(
         events_of(&run, 3).any(|event| event.t_ns > 5_000_000_000 && matches!(event.kind, EventKind::Append { .. }))
     );
-    assert!(!events_of(&run, 3).any(|event| matches!(event.kind, EventKind::Vote { candidate: HostId(3), .. })));
+    assert!(!events_of(&run, 3).any(|event| matches!(
+        event.kind,
+        EventKind::Vote {
+            candidate: HostId(3),
+            ..
+        }
+    )));
 }
 
 #[test]
 fn removed_leader_is_not_reported_as_a_second_leader() {
-    let run = passing_run(3, r#"{ fault = "membership", voters = ["n2", "n3"], at_ms = 1000, for_ms = 4000 }"#);
+    let run = passing_run(
+        3,
+        r#"{ fault = "membership", voters = ["n2", "n3"], at_ms = 1000, for_ms = 4000 }"#,
+    );
     assert!(run.outcome.leader_overlap_s < 0.6, "{}", run.outcome.leader_overlap_s);
 }
 
@@ -76,7 +96,11 @@ fn fault_can_be_aimed_at_a_change_of_one_voter() {
     };
     assert_eq!(passing_run(4, &crash_on("voters_changed")).outcome.counters.crashes, 1);
 
-    let untriggered = run_expecting(Verdict::Inconclusive, &scenario_with(4, &crash_on("members_joint")), RAFT);
+    let untriggered = run_expecting(
+        Verdict::Inconclusive,
+        &scenario_with(4, &crash_on("members_joint")),
+        RAFT,
+    );
     assert!(untriggered.outcome.inconclusive[0].contains("use `voters_changed`"));
 }
 
@@ -87,7 +111,10 @@ fn node_that_refuses_a_damaged_journal_need_not_converge() {
             r#"{{ fault = "corrupt_file", target = "n2", truncate = {truncate}, at_ms = 2000, for_ms = 200 }}"#
         );
         let exits = passing_run(3, &damage).outcome.exits;
-        assert!(exits.len() > 1 && exits.iter().all(|exit| exit.contains("is corrupt")), "{exits:?}");
+        assert!(
+            exits.len() > 1 && exits.iter().all(|exit| exit.contains("is corrupt")),
+            "{exits:?}"
+        );
     }
 }
 

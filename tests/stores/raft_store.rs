@@ -33,7 +33,11 @@ impl StoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStore {
         });
         let state = Arc::default();
         let log = LogStore::new(Arc::clone(&state), queue.clone());
-        Ok(((), log, KvStateMachine::new(current_host(), Default::default(), state, queue)))
+        Ok((
+            (),
+            log,
+            KvStateMachine::new(current_host(), Default::default(), state, queue),
+        ))
     }
 }
 
@@ -43,20 +47,39 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
     /// A put, a compare-and-set by another client, and a retry of the put.
     fn entries(&self) -> Vec<Entry> {
         let log_id = |index| openraft::testing::log_id::<TypeConfig>(1, 1.into(), index);
-        let command = |session, op| Command { request_id: RequestId { session, sequence: 1 }, op };
+        let command = |session, op| Command {
+            request_id: RequestId { session, sequence: 1 },
+            op,
+        };
         let put = command(1, Op::Put { key: Key(0), value: 1 });
         vec![
             Entry::new_membership(log_id(0), Membership::new_with_defaults(vec![[1.into()].into()], [])),
             Entry::new_blank(log_id(1)),
             Entry::new_normal(log_id(2), put),
-            Entry::new_normal(log_id(3), command(2, Op::Cas { key: Key(0), expected: Some(1), new: 2 })),
+            Entry::new_normal(
+                log_id(3),
+                command(
+                    2,
+                    Op::Cas {
+                        key: Key(0),
+                        expected: Some(1),
+                        new: 2,
+                    },
+                ),
+            ),
             Entry::new_normal(log_id(4), put),
         ]
     }
 
     fn expected_responses(&self) -> Vec<Option<ApplyResult>> {
         use ApplyResult::{Fresh, Repeated};
-        vec![None, None, Some(Fresh(Response::Done)), Some(Fresh(Response::Swapped)), Some(Repeated(Response::Done))]
+        vec![
+            None,
+            None,
+            Some(Fresh(Response::Done)),
+            Some(Fresh(Response::Swapped)),
+            Some(Repeated(Response::Done)),
+        ]
     }
 
     fn expected_state(&self) -> Option<Value> {
@@ -81,36 +104,68 @@ fn storage_passes_the_test_suites_of_openraft() {
                 std::future::pending().await
             })
         });
-        assert!(results.try_recv().is_ok(), "the suites did not finish on {medium:?}: {panics:?}");
+        assert!(
+            results.try_recv().is_ok(),
+            "the suites did not finish on {medium:?}: {panics:?}"
+        );
     }
 }
 
 /// Runs three nodes under one fault at 2 s, and asserts that the run passes.
 fn run_under(system: System, fault: &str) -> CompletedRun {
-    run_expecting(Verdict::Pass, &scenario_with(3, &format!("{{ at_ms = 2000, {fault} }}")), system)
+    run_expecting(
+        Verdict::Pass,
+        &scenario_with(3, &format!("{{ at_ms = 2000, {fault} }}")),
+        system,
+    )
 }
 
 /// Returns the events of [`run_under`] from the fault onwards.
 fn events_under(system: System, fault: &str) -> Vec<Event> {
-    run_under(system, fault).trace.events.into_iter().filter(|event| event.t_ns >= 2_000_000_000).collect()
+    run_under(system, fault)
+        .trace
+        .events
+        .into_iter()
+        .filter(|event| event.t_ns >= 2_000_000_000)
+        .collect()
 }
 
 fn first_leader(events: &[Event]) -> &Event {
-    events.iter().find(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. })).unwrap()
+    events
+        .iter()
+        .find(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }))
+        .unwrap()
 }
 
 #[test]
 fn pre_vote_keeps_an_isolated_follower_from_raising_the_term() {
     let events = events_under(RAFT, r#"for_ms = 3000, fault = "isolate", target = "n3""#);
-    assert!(events.iter().any(|event| matches!(event.kind, EventKind::Send { class: MessageKind::Vote, .. })));
-    assert_eq!(events.iter().find(|event| matches!(event.kind, EventKind::Vote { .. })), None);
+    assert!(events.iter().any(|event| matches!(
+        event.kind,
+        EventKind::Send {
+            class: MessageKind::Vote,
+            ..
+        }
+    )));
+    assert_eq!(
+        events.iter().find(|event| matches!(event.kind, EventKind::Vote { .. })),
+        None
+    );
 }
 
 #[test]
 fn request_for_a_vote_is_repeated_before_the_next_election_timeout() {
     let events = events_under(RAFT, r#"for_ms = 3000, fault = "isolate", target = "n3""#);
-    let is_request =
-        |event: &&Event| matches!(event.kind, EventKind::Send { to: HostId(1), class: MessageKind::Vote, .. });
+    let is_request = |event: &&Event| {
+        matches!(
+            event.kind,
+            EventKind::Send {
+                to: HostId(1),
+                class: MessageKind::Vote,
+                ..
+            }
+        )
+    };
     let sent_ns: Vec<u64> = events.iter().filter(is_request).map(|event| event.t_ns).collect();
     assert!(sent_ns[1] - sent_ns[0] < 100_000_000, "{sent_ns:?}");
 }
@@ -119,9 +174,14 @@ fn request_for_a_vote_is_repeated_before_the_next_election_timeout() {
 fn follower_does_not_redirect_clients_to_a_silent_leader() {
     let run = run_under(RAFT, r#"for_ms = 3000, fault = "crash", target = "n1""#);
     let redirects_to_n1 = |after_ns| {
-        let replies =
-            run.attempts.iter().filter(|attempt| attempt.node != HostId(1)).filter_map(|attempt| attempt.reply);
-        replies.filter(|(reply, ns)| *ns > after_ns && *reply == ClientReply::Refused { hint: Some(HostId(1)) }).count()
+        let replies = run
+            .attempts
+            .iter()
+            .filter(|attempt| attempt.node != HostId(1))
+            .filter_map(|attempt| attempt.reply);
+        replies
+            .filter(|(reply, ns)| *ns > after_ns && *reply == ClientReply::Refused { hint: Some(HostId(1)) })
+            .count()
     };
     assert!(redirects_to_n1(2_000_000_000) > 0);
     assert_eq!(redirects_to_n1(2_650_000_000), 0);
@@ -131,7 +191,16 @@ fn follower_does_not_redirect_clients_to_a_silent_leader() {
 fn replaced_leader_does_not_campaign_when_it_restarts() {
     let events = events_under(RAFT, r#"for_ms = 3000, fault = "crash", target = "n1""#);
     assert_ne!(first_leader(&events).host, HostId(1));
-    assert_eq!(events.iter().find(|event| matches!(event.kind, EventKind::Vote { candidate: HostId(1), .. })), None);
+    assert_eq!(
+        events.iter().find(|event| matches!(
+            event.kind,
+            EventKind::Vote {
+                candidate: HostId(1),
+                ..
+            }
+        )),
+        None
+    );
 }
 
 #[test]
@@ -143,28 +212,49 @@ fn removed_leader_transfers_leadership_before_any_timer_expires() {
 
 #[test]
 fn leader_replicates_over_links_that_are_slower_than_its_heartbeat() {
-    let events = events_under(RAFT, r#"for_ms = 3000, fault = "latency", a = ["n1"], b = ["n2", "n3"], extra_ms = 60"#);
-    assert_eq!(events.iter().find(|event| matches!(event.kind, EventKind::Vote { .. })), None);
+    let events = events_under(
+        RAFT,
+        r#"for_ms = 3000, fault = "latency", a = ["n1"], b = ["n2", "n3"], extra_ms = 60"#,
+    );
+    assert_eq!(
+        events.iter().find(|event| matches!(event.kind, EventKind::Vote { .. })),
+        None
+    );
 }
 
 /// The store relies on this: it neither flushes its commit index nor delays reads after a restart.
 #[test]
 fn restarted_leader_does_not_resume_its_term() {
     let events = events_under(RAFT, r#"for_ms = 5, fault = "power_loss", target = "n1""#);
-    let first = events.iter().find(|event| matches!(event.kind, EventKind::Acknowledge { .. })).unwrap();
+    let first = events
+        .iter()
+        .find(|event| matches!(event.kind, EventKind::Acknowledge { .. }))
+        .unwrap();
     assert!(first.t_ns > first_leader(&events).t_ns, "{first:?}");
 }
 
 #[test]
 fn restoring_a_volatile_state_machine_is_not_recorded_as_a_received_snapshot() {
     let events = events_under(RAFT_MEMORY, r#"for_ms = 200, fault = "crash", target = "n3""#);
-    assert!(events.iter().any(|event| matches!(event.kind, EventKind::Restored { upto: Some(_) })));
-    assert_eq!(events.iter().find(|event| matches!(event.kind, EventKind::SnapshotInstalled { .. })), None);
+    assert!(
+        events
+            .iter()
+            .any(|event| matches!(event.kind, EventKind::Restored { upto: Some(_) }))
+    );
+    assert_eq!(
+        events
+            .iter()
+            .find(|event| matches!(event.kind, EventKind::SnapshotInstalled { .. })),
+        None
+    );
 }
 
 #[test]
 fn entry_is_recorded_as_durable_only_when_it_is_flushed() {
-    let events = events_under(RAFT, r#"for_ms = 3000, fault = "slow_disk", target = "n1", extra_ms = 200"#);
+    let events = events_under(
+        RAFT,
+        r#"for_ms = 3000, fault = "slow_disk", target = "n1", extra_ms = 200"#,
+    );
     let appends = |node| {
         events.iter().filter_map(move |event| match event.kind {
             EventKind::Append { at, .. } if event.host == HostId(node) => Some((at, event.t_ns)),
@@ -173,7 +263,10 @@ fn entry_is_recorded_as_durable_only_when_it_is_flushed() {
     };
     let (entry, at_follower_ns) = appends(2).nth(5).unwrap();
     let (_, at_leader_ns) = appends(1).find(|(at, _)| *at == entry).unwrap();
-    assert!(at_leader_ns > at_follower_ns + 150_000_000, "the leader should replicate while it writes");
+    assert!(
+        at_leader_ns > at_follower_ns + 150_000_000,
+        "the leader should replicate while it writes"
+    );
 }
 
 /// The leader builds a newer snapshot several times while n3 installs the first.

@@ -4,8 +4,10 @@ use std::path::Path;
 use std::process::Command;
 
 /// Each page, and the command whose output it shows, without `cargo run -- `.
-const TRANSCRIPTS: [(&str, &str); 2] =
-    [("README.md", "compare split-brain --seed 7"), ("docs/guides/teach.md", "partitions")];
+const TRANSCRIPTS: [(&str, &str); 2] = [
+    ("README.md", "compare split-brain --seed 7"),
+    ("docs/guides/teach.md", "partitions"),
+];
 /// The maximum length of a transcript, in lines.
 const MAX_LINES: usize = 36;
 
@@ -31,7 +33,10 @@ fn check_transcript(page: &str, command: &str) {
     let mut process = Command::new(env!("CARGO_BIN_EXE_schism-kv"));
     let output = process.args(command.split(' ')).arg("--ascii").output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
-    assert!(printed.lines().count() <= MAX_LINES, "`cargo run -- {command}` prints too much for {page}:\n{printed}");
+    assert!(
+        printed.lines().count() <= MAX_LINES,
+        "`cargo run -- {command}` prints too much for {page}:\n{printed}"
+    );
     if shown == printed {
         return;
     }
@@ -40,7 +45,9 @@ fn check_transcript(page: &str, command: &str) {
         return;
     }
     let pairs = shown.lines().chain(["(end)"]).zip(printed.lines().chain(["(end)"]));
-    let changes = pairs.filter(|(old, new)| old != new).map(|(old, new)| format!("- {old}\n+ {new}\n"));
+    let changes = pairs
+        .filter(|(old, new)| old != new)
+        .map(|(old, new)| format!("- {old}\n+ {new}\n"));
     panic!(
         "`cargo run -- {command}` no longer prints what {page} shows:\n{}\
          Fix any other failing test first. If the change is intended, run: BLESS=1 cargo test --test stores readme",

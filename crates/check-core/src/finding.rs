@@ -100,7 +100,10 @@ impl Finding for FindingText {
 
 impl From<AnyFinding> for FindingText {
     fn from(finding: AnyFinding) -> FindingText {
-        FindingText { explanation: finding.to_string(), symptom: finding.symptom() }
+        FindingText {
+            explanation: finding.to_string(),
+            symptom: finding.symptom(),
+        }
     }
 }
 
@@ -151,12 +154,22 @@ mod tests {
     #[test]
     fn certificate_is_serialized_as_text_and_stays_equal() {
         let finding = Stall(Seconds(1_250_000_000));
-        let certificate = Certificate { finding: finding.into(), at_ns: Some(7), ..Certificate::default() };
+        let certificate = Certificate {
+            finding: finding.into(),
+            at_ns: Some(7),
+            ..Certificate::default()
+        };
         assert!(certificate.finding.is::<Stall>());
 
         let json = serde_json::to_string(&certificate).unwrap();
-        assert_eq!(json, r#"{"explanation":"stalled at 1.250 s","symptom":"stall","at_ns":7}"#);
+        assert_eq!(
+            json,
+            r#"{"explanation":"stalled at 1.250 s","symptom":"stall","at_ns":7}"#
+        );
         assert_eq!(serde_json::from_str::<Certificate>(&json).unwrap(), certificate);
-        assert_eq!(serde_json::to_string(&Certificate::default()).unwrap(), r#"{"explanation":""}"#);
+        assert_eq!(
+            serde_json::to_string(&Certificate::default()).unwrap(),
+            r#"{"explanation":""}"#
+        );
     }
 }

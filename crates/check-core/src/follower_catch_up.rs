@@ -41,15 +41,25 @@ pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option
         committed,
         since: Seconds(from_ns),
     };
-    let certificate =
-        Certificate { finding: finding.into(), nodes: vec![node], at_ns: Some(until_ns), ..Certificate::default() };
-    Some(Violation { check: CheckName::CatchUp, certificate })
+    let certificate = Certificate {
+        finding: finding.into(),
+        nodes: vec![node],
+        at_ns: Some(until_ns),
+        ..Certificate::default()
+    };
+    Some(Violation {
+        check: CheckName::CatchUp,
+        certificate,
+    })
 }
 
 /// Returns the start of the first idle period that lasts at least `limit_ns`.
 pub fn first_idle_period(history: &History, trace: &Trace, params: &CatchUpParams) -> Option<u64> {
-    let mut operations: Vec<(u64, u64)> =
-        history.operations.iter().map(|operation| (operation.start_ns, operation.end_ns)).collect();
+    let mut operations: Vec<(u64, u64)> = history
+        .operations
+        .iter()
+        .map(|operation| (operation.start_ns, operation.end_ns))
+        .collect();
     operations.sort_unstable();
     let end = trace.events.last()?.t_ns;
     let mut busy_until_ns = params.last_fault_end_ns;
@@ -118,14 +128,22 @@ mod tests {
     use schism_trace::kv::{Key, Op};
     use schism_trace::{Event, HostSet, LogPosition};
 
-    const PARAMS: CatchUpParams =
-        CatchUpParams { last_fault_end_ns: 100, limit_ns: 50, required: true, excused: HostSet::EMPTY };
+    const PARAMS: CatchUpParams = CatchUpParams {
+        last_fault_end_ns: 100,
+        limit_ns: 50,
+        required: true,
+        excused: HostSet::EMPTY,
+    };
 
     /// The start time that marks an operation as never completing.
     const NEVER_ENDS_NS: u64 = 101;
 
     fn at(index: u64) -> LogPosition {
-        LogPosition { term: 1, leader: HostId(1), index }
+        LogPosition {
+            term: 1,
+            leader: HostId(1),
+            index,
+        }
     }
 
     /// Checks three nodes. Entry 2 is committed at time 90 and applied by n1 and n2. Clients send requests at
@@ -135,19 +153,42 @@ mod tests {
         request_times_ns: &[u64],
         params: &CatchUpParams,
     ) -> Option<Certificate> {
-        let mut steps =
-            vec![(80, 3, apply(1)), (90, 1, EventKind::Commit { upto: at(2) }), (91, 1, apply(2)), (92, 2, apply(2))];
+        let mut steps = vec![
+            (80, 3, apply(1)),
+            (90, 1, EventKind::Commit { upto: at(2) }),
+            (91, 1, apply(2)),
+            (92, 2, apply(2)),
+        ];
         steps.extend_from_slice(extra_events);
         steps.push((400, 1, EventKind::Final { state: 1 }));
         steps.sort_by_key(|(t_ns, ..)| *t_ns);
-        let event = |(t_ns, host, kind): (u64, u16, EventKind)| Event { t_ns, host: HostId(host), seq: 0, kind };
-        let trace = Trace { nodes: 3, events: steps.into_iter().map(event).collect(), ..Trace::default() };
+        let event = |(t_ns, host, kind): (u64, u16, EventKind)| Event {
+            t_ns,
+            host: HostId(host),
+            seq: 0,
+            kind,
+        };
+        let trace = Trace {
+            nodes: 3,
+            events: steps.into_iter().map(event).collect(),
+            ..Trace::default()
+        };
         let operation = |&start_ns: &u64| {
-            let end_ns = if start_ns == NEVER_ENDS_NS { u64::MAX } else { start_ns + 5 };
+            let end_ns = if start_ns == NEVER_ENDS_NS {
+                u64::MAX
+            } else {
+                start_ns + 5
+            };
             Operation::new(0, Op::Get { key: Key(1) }, start_ns..end_ns, OperationStatus::Info)
         };
-        check(&History { operations: request_times_ns.iter().map(operation).collect() }, &trace, params)
-            .map(|violation| violation.certificate)
+        check(
+            &History {
+                operations: request_times_ns.iter().map(operation).collect(),
+            },
+            &trace,
+            params,
+        )
+        .map(|violation| violation.certificate)
     }
 
     /// Returns the nodes that are behind.
@@ -160,7 +201,11 @@ mod tests {
     }
 
     fn apply(index: u64) -> EventKind {
-        EventKind::ApplyEntry { at: at(index), payload: 0, command: None }
+        EventKind::ApplyEntry {
+            at: at(index),
+            payload: 0,
+            command: None,
+        }
     }
 
     #[test]
@@ -172,9 +217,17 @@ mod tests {
             behind,
             "the idle period after the first request should be checked"
         );
-        assert_eq!(lagging_nodes(&[(160, 3, apply(2))], &[], &PARAMS), behind, "the member caught up after the limit");
+        assert_eq!(
+            lagging_nodes(&[(160, 3, apply(2))], &[], &PARAMS),
+            behind,
+            "the member caught up after the limit"
+        );
         let restarted = [(110, 2, EventKind::Restored { upto: Some(at(1)) }), (111, 3, apply(2))];
-        assert_eq!(lagging_nodes(&restarted, &[], &PARAMS), Some(vec![HostId(2)]), "a restart may lose applied state");
+        assert_eq!(
+            lagging_nodes(&restarted, &[], &PARAMS),
+            Some(vec![HostId(2)]),
+            "a restart may lose applied state"
+        );
         let Certificate { finding, at_ns, .. } = certificate(&[], &[], &PARAMS).unwrap();
         let explanation = finding.to_string();
         assert!(
@@ -188,12 +241,33 @@ mod tests {
     #[test]
     fn no_violation_if_member_catches_up_or_cluster_is_never_idle() {
         assert_eq!(lagging_nodes(&[(140, 3, apply(2))], &[], &PARAMS), None);
-        let installed = EventKind::SnapshotInstalled { upto: Some(at(2)), payload: 0 };
+        let installed = EventKind::SnapshotInstalled {
+            upto: Some(at(2)),
+            payload: 0,
+        };
         assert_eq!(lagging_nodes(&[(140, 3, installed)], &[], &PARAMS), None);
         let continuous: Vec<u64> = (100..400).step_by(40).collect();
-        assert_eq!(lagging_nodes(&[], &continuous, &PARAMS), None, "the cluster is never idle for long enough");
-        assert_eq!(lagging_nodes(&[], &[], &CatchUpParams { required: false, ..PARAMS }), None);
-        assert_eq!(lagging_nodes(&[], &[NEVER_ENDS_NS], &PARAMS), None, "a pending operation may still take effect");
+        assert_eq!(
+            lagging_nodes(&[], &continuous, &PARAMS),
+            None,
+            "the cluster is never idle for long enough"
+        );
+        assert_eq!(
+            lagging_nodes(
+                &[],
+                &[],
+                &CatchUpParams {
+                    required: false,
+                    ..PARAMS
+                }
+            ),
+            None
+        );
+        assert_eq!(
+            lagging_nodes(&[], &[NEVER_ENDS_NS], &PARAMS),
+            None,
+            "a pending operation may still take effect"
+        );
     }
 
     #[test]
@@ -208,7 +282,10 @@ mod tests {
         assert_eq!(lagging_nodes(&[(70, 1, members(2, two))], &[], &PARAMS), None);
         // A node may learn of the older configuration after the newer one.
         let three = two.union(HostSet::singleton(HostId(3)));
-        assert_eq!(lagging_nodes(&[(70, 1, members(2, two)), (75, 2, members(1, three))], &[], &PARAMS), None);
+        assert_eq!(
+            lagging_nodes(&[(70, 1, members(2, two)), (75, 2, members(1, three))], &[], &PARAMS),
+            None
+        );
         assert_eq!(
             lagging_nodes(&[(70, 1, members(1, two)), (75, 1, members(2, three))], &[], &PARAMS),
             Some(vec![HostId(3)])

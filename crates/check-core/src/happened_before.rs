@@ -21,7 +21,10 @@ pub(crate) struct HappenedBefore<'a> {
 impl<'a> HappenedBefore<'a> {
     /// Creates the relation for `trace`, which must be sorted.
     pub(crate) fn new(trace: &'a Trace) -> HappenedBefore<'a> {
-        HappenedBefore { trace, scanned_events: Cell::new(0) }
+        HappenedBefore {
+            trace,
+            scanned_events: Cell::new(0),
+        }
     }
 
     /// Returns `true` if a chain of messages leads from host `from` to host `to`. The chain must start at or after
@@ -66,15 +69,34 @@ mod tests {
     const CLASS: MessageKind = MessageKind::Other;
 
     fn message_id(host: u16) -> MessageId {
-        MessageId { host: HostId(host), number: 1 }
+        MessageId {
+            host: HostId(host),
+            number: 1,
+        }
     }
 
     fn send(from: u16, to: u16) -> (u16, EventKind) {
-        (from, EventKind::Send { to: HostId(to), message: message_id(from), class: CLASS, cause: None, payload: 0 })
+        (
+            from,
+            EventKind::Send {
+                to: HostId(to),
+                message: message_id(from),
+                class: CLASS,
+                cause: None,
+                payload: 0,
+            },
+        )
     }
 
     fn deliver(from: u16, to: u16) -> (u16, EventKind) {
-        (to, EventKind::Deliver { from: HostId(from), message: message_id(from), class: CLASS })
+        (
+            to,
+            EventKind::Deliver {
+                from: HostId(from),
+                message: message_id(from),
+                class: CLASS,
+            },
+        )
     }
 
     /// Returns `true` if a chain of messages sent at or after `since_ns` leads from n1 to n3. Host 4 is a client.
@@ -88,7 +110,10 @@ mod tests {
         let chain = [send(1, 2), deliver(1, 2), send(2, 3), deliver(2, 3)];
         assert!(reaches(0, &chain));
         assert!(!reaches(1, &chain), "the first message was sent too early");
-        assert!(!reaches(0, &[send(2, 3), send(1, 2), deliver(1, 2), deliver(2, 3)]), "n2 sent before it received");
+        assert!(
+            !reaches(0, &[send(2, 3), send(1, 2), deliver(1, 2), deliver(2, 3)]),
+            "n2 sent before it received"
+        );
         assert!(!reaches(0, &[send(1, 3)]), "the message was not delivered");
         assert!(
             !reaches(0, &[send(1, 4), deliver(1, 4), send(4, 3), deliver(4, 3)]),
@@ -100,12 +125,11 @@ mod tests {
     fn exhausted_budget_assumes_causal_path() {
         let trace = crate::test_trace(3, [(0, 1, EventKind::Start)]);
         let reaches = |scanned_events| {
-            HappenedBefore { trace: &trace, scanned_events: Cell::new(scanned_events) }.has_causal_path(
-                HostId(1),
-                0,
-                HostId(3),
-                1,
-            )
+            HappenedBefore {
+                trace: &trace,
+                scanned_events: Cell::new(scanned_events),
+            }
+            .has_causal_path(HostId(1), 0, HostId(3), 1)
         };
         assert!(!reaches(MAX_SCANNED_EVENTS - 1));
         assert!(reaches(MAX_SCANNED_EVENTS));

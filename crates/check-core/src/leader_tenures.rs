@@ -34,17 +34,29 @@ pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
         match event.kind {
             EventKind::Role { role, scope, term } => {
                 if let Some(tenure) = open.remove(&(node, scope)) {
-                    tenures.push(LeaderTenure { until_ns: event.t_ns, ..tenure });
+                    tenures.push(LeaderTenure {
+                        until_ns: event.t_ns,
+                        ..tenure
+                    });
                 }
                 if role == Role::Leader {
-                    let tenure = LeaderTenure { node, scope, term, from_ns: event.t_ns, until_ns: end_ns };
+                    let tenure = LeaderTenure {
+                        node,
+                        scope,
+                        term,
+                        from_ns: event.t_ns,
+                        until_ns: end_ns,
+                    };
                     open.insert((node, scope), tenure);
                 }
             }
             EventKind::Crash => {
                 let ended: Vec<_> = open.keys().filter(|(host, _)| *host == node).copied().collect();
                 let ended = ended.iter().filter_map(|key| open.remove(key));
-                tenures.extend(ended.map(|tenure| LeaderTenure { until_ns: event.t_ns, ..tenure }));
+                tenures.extend(ended.map(|tenure| LeaderTenure {
+                    until_ns: event.t_ns,
+                    ..tenure
+                }));
             }
             _ => {}
         }
@@ -74,7 +86,14 @@ fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<Leade
     // Each edge is (time, scope, node, +1 or -1). Count per node, because a new term may open before or after the old
     // one closes.
     let mut edges: Vec<(u64, KeyScope, HostId, i32)> = Vec::new();
-    for LeaderTenure { node, scope, from_ns, until_ns, .. } in tenures {
+    for LeaderTenure {
+        node,
+        scope,
+        from_ns,
+        until_ns,
+        ..
+    } in tenures
+    {
         edges.push((from_ns, scope, node, 1));
         edges.push((until_ns, scope, node, -1));
     }
@@ -85,9 +104,16 @@ fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<Leade
     for (t_ns, scope, node, change) in edges {
         let nodes = concurrent_leaders(&acting);
         if !nodes.is_empty() && t_ns > last_ns {
-            match overlaps.last_mut().filter(|last| last.until_ns == last_ns && last.nodes == nodes) {
+            match overlaps
+                .last_mut()
+                .filter(|last| last.until_ns == last_ns && last.nodes == nodes)
+            {
                 Some(last) => last.until_ns = t_ns,
-                None => overlaps.push(LeaderOverlap { from_ns: last_ns, until_ns: t_ns, nodes }),
+                None => overlaps.push(LeaderOverlap {
+                    from_ns: last_ns,
+                    until_ns: t_ns,
+                    nodes,
+                }),
             }
         }
         last_ns = t_ns;
@@ -99,9 +125,17 @@ fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<Leade
 /// Returns the nodes that share leadership of some scope with another node.
 fn concurrent_leaders(acting: &BTreeMap<KeyScope, BTreeMap<HostId, i32>>) -> HostSet {
     let active_nodes = |counts: &BTreeMap<HostId, i32>| -> HostSet {
-        counts.iter().filter(|(_, count)| **count > 0).map(|(node, _)| *node).collect()
+        counts
+            .iter()
+            .filter(|(_, count)| **count > 0)
+            .map(|(node, _)| *node)
+            .collect()
     };
-    acting.values().map(active_nodes).filter(|nodes| nodes.len() > 1).fold(HostSet::EMPTY, HostSet::union)
+    acting
+        .values()
+        .map(active_nodes)
+        .filter(|nodes| nodes.len() > 1)
+        .fold(HostSet::EMPTY, HostSet::union)
 }
 
 /// Returns the total duration of `overlaps`, in nanoseconds.
@@ -114,9 +148,15 @@ pub fn total_duration_ns(overlaps: &[LeaderOverlap]) -> u64 {
 /// Third-party nodes do not record acknowledgements. For them, this counts the responses that clients received, at the
 /// time of receipt.
 pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace: &Trace) -> BTreeMap<HostId, u64> {
-    let mut acknowledged: BTreeMap<HostId, u64> =
-        overlaps.iter().flat_map(|overlap| overlap.nodes.iter()).map(|node| (node, 0)).collect();
-    let recorded = trace.events.iter().filter(|event| matches!(event.kind, EventKind::Acknowledge { .. }));
+    let mut acknowledged: BTreeMap<HostId, u64> = overlaps
+        .iter()
+        .flat_map(|overlap| overlap.nodes.iter())
+        .map(|node| (node, 0))
+        .collect();
+    let recorded = trace
+        .events
+        .iter()
+        .filter(|event| matches!(event.kind, EventKind::Acknowledge { .. }));
     let mut acks: Vec<(HostId, u64)> = recorded.map(|event| (event.host, event.t_ns)).collect();
     if acks.is_empty() {
         let response = |operation: &Operation| Some((operation.acknowledger()?.node, operation.end_ns));
@@ -138,7 +178,11 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
 pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u64 {
     // The first response and the last invocation for each overlap, node and term.
     let mut spans: BTreeMap<(usize, HostId, u64), (u64, u64)> = BTreeMap::new();
-    for write in history.operations.iter().filter(|operation| operation.is_acknowledged_write()) {
+    for write in history
+        .operations
+        .iter()
+        .filter(|operation| operation.is_acknowledged_write())
+    {
         let Some(by) = write.acknowledger() else { continue };
         if let Some(overlap) = overlap_at(overlaps, by.node, write.end_ns) {
             let (from_ns, until_ns) = spans.entry((overlap, by.node, by.term)).or_insert((u64::MAX, 0));
@@ -159,7 +203,10 @@ pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u
 /// Returns the index of the overlap that involves `node` at `t_ns`.
 fn overlap_at(overlaps: &[LeaderOverlap], node: HostId, t_ns: u64) -> Option<usize> {
     let index = overlaps.partition_point(|overlap| overlap.until_ns <= t_ns);
-    overlaps.get(index).filter(|overlap| overlap.from_ns <= t_ns && overlap.nodes.contains(node)).map(|_| index)
+    overlaps
+        .get(index)
+        .filter(|overlap| overlap.from_ns <= t_ns && overlap.nodes.contains(node))
+        .map(|_| index)
 }
 
 /// Counts how often leadership of a scope moved to a different node. The first leader of a scope does not count.
@@ -167,7 +214,12 @@ pub fn count_leader_changes(trace: &Trace) -> u64 {
     let mut last: BTreeMap<KeyScope, HostId> = BTreeMap::new();
     let mut changes = 0;
     for event in &trace.events {
-        if let EventKind::Role { role: Role::Leader, scope, .. } = event.kind {
+        if let EventKind::Role {
+            role: Role::Leader,
+            scope,
+            ..
+        } = event.kind
+        {
             let previous = last.insert(scope, event.host);
             changes += u64::from(previous.is_some_and(|previous| previous != event.host));
         }
@@ -178,7 +230,11 @@ pub fn count_leader_changes(trace: &Trace) -> u64 {
 /// Returns the number of operations that each node acknowledged, keyed by node name. Includes nodes with none.
 pub fn acks_by_node(history: &History, trace: &Trace) -> BTreeMap<String, u64> {
     let mut acks: BTreeMap<String, u64> = trace.node_ids().map(|node| (trace.name(node).to_owned(), 0)).collect();
-    for by in history.operations.iter().filter_map(|operation| operation.acknowledger()) {
+    for by in history
+        .operations
+        .iter()
+        .filter_map(|operation| operation.acknowledger())
+    {
         *acks.entry(trace.name(by.node).to_owned()).or_default() += 1;
     }
     acks
@@ -199,13 +255,31 @@ mod tests {
     }
 
     fn role(role: Role, shard: u16, term: u64) -> EventKind {
-        EventKind::Role { role, scope: KeyScope::Shard(shard), term }
+        EventKind::Role {
+            role,
+            scope: KeyScope::Shard(shard),
+            term,
+        }
     }
 
     fn put(node: u16, start_ns: u64, end_ns: u64) -> Operation {
-        let by = Some(Acknowledger { node: HostId(node), term: u64::from(node) });
-        let status = OperationStatus::Ok { outcome: Response::Done, by };
-        Operation::new(0, Op::Put { key: Key(1), value: start_ns }, start_ns..end_ns, status)
+        let by = Some(Acknowledger {
+            node: HostId(node),
+            term: u64::from(node),
+        });
+        let status = OperationStatus::Ok {
+            outcome: Response::Done,
+            by,
+        };
+        Operation::new(
+            0,
+            Op::Put {
+                key: Key(1),
+                value: start_ns,
+            },
+            start_ns..end_ns,
+            status,
+        )
     }
 
     #[test]
@@ -221,12 +295,23 @@ mod tests {
             (90, 1, EventKind::Crash),
         ]);
         assert_eq!(overlap_ns(&overlapping), 10 + 5);
-        assert_eq!(count_leader_changes(&overlapping), 2, "shard 0 moves from n1 to n2 and back; shard 1 never moves");
-        let new_term = trace(&[(10, 1, role(Leader, 0, 1)), (20, 1, role(Leader, 0, 2)), (30, 1, EventKind::Crash)]);
+        assert_eq!(
+            count_leader_changes(&overlapping),
+            2,
+            "shard 0 moves from n1 to n2 and back; shard 1 never moves"
+        );
+        let new_term = trace(&[
+            (10, 1, role(Leader, 0, 1)),
+            (20, 1, role(Leader, 0, 2)),
+            (30, 1, EventKind::Crash),
+        ]);
         assert_eq!(overlap_ns(&new_term), 0, "a node does not overlap with itself");
         assert_eq!(count_leader_changes(&new_term), 0);
-        let handed_over =
-            trace(&[(10, 1, role(Leader, 0, 1)), (20, 1, role(Follower, 0, 1)), (20, 2, role(Leader, 0, 2))]);
+        let handed_over = trace(&[
+            (10, 1, role(Leader, 0, 1)),
+            (20, 1, role(Follower, 0, 1)),
+            (20, 2, role(Leader, 0, 2)),
+        ]);
         assert_eq!(overlap_ns(&handed_over), 0);
         let handed_back = trace(&[
             (10, 2, role(Leader, 0, 1)),
@@ -239,7 +324,9 @@ mod tests {
 
     #[test]
     fn acks_by_node_lists_every_node() {
-        let history = History { operations: vec![put(3, 0, 1), put(1, 0, 1), put(3, 0, 1)] };
+        let history = History {
+            operations: vec![put(3, 0, 1), put(1, 0, 1), put(3, 0, 1)],
+        };
         let acks = BTreeMap::from([("n1".to_owned(), 1), ("n2".to_owned(), 0), ("n3".to_owned(), 2)]);
         assert_eq!(acks_by_node(&history, &trace(&[])), acks);
     }
@@ -247,8 +334,15 @@ mod tests {
     #[test]
     fn acknowledgements_count_only_during_overlap() {
         use Role::{Follower, Leader};
-        let request_id = schism_trace::kv::RequestId { session: 1, sequence: 1 };
-        let ack = EventKind::Acknowledge { request_id, key: schism_trace::kv::Key(1), term: 1 };
+        let request_id = schism_trace::kv::RequestId {
+            session: 1,
+            sequence: 1,
+        };
+        let ack = EventKind::Acknowledge {
+            request_id,
+            key: schism_trace::kv::Key(1),
+            term: 1,
+        };
         let trace = trace(&[
             (10, 1, role(Leader, 0, 1)),
             (15, 1, ack),
@@ -260,7 +354,14 @@ mod tests {
             (35, 2, ack),
         ]);
         let nodes = [HostId(1), HostId(2)].into_iter().collect();
-        assert_eq!(overlaps(&trace), [LeaderOverlap { from_ns: 20, until_ns: 30, nodes }]);
+        assert_eq!(
+            overlaps(&trace),
+            [LeaderOverlap {
+                from_ns: 20,
+                until_ns: 30,
+                nodes
+            }]
+        );
         let acknowledged = acks_during_overlaps(&overlaps(&trace), &History::default(), &trace);
         assert_eq!(acknowledged, BTreeMap::from([(HostId(1), 1), (HostId(2), 2)]));
     }
@@ -268,16 +369,28 @@ mod tests {
     #[test]
     fn concurrent_writers_count_only_while_both_accept_new_writes() {
         let measure = |shard: u16, operations: &[Operation]| {
-            let roles =
-                [(10, 1, role(Role::Leader, 0, 1)), (20, 2, role(Role::Leader, shard, 2)), (99, 1, EventKind::Crash)];
-            concurrent_writers_ns(&overlaps(&trace(&roles)), &History { operations: operations.to_vec() })
+            let roles = [
+                (10, 1, role(Role::Leader, 0, 1)),
+                (20, 2, role(Role::Leader, shard, 2)),
+                (99, 1, EventKind::Crash),
+            ];
+            concurrent_writers_ns(
+                &overlaps(&trace(&roles)),
+                &History {
+                    operations: operations.to_vec(),
+                },
+            )
         };
         let both = [put(1, 21, 22), put(2, 29, 30), put(1, 70, 71), put(2, 80, 81)];
         assert_eq!(measure(0, &both), 40);
         assert_eq!(measure(1, &both), 0, "the nodes lead different shards");
         let late_response = [put(1, 21, 22), put(2, 29, 30), put(1, 25, 71), put(2, 80, 81)];
         assert_eq!(measure(0, &late_response), 0, "n1 only responds late to an old write");
-        assert_eq!(measure(0, &[put(2, 29, 30), put(2, 80, 81)]), 0, "n1 acknowledges no writes");
+        assert_eq!(
+            measure(0, &[put(2, 29, 30), put(2, 80, 81)]),
+            0,
+            "n1 acknowledges no writes"
+        );
     }
 
     #[test]
@@ -300,7 +413,10 @@ mod tests {
             .map(|overlap| (overlap.from_ns, overlap.until_ns, overlap.nodes.to_string()))
             .collect();
         let expected = [(20, 30, "n1, n2"), (30, 40, "n1, n2, n3"), (40, 50, "n2, n3")];
-        assert_eq!(spans, expected.map(|(from_ns, until_ns, nodes)| (from_ns, until_ns, nodes.to_owned())));
+        assert_eq!(
+            spans,
+            expected.map(|(from_ns, until_ns, nodes)| (from_ns, until_ns, nodes.to_owned()))
+        );
     }
 
     #[test]

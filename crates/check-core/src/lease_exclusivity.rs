@@ -48,7 +48,9 @@ fn check_lock_holders(trace: &Trace) -> Option<Violation> {
     // The intervals between a client's events, during which it holds the lock, and the latest interval of each client.
     let (mut holds, mut latest) = (Vec::<(u32, u64, u64)>::new(), BTreeMap::<u32, usize>::new());
     for event in &trace.events {
-        let EventKind::Lock { client, remaining_ns } = event.kind else { continue };
+        let EventKind::Lock { client, remaining_ns } = event.kind else {
+            continue;
+        };
         if let Some(previous) = latest.insert(client, holds.len()) {
             holds[previous].2 = holds[previous].2.min(event.t_ns);
         }
@@ -63,14 +65,22 @@ fn check_lock_holders(trace: &Trace) -> Option<Violation> {
     };
     let until_ns = until_ns.min(first_until_ns);
 
-    let finding = LeaseViolation::TwoLockHolders { first, second, since: Seconds(from_ns), until: Seconds(until_ns) };
+    let finding = LeaseViolation::TwoLockHolders {
+        first,
+        second,
+        since: Seconds(from_ns),
+        until: Seconds(until_ns),
+    };
     let certificate = Certificate {
         finding: finding.into(),
         since_ns: Some(from_ns),
         at_ns: Some(until_ns),
         ..Certificate::default()
     };
-    Some(Violation { check: CheckName::LeaseExclusivity, certificate })
+    Some(Violation {
+        check: CheckName::LeaseExclusivity,
+        certificate,
+    })
 }
 
 /// Finds the first time at which two nodes both believe that they hold the same lease.
@@ -92,14 +102,19 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
             }
             valid_until_ns = valid_until_ns.max(*expiry_ns);
         }
-        Some(LeaderTenure { until_ns: tenure.until_ns.min(valid_until_ns).min(first_clock_fault_ns), ..tenure })
+        Some(LeaderTenure {
+            until_ns: tenure.until_ns.min(valid_until_ns).min(first_clock_fault_ns),
+            ..tenure
+        })
     };
     let mut beliefs: Vec<LeaderTenure> = tenures(trace).into_iter().filter_map(believed_tenure).collect();
     beliefs.sort_by_key(|belief| belief.from_ns);
     let (first, second) = beliefs.iter().enumerate().find_map(|(at, second)| {
         let is_rival = |first: &&LeaderTenure| first.scope == second.scope && first.node != second.node;
-        let rival =
-            beliefs[..at].iter().filter(is_rival).find(|first| first.until_ns.min(second.until_ns) > second.from_ns)?;
+        let rival = beliefs[..at]
+            .iter()
+            .filter(is_rival)
+            .find(|first| first.until_ns.min(second.until_ns) > second.from_ns)?;
         Some((rival, second))
     })?;
     let until_ns = first.until_ns.min(second.until_ns);
@@ -117,7 +132,10 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
         at_ns: Some(until_ns),
         ..Certificate::default()
     };
-    Some(Violation { check: CheckName::LeaseExclusivity, certificate })
+    Some(Violation {
+        check: CheckName::LeaseExclusivity,
+        certificate,
+    })
 }
 
 fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
@@ -125,7 +143,9 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
     let mut grants: BTreeMap<HostId, (HostId, u64, u64)> = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
-            EventKind::Lease { to, local_ns, until_ns, .. } => {
+            EventKind::Lease {
+                to, local_ns, until_ns, ..
+            } => {
                 let length_ns = until_ns.saturating_sub(local_ns);
                 // Renewals are recorded only in steps, so allow for one unrecorded step.
                 let length_ns = length_ns.saturating_add(length_ns / RECORDS_PER_LEASE);
@@ -138,8 +158,11 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
                     continue;
                 };
                 let remaining_ns = until_ns - local_ns;
-                let honoured_ns =
-                    if event.t_ns < first_clock_fault_ns { expiry_ns.saturating_sub(event.t_ns) } else { *length_ns };
+                let honoured_ns = if event.t_ns < first_clock_fault_ns {
+                    expiry_ns.saturating_sub(event.t_ns)
+                } else {
+                    *length_ns
+                };
                 if remaining_ns <= honoured_ns {
                     continue;
                 }
@@ -149,7 +172,13 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
                     excess: Seconds(remaining_ns - honoured_ns),
                     grantor: by,
                 };
-                return Some(Violation::from_event(CheckName::LeaseExclusivity, event, &[*holder, by], &[], finding));
+                return Some(Violation::from_event(
+                    CheckName::LeaseExclusivity,
+                    event,
+                    &[*holder, by],
+                    &[],
+                    finding,
+                ));
             }
             _ => {}
         }
@@ -165,7 +194,13 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
     for event in &trace.events {
         let host = event.host;
         let (to, term, requested, local_ns, until_ns) = match event.kind {
-            EventKind::Lease { to, term, requested, local_ns, until_ns } => (to, term, requested, local_ns, until_ns),
+            EventKind::Lease {
+                to,
+                term,
+                requested,
+                local_ns,
+                until_ns,
+            } => (to, term, requested, local_ns, until_ns),
             EventKind::Send { to, class, .. } => {
                 if class == class.reply() && granted.get(&host).is_some_and(|(holder, ..)| *holder == to) {
                     previous.remove(&host);
@@ -213,7 +248,9 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
             previous.entry(host).or_insert(last);
         }
         let is_early = |(holder, _, expiry_ns): &Grant| requested && *holder != to && local_ns < *expiry_ns;
-        let Some((holder, holder_term, expiry_ns)) = last.filter(is_early) else { continue };
+        let Some((holder, holder_term, expiry_ns)) = last.filter(is_early) else {
+            continue;
+        };
         let finding = LeaseViolation::GrantedEarly {
             grantor: host,
             to,
@@ -236,23 +273,49 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
 #[derive(Debug, thiserror::Error)]
 enum LeaseViolation {
     #[error("clients {first} and {second} both believed that they held the lock from {since} to {until}")]
-    TwoLockHolders { first: u32, second: u32, since: Seconds, until: Seconds },
+    TwoLockHolders {
+        first: u32,
+        second: u32,
+        since: Seconds,
+        until: Seconds,
+    },
     #[error("{first} and {second} both believed that they held the lease from {since} to {until}")]
-    TwoLeaseHolders { first: String, second: String, since: Seconds, until: Seconds },
+    TwoLeaseHolders {
+        first: String,
+        second: String,
+        since: Seconds,
+        until: Seconds,
+    },
     #[error(
         "at {time}, {holder} assumed that its lease would last {excess} longer than its grantor {grantor} guarantees"
     )]
-    Overestimated { time: Seconds, holder: HostId, excess: Seconds, grantor: HostId },
+    Overestimated {
+        time: Seconds,
+        holder: HostId,
+        excess: Seconds,
+        grantor: HostId,
+    },
     #[error(
         "{grantor} started at {time} and was willing to grant a new lease too early, {remaining} before its lease to \
          {holder} expired"
     )]
-    ForgottenInRestart { grantor: HostId, time: Seconds, remaining: Seconds, holder: HostId },
+    ForgottenInRestart {
+        grantor: HostId,
+        time: Seconds,
+        remaining: Seconds,
+        holder: HostId,
+    },
     #[error(
         "{grantor} granted {to} a lease at {time} while its lease to {holder} had {remaining} remaining on its own \
          clock"
     )]
-    GrantedEarly { grantor: HostId, to: HostId, time: Seconds, holder: HostId, remaining: Seconds },
+    GrantedEarly {
+        grantor: HostId,
+        to: HostId,
+        time: Seconds,
+        holder: HostId,
+        remaining: Seconds,
+    },
 }
 
 impl Finding for LeaseViolation {}
@@ -264,12 +327,34 @@ mod tests {
 
     /// Checks a sequence of grants by n3, each given as `(holder, requested, start, expiry)`.
     fn check_grants(grants: &[(u16, bool, u64, u64)]) -> Option<Certificate> {
-        let events = grants.iter().enumerate().map(|(at, (to, requested, local_ns, until_ns))| {
-            let (to, term, requested, local_ns, until_ns) = (HostId(*to), at as u64, *requested, *local_ns, *until_ns);
-            let kind = EventKind::Lease { to, term, requested, local_ns, until_ns };
-            Event { t_ns: at as u64, host: HostId(3), seq: at as u32, kind }
-        });
-        check(&Trace { events: events.collect(), ..Trace::default() }, u64::MAX).map(|violation| violation.certificate)
+        let events = grants
+            .iter()
+            .enumerate()
+            .map(|(at, (to, requested, local_ns, until_ns))| {
+                let (to, term, requested, local_ns, until_ns) =
+                    (HostId(*to), at as u64, *requested, *local_ns, *until_ns);
+                let kind = EventKind::Lease {
+                    to,
+                    term,
+                    requested,
+                    local_ns,
+                    until_ns,
+                };
+                Event {
+                    t_ns: at as u64,
+                    host: HostId(3),
+                    seq: at as u32,
+                    kind,
+                }
+            });
+        check(
+            &Trace {
+                events: events.collect(),
+                ..Trace::default()
+            },
+            u64::MAX,
+        )
+        .map(|violation| violation.certificate)
     }
 
     #[test]
@@ -279,13 +364,22 @@ mod tests {
         let after = |next| overlaps(&[&first[..], &[next]].concat());
         assert!(!after((2, true, 15, 25)), "the first lease has expired");
         assert!(after((2, true, 14, 24)));
-        assert!(!after((2, false, 14, 24)), "a node may follow a leader that has leases from other nodes");
-        assert!(!overlaps(&[(1, true, 0, 10), (1, false, 5, 5), (2, true, 6, 16)]), "the holder released the lease");
+        assert!(
+            !after((2, false, 14, 24)),
+            "a node may follow a leader that has leases from other nodes"
+        );
+        assert!(
+            !overlaps(&[(1, true, 0, 10), (1, false, 5, 5), (2, true, 6, 16)]),
+            "the holder released the lease"
+        );
         assert!(
             overlaps(&[(1, true, 0, 10), (2, false, 5, 0), (2, true, 6, 16)]),
             "only the holder can release a lease"
         );
-        assert!(overlaps(&[(1, true, 0, 10), (3, true, 6, 16)]), "n3 grants itself a lease");
+        assert!(
+            overlaps(&[(1, true, 0, 10), (3, true, 6, 16)]),
+            "n3 grants itself a lease"
+        );
     }
 
     /// n3 grants n1 a lease until time 10 and n2 a lease at time 12. It then restarts, and n1 requests a lease again at
@@ -300,8 +394,17 @@ mod tests {
             until_ns: local_ns + 10,
         };
         let reply_to = |to| {
-            let message = MessageId { host: HostId(3), number: 1 };
-            EventKind::Send { to: HostId(to), message, class: MessageKind::VoteReply, cause: None, payload: 0 }
+            let message = MessageId {
+                host: HostId(3),
+                number: 1,
+            };
+            EventKind::Send {
+                to: HostId(to),
+                message,
+                class: MessageKind::VoteReply,
+                cause: None,
+                payload: 0,
+            }
         };
         let overlaps = |steps: &[EventKind]| {
             let trace = crate::test_trace(3, (0..).zip(steps).map(|(t_ns, kind)| (t_ns, 3, *kind)));
@@ -310,15 +413,31 @@ mod tests {
         let (first, again) = (lease(1, true, 0), lease(1, true, 13));
         for is_requested in [true, false] {
             let second = lease(2, is_requested, 12);
-            assert!(!overlaps(&[first, reply_to(1), second, EventKind::Start, again]), "n2 was never notified");
+            assert!(
+                !overlaps(&[first, reply_to(1), second, EventKind::Start, again]),
+                "n2 was never notified"
+            );
             assert!(
                 !overlaps(&[first, reply_to(1), second, reply_to(1), EventKind::Start, again]),
                 "a reply to another node does not notify n2"
             );
-            assert!(overlaps(&[first, reply_to(1), second, reply_to(2), EventKind::Start, again]));
+            assert!(overlaps(&[
+                first,
+                reply_to(1),
+                second,
+                reply_to(2),
+                EventKind::Start,
+                again
+            ]));
         }
         assert!(
-            overlaps(&[first, reply_to(1), lease(2, true, 12), EventKind::Start, lease(4, true, 5)]),
+            overlaps(&[
+                first,
+                reply_to(1),
+                lease(2, true, 12),
+                EventKind::Start,
+                lease(4, true, 5)
+            ]),
             "the previous lease still applies"
         );
     }
@@ -331,7 +450,10 @@ mod tests {
         assert!(starts(9).is_some(), "this is a violation even before any request");
         assert!(starts(0).is_some());
         assert!(check_grants(&[(0, false, 4, 0)]).is_none(), "no lease was granted");
-        assert!(check_grants(&[(1, true, 0, 10), (0, false, 11, 0)]).is_none(), "the lease has expired");
+        assert!(
+            check_grants(&[(1, true, 0, 10), (0, false, 11, 0)]).is_none(),
+            "the lease has expired"
+        );
         assert!(
             check_grants(&[(1, true, 0, 10), (0, false, 4, 14), (2, true, 9, 19)]).is_some(),
             "the grantor must wait as long as it announced"
@@ -343,25 +465,57 @@ mod tests {
     fn holder_must_not_outlast_grant() {
         const MS: u64 = 1_000_000;
         let is_late = |until_ms: u64, clocks_ms: u64| {
-            let grant =
-                EventKind::Lease { to: HostId(1), term: 1, requested: true, local_ns: 1000 * MS, until_ns: 1800 * MS };
-            let leased = EventKind::Leased { by: HostId(3), local_ns: 8100 * MS, until_ns: (7000 + until_ms) * MS };
-            let event = |t_ms, host, kind| Event { t_ns: t_ms * MS, host: HostId(host), seq: 0, kind };
+            let grant = EventKind::Lease {
+                to: HostId(1),
+                term: 1,
+                requested: true,
+                local_ns: 1000 * MS,
+                until_ns: 1800 * MS,
+            };
+            let leased = EventKind::Leased {
+                by: HostId(3),
+                local_ns: 8100 * MS,
+                until_ns: (7000 + until_ms) * MS,
+            };
+            let event = |t_ms, host, kind| Event {
+                t_ns: t_ms * MS,
+                host: HostId(host),
+                seq: 0,
+                kind,
+            };
             let events = vec![event(1000, 3, grant), event(1100, 1, leased)];
-            check(&Trace { events, ..Trace::default() }, clocks_ms * MS).is_some()
+            check(
+                &Trace {
+                    events,
+                    ..Trace::default()
+                },
+                clocks_ms * MS,
+            )
+            .is_some()
         };
         assert!(!is_late(1790, 2000));
         assert!(!is_late(1900, 2000), "n3 may have renewed the lease since");
         assert!(is_late(1901, 2000));
         assert!(!is_late(1901, 1050), "clocks are not compared after a clock fault");
-        assert!(!is_late(2000, 1050) && is_late(2001, 1050), "the remaining time never exceeds the lease duration");
+        assert!(
+            !is_late(2000, 1050) && is_late(2001, 1050),
+            "the remaining time never exceeds the lease duration"
+        );
     }
 
     /// n1 holds the lease from time 10 to 50. n2 holds it for 40 ns starting at `from_ns`.
     #[test]
     fn overlapping_holders_are_reported() {
-        let lead = |role| EventKind::Role { role, scope: KeyScope::All, term: 1 };
-        let leased = |local_ns, until_ns| EventKind::Leased { by: HostId(3), local_ns, until_ns };
+        let lead = |role| EventKind::Role {
+            role,
+            scope: KeyScope::All,
+            term: 1,
+        };
+        let leased = |local_ns, until_ns| EventKind::Leased {
+            by: HostId(3),
+            local_ns,
+            until_ns,
+        };
         let violation = |from_ns: u64, between: &[(u64, u16, EventKind)], first_clock_fault_ns| {
             let mut events = vec![(10, 1, lead(Role::Leader)), (10, 1, leased(1010, 1050))];
             events.extend(between);
@@ -370,20 +524,47 @@ mod tests {
                 (from_ns, 2, lead(Role::Leader)),
                 (99, 3, EventKind::Start),
             ]);
-            let event = |(t_ns, host, kind)| Event { t_ns, host: HostId(host), seq: 0, kind };
+            let event = |(t_ns, host, kind)| Event {
+                t_ns,
+                host: HostId(host),
+                seq: 0,
+                kind,
+            };
             let events = events.into_iter().map(event).collect();
             let names = ["world", "n1", "n2", "n3"].map(str::to_owned).to_vec();
-            check_mutual_exclusion(&Trace { names, events, ..Trace::default() }, first_clock_fault_ns)
-                .map(|violation| violation.certificate)
+            check_mutual_exclusion(
+                &Trace {
+                    names,
+                    events,
+                    ..Trace::default()
+                },
+                first_clock_fault_ns,
+            )
+            .map(|violation| violation.certificate)
         };
         let certificate = violation(49, &[], u64::MAX).unwrap();
         assert_eq!((certificate.since_ns, certificate.at_ns), (Some(49), Some(50)));
         assert_eq!(certificate.nodes, [HostId(1), HostId(2)]);
-        assert_eq!(violation(50, &[], u64::MAX), None, "n1's lease has expired without any notification");
-        assert_eq!(violation(49, &[(49, 1, lead(Role::Follower))], u64::MAX), None, "n1 released the lease");
+        assert_eq!(
+            violation(50, &[], u64::MAX),
+            None,
+            "n1's lease has expired without any notification"
+        );
+        assert_eq!(
+            violation(49, &[(49, 1, lead(Role::Follower))], u64::MAX),
+            None,
+            "n1 released the lease"
+        );
         assert_eq!(violation(49, &[(48, 1, EventKind::Crash)], u64::MAX), None);
-        assert!(violation(60, &[(45, 1, leased(1045, 1085))], u64::MAX).is_some(), "n1 renewed the lease");
-        assert_eq!(violation(49, &[], 49), None, "clocks are not compared after a clock fault");
+        assert!(
+            violation(60, &[(45, 1, leased(1045, 1085))], u64::MAX).is_some(),
+            "n1 renewed the lease"
+        );
+        assert_eq!(
+            violation(49, &[], 49),
+            None,
+            "clocks are not compared after a clock fault"
+        );
     }
 
     #[test]

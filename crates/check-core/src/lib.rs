@@ -47,7 +47,11 @@ impl Violation {
     pub fn symptom(&self) -> String {
         let check = self.check.name();
         let symptom = self.certificate.finding.symptom();
-        if symptom.is_empty() { check.to_owned() } else { format!("{check}: {symptom}") }
+        if symptom.is_empty() {
+            check.to_owned()
+        } else {
+            format!("{check}: {symptom}")
+        }
     }
 
     /// Creates a violation that occurred at the time of `event`.
@@ -112,12 +116,26 @@ impl fmt::Display for Certificate {
 /// Returns the cluster members at `instant_ns`, according to the latest configuration seen in any log. Returns all
 /// nodes if no configuration was recorded.
 fn members_at(trace: &Trace, instant_ns: u64) -> impl Iterator<Item = HostId> {
-    let configurations = trace.events.iter().take_while(|event| event.t_ns <= instant_ns).filter_map(|event| {
-        let EventKind::Members { at, voters, joint, learners } = event.kind else { return None };
-        Some((at, voters.union(joint).union(learners)))
-    });
+    let configurations = trace
+        .events
+        .iter()
+        .take_while(|event| event.t_ns <= instant_ns)
+        .filter_map(|event| {
+            let EventKind::Members {
+                at,
+                voters,
+                joint,
+                learners,
+            } = event.kind
+            else {
+                return None;
+            };
+            Some((at, voters.union(joint).union(learners)))
+        });
     let newest = configurations.max_by_key(|(at, _)| *at);
-    trace.node_ids().filter(move |node| newest.is_none_or(|(_, members)| members.contains(*node)))
+    trace
+        .node_ids()
+        .filter(move |node| newest.is_none_or(|(_, members)| members.contains(*node)))
 }
 
 /// The name of a check, as it appears in JSON output.
@@ -230,14 +248,29 @@ impl CheckName {
 
     /// Returns `true` if this is a check that the system makes progress while no fault disturbs it.
     pub fn is_liveness(self) -> bool {
-        matches!(self, CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp | CheckName::Reconfiguration)
+        matches!(
+            self,
+            CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp | CheckName::Reconfiguration
+        )
     }
 }
 
 /// Creates the trace of a cluster of `nodes` nodes from `(time in nanoseconds, host, event kind)` steps.
 #[cfg(test)]
 fn test_trace(nodes: usize, steps: impl IntoIterator<Item = (u64, u16, EventKind)>) -> Trace {
-    let names = std::iter::once("world".to_owned()).chain((1..=nodes).map(|node| format!("n{node}"))).collect();
-    let events = (0..).zip(steps).map(|(seq, (t_ns, host, kind))| Event { t_ns, host: HostId(host), seq, kind });
-    Trace { names, nodes, events: events.collect(), ..Trace::default() }
+    let names = std::iter::once("world".to_owned())
+        .chain((1..=nodes).map(|node| format!("n{node}")))
+        .collect();
+    let events = (0..).zip(steps).map(|(seq, (t_ns, host, kind))| Event {
+        t_ns,
+        host: HostId(host),
+        seq,
+        kind,
+    });
+    Trace {
+        names,
+        nodes,
+        events: events.collect(),
+        ..Trace::default()
+    }
 }

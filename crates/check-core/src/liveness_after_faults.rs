@@ -60,7 +60,10 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
             .filter(|operation| operation.start_ns >= params.last_fault_end_ns && operation.op.is_write())
     };
     let is_lock = writes().all(|write| matches!(write.op, Op::Cas { .. }));
-    let grant_ns = writes().filter(|write| is_lock && write.is_acknowledged_write()).map(|write| write.end_ns).min();
+    let grant_ns = writes()
+        .filter(|write| is_lock && write.is_acknowledged_write())
+        .map(|write| write.end_ns)
+        .min();
     for operation in &history.operations {
         let clients = clients.entry(operation.client).or_default();
         if operation.start_ns < params.last_fault_end_ns {
@@ -82,8 +85,11 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
             .zip(progress.first_ack_ns)
             .is_some_and(|(attempted, acked)| acked <= attempted + params.limit_ns)
     };
-    let unserved: Vec<u32> =
-        clients.iter().filter(|(_, clients)| !clients.iter().all(in_time)).map(|(client, _)| *client).collect();
+    let unserved: Vec<u32> = clients
+        .iter()
+        .filter(|(_, clients)| !clients.iter().all(in_time))
+        .map(|(client, _)| *client)
+        .collect();
     let inactive = (params.clients as usize).saturating_sub(clients.len());
 
     let finding = match (unserved.first(), inactive) {
@@ -93,28 +99,50 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
             client,
             params: *params,
         })),
-        (None, 1..) => Some(LivenessViolation::InactiveClients { count: inactive, clients: params.clients }.into()),
+        (None, 1..) => Some(
+            LivenessViolation::InactiveClients {
+                count: inactive,
+                clients: params.clients,
+            }
+            .into(),
+        ),
         (None, 0) if params.has_permanent_fault => None,
         (None, 0) => replica_convergence::check(trace, params.excused).map(|diverged| diverged.certificate.finding),
     };
 
     let acks = clients.values().flatten().map(|progress| progress.first_ack_ns);
-    let last_ack = acks.collect::<Option<Vec<u64>>>().and_then(|acks| acks.into_iter().max());
-    let recovered_ns = last_ack.filter(|_| inactive == 0).map(|ack| ack - params.last_fault_end_ns);
+    let last_ack = acks
+        .collect::<Option<Vec<u64>>>()
+        .and_then(|acks| acks.into_iter().max());
+    let recovered_ns = last_ack
+        .filter(|_| inactive == 0)
+        .map(|ack| ack - params.last_fault_end_ns);
     let live = finding.is_none();
     if !params.required {
-        return LivenessReport { live, violation: None, recovered_ns };
+        return LivenessReport {
+            live,
+            violation: None,
+            recovered_ns,
+        };
     }
 
     let violation = finding.map(|finding| Violation {
-        check: if unserved.is_empty() && inactive == 0 { CheckName::Convergence } else { CheckName::Liveness },
+        check: if unserved.is_empty() && inactive == 0 {
+            CheckName::Convergence
+        } else {
+            CheckName::Liveness
+        },
         certificate: Certificate {
             finding,
             at_ns: Some(params.last_fault_end_ns + params.limit_ns),
             ..Certificate::default()
         },
     });
-    LivenessReport { live, violation, recovered_ns }
+    LivenessReport {
+        live,
+        violation,
+        recovered_ns,
+    }
 }
 
 /// A failure to serve clients after the faults.
@@ -127,7 +155,12 @@ enum LivenessViolation {
         describe_circumstances(.params),
         Seconds(.params.last_fault_end_ns)
     )]
-    UnservedClients { count: usize, clients: u32, client: u32, params: LivenessParams },
+    UnservedClients {
+        count: usize,
+        clients: u32,
+        client: u32,
+        params: LivenessParams,
+    },
     #[error("{count} of {clients} clients never invoked an operation")]
     InactiveClients { count: usize, clients: u32 },
 }
@@ -173,13 +206,33 @@ mod tests {
         } else {
             (Op::Get { key }, Response::Value(None))
         };
-        let status = if acked { OperationStatus::Ok { outcome, by: None } } else { OperationStatus::Info };
-        let request_id = RequestId { session: 0, sequence: 0 };
-        Operation { id: 0, client, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+        let status = if acked {
+            OperationStatus::Ok { outcome, by: None }
+        } else {
+            OperationStatus::Info
+        };
+        let request_id = RequestId {
+            session: 0,
+            sequence: 0,
+        };
+        Operation {
+            id: 0,
+            client,
+            request_id,
+            op,
+            planned_ns: start_ns,
+            start_ns,
+            end_ns,
+            status,
+            attempts: 1,
+        }
     }
 
     fn served(client: u32) -> [Operation; 2] {
-        [operation(client, true, 120, 130, true), operation(client, false, 130, 140, true)]
+        [
+            operation(client, true, 120, 130, true),
+            operation(client, false, 130, 140, true),
+        ]
     }
 
     fn run_check(operations: &[Operation], states: [u64; 2], params: &LivenessParams) -> LivenessReport {
@@ -189,23 +242,47 @@ mod tests {
             seq: 0,
             kind: EventKind::Final { state: *state },
         });
-        let trace = Trace { names: Vec::new(), nodes: 2, events: finals.collect(), ..Trace::default() };
-        check(&History { operations: operations.to_vec() }, &trace, params)
+        let trace = Trace {
+            names: Vec::new(),
+            nodes: 2,
+            events: finals.collect(),
+            ..Trace::default()
+        };
+        check(
+            &History {
+                operations: operations.to_vec(),
+            },
+            &trace,
+            params,
+        )
     }
 
     #[test]
     fn served_clients_and_equal_replicas_are_live() {
         let report = run_check(&[served(0), served(1)].concat(), [7, 7], &PARAMS);
-        assert_eq!(report, LivenessReport { live: true, violation: None, recovered_ns: Some(40) });
+        assert_eq!(
+            report,
+            LivenessReport {
+                live: true,
+                violation: None,
+                recovered_ns: Some(40)
+            }
+        );
         let retried = [&[operation(0, true, 101, 119, false)][..], &served(0), &served(1)].concat();
-        assert!(run_check(&retried, [7, 7], &PARAMS).live, "a failed attempt is allowed if another succeeds in time");
+        assert!(
+            run_check(&retried, [7, 7], &PARAMS).live,
+            "a failed attempt is allowed if another succeeds in time"
+        );
         let idle = [operation(0, true, 400, 410, true), operation(0, false, 410, 420, true)];
         assert!(
             run_check(&[idle, served(1)].concat(), [7, 7], &PARAMS).live,
             "the limit runs from the client's first attempt"
         );
         let at_limit = [operation(0, true, 100, 150, true), operation(0, false, 100, 110, true)];
-        assert!(run_check(&[at_limit, served(1)].concat(), [7, 7], &PARAMS).live, "both bounds are inclusive");
+        assert!(
+            run_check(&[at_limit, served(1)].concat(), [7, 7], &PARAMS).live,
+            "both bounds are inclusive"
+        );
     }
 
     #[test]
@@ -213,9 +290,15 @@ mod tests {
         let late = [operation(0, true, 101, 119, false), operation(0, true, 140, 160, true)];
         let late = [&late[..], &[operation(0, false, 120, 130, true)], &served(1)].concat();
         let cases = [
-            ("only one kind", [&served(0)[..], &[operation(1, true, 120, 130, true)]].concat()),
+            (
+                "only one kind",
+                [&served(0)[..], &[operation(1, true, 120, 130, true)]].concat(),
+            ),
             ("late write", late),
-            ("unacknowledged get", [&served(0)[..], &served(1)[..1], &[operation(1, false, 120, 130, false)]].concat()),
+            (
+                "unacknowledged get",
+                [&served(0)[..], &served(1)[..1], &[operation(1, false, 120, 130, false)]].concat(),
+            ),
             (
                 "before the fault ended",
                 [&served(0)[..], &served(1)[..1], &[operation(1, false, 99, 130, true)]].concat(),
@@ -232,14 +315,29 @@ mod tests {
     fn diverged_replicas_are_a_violation_only_if_liveness_is_required() {
         let operations = [served(0), served(1)].concat();
         assert!(run_check(&operations, [7, 8], &PARAMS).violation.is_some());
-        let report = run_check(&operations, [7, 8], &LivenessParams { required: false, ..PARAMS });
+        let report = run_check(
+            &operations,
+            [7, 8],
+            &LivenessParams {
+                required: false,
+                ..PARAMS
+            },
+        );
         assert!(!report.live && report.violation.is_none());
     }
 
     #[test]
     fn certificate_counts_unserved_clients() {
-        let params = LivenessParams { last_fault_end_ns: 3_000_000_000, limit_ns: 2_000_000_000, clients: 5, ..PARAMS };
-        let operations = [operation(1, true, 4_000_000_000, 4_000_000_001, false), operation(2, true, 0, 1, true)];
+        let params = LivenessParams {
+            last_fault_end_ns: 3_000_000_000,
+            limit_ns: 2_000_000_000,
+            clients: 5,
+            ..PARAMS
+        };
+        let operations = [
+            operation(1, true, 4_000_000_000, 4_000_000_001, false),
+            operation(2, true, 0, 1, true),
+        ];
         let Certificate { finding, at_ns, .. } = run_check(&operations, [7, 7], &params).violation.unwrap().certificate;
         let explanation = finding.to_string();
         assert_eq!(
@@ -253,7 +351,11 @@ mod tests {
     #[test]
     fn lock_must_be_granted_to_some_client() {
         let acquire = |client, outcome| Operation {
-            op: Op::Cas { key: Key(1), expected: None, new: 1 },
+            op: Op::Cas {
+                key: Key(1),
+                expected: None,
+                new: 1,
+            },
             status: OperationStatus::Ok { outcome, by: None },
             ..operation(client, true, 110, 120, true)
         };

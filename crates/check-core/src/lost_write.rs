@@ -37,10 +37,14 @@ pub fn check(history: &History, names: OperationNames) -> Vec<Violation> {
     for operation in &history.operations {
         keys.entry(operation.key()).or_default().push(operation);
     }
-    let mut lost: Vec<(&Operation, &Operation)> =
-        keys.into_values().flat_map(|operations| find_lost_writes(&operations)).collect();
+    let mut lost: Vec<(&Operation, &Operation)> = keys
+        .into_values()
+        .flat_map(|operations| find_lost_writes(&operations))
+        .collect();
     lost.sort_by_key(|(write, _)| (write.start_ns, write.id));
-    lost.into_iter().map(|(write, proof)| violation(write, proof, names)).collect()
+    lost.into_iter()
+        .map(|(write, proof)| violation(write, proof, names))
+        .collect()
 }
 
 /// Returns `true` if replicas that merely lagged would explain this violation of [`check`].
@@ -56,32 +60,57 @@ pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
     };
     let node = |operation: &Operation| operation.acknowledger().map(|by| by.node);
     let on_key = Vec::from_iter(history.operations.iter().filter(|other| other.key() == write.key()));
-    let Some(families) = ValueFamilies::new(&on_key) else { return false };
-    let observers = on_key.iter().filter(|other| other.start_ns >= proof.start_ns && other.observed_value().is_some());
+    let Some(families) = ValueFamilies::new(&on_key) else {
+        return false;
+    };
+    let observers = on_key
+        .iter()
+        .filter(|other| other.start_ns >= proof.start_ns && other.observed_value().is_some());
     let (stale, newer): (Vec<&Operation>, Vec<_>) = observers.copied().partition(|other| families.misses(write, other));
     let (later, earlier): (Vec<&Operation>, Vec<_>) = (history.operations.iter())
         .filter(|other| other.is_acknowledged_write())
         .partition(|other| other.start_ns > write.end_ns);
     // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
     let overwrites = later.iter().filter(|other| other.key() == write.key()).chain(&newer);
-    let until_ns = overwrites.map(|other| other.end_ns).min().unwrap_or(u64::MAX).max(proof.end_ns);
+    let until_ns = overwrites
+        .map(|other| other.end_ns)
+        .min()
+        .unwrap_or(u64::MAX)
+        .max(proof.end_ns);
     let earlier_writers = BTreeSet::from_iter(earlier.into_iter().map(node));
     stale.into_iter().filter(|read| read.start_ns <= until_ns).all(|read| {
-        let limit_ns = if earlier_writers.contains(&node(read)) { read.start_ns } else { until_ns };
-        let is_current = later.iter().any(|other| node(other) == node(read) && other.end_ns <= limit_ns);
+        let limit_ns = if earlier_writers.contains(&node(read)) {
+            read.start_ns
+        } else {
+            until_ns
+        };
+        let is_current = later
+            .iter()
+            .any(|other| node(other) == node(read) && other.end_ns <= limit_ns);
         !read.is_acknowledged_write() && node(read) != node(write) && !is_current
     })
 }
 
 /// Returns the lost writes among the operations on one key, each with the earliest operation that proves the loss.
 fn find_lost_writes<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a Operation)> {
-    let Some(families) = ValueFamilies::new(operations) else { return Vec::new() };
-    let writes = operations.iter().copied().filter(|operation| operation.is_acknowledged_write());
-    writes.filter_map(|write| families.proof_of_loss(write).map(|proof| (write, proof))).collect()
+    let Some(families) = ValueFamilies::new(operations) else {
+        return Vec::new();
+    };
+    let writes = operations
+        .iter()
+        .copied()
+        .filter(|operation| operation.is_acknowledged_write());
+    writes
+        .filter_map(|write| families.proof_of_loss(write).map(|proof| (write, proof)))
+        .collect()
 }
 
 fn violation(write: &Operation, proof: &Operation, names: OperationNames) -> Violation {
-    let finding = LostWrite { write: *write, proof: *proof, names };
+    let finding = LostWrite {
+        write: *write,
+        proof: *proof,
+        names,
+    };
     let acknowledgers = [write, proof].map(|operation| operation.acknowledger());
     let certificate = Certificate {
         finding: finding.into(),
@@ -91,7 +120,10 @@ fn violation(write: &Operation, proof: &Operation, names: OperationNames) -> Vio
         at_ns: Some(proof.end_ns),
         ..Certificate::default()
     };
-    Violation { check: CheckName::LostWrite, certificate }
+    Violation {
+        check: CheckName::LostWrite,
+        certificate,
+    }
 }
 
 /// An acknowledged write, and the operation that proves its loss.
@@ -123,7 +155,10 @@ fn format_acknowledger(operation: &Operation, preposition: &str) -> String {
 }
 
 fn format_observation(proof: &Operation) -> String {
-    let found = proof.observed_value().flatten().map_or("nothing".to_owned(), |value| value.to_string());
+    let found = proof
+        .observed_value()
+        .flatten()
+        .map_or("nothing".to_owned(), |value| value.to_string());
     match proof.op {
         Op::Get { .. } => format!("read {found}"),
         _ => format!("found {found} with a cas"),

@@ -60,7 +60,9 @@ struct Outage {
 /// by start time.
 pub fn check(history: &History, trace: &Trace, params: &ConnectedMajorityParams) -> Option<Violation> {
     let kinds = [RequestKind::Any, RequestKind::Write, RequestKind::Read];
-    kinds.into_iter().find_map(|kind| check_kind(history, trace, params, kind))
+    kinds
+        .into_iter()
+        .find_map(|kind| check_kind(history, trace, params, kind))
 }
 
 /// Checks the operations of one kind.
@@ -71,7 +73,10 @@ fn check_kind(
     kind: RequestKind,
 ) -> Option<Violation> {
     // A cas that is rejected shows nothing about writes, unless there are no others, as for a lock.
-    let has_puts = history.operations.iter().any(|operation| matches!(operation.op, Op::Put { .. }));
+    let has_puts = history
+        .operations
+        .iter()
+        .any(|operation| matches!(operation.op, Op::Put { .. }));
     let is_selected = |operation: &&Operation| match kind {
         RequestKind::Write if has_puts && operation.outcome().is_some() => operation.is_acknowledged_write(),
         RequestKind::Write => operation.op.is_write(),
@@ -83,7 +88,13 @@ fn check_kind(
             let client_host = params.client_hosts.get(operation.client as usize);
             client_host.is_some_and(|client_host| majority.clients.contains(*client_host))
         };
-        let operations = Vec::from_iter(history.operations.iter().filter(is_selected).filter(is_from_reachable_client));
+        let operations = Vec::from_iter(
+            history
+                .operations
+                .iter()
+                .filter(is_selected)
+                .filter(is_from_reachable_client),
+        );
         let outages = find_outages(&operations, majority, params.limit_ns);
         outages.into_iter().map(move |outage| (majority, outage))
     });
@@ -91,27 +102,51 @@ fn check_kind(
         outage.late_failures >= MIN_LATE_FAILURES
             || matches!(kind, RequestKind::Any) && outage.waited_ns > params.limit_ns
     };
-    let candidates = outages.filter(|(_, outage)| is_excessive(outage)).filter(|(majority, outage)| {
-        received_request(trace, majority, outage.from_ns + params.limit_ns, outage.until_ns)
-    });
+    let candidates = outages
+        .filter(|(_, outage)| is_excessive(outage))
+        .filter(|(majority, outage)| {
+            received_request(trace, majority, outage.from_ns + params.limit_ns, outage.until_ns)
+        });
     let (majority, outage) = candidates.max_by_key(|(_, outage)| outage.waited_ns)?;
     let nodes: Vec<HostId> = majority.nodes.iter().collect();
-    let finding = UnavailableMajority { nodes: majority.nodes, outage, kind };
+    let finding = UnavailableMajority {
+        nodes: majority.nodes,
+        outage,
+        kind,
+    };
     let (since_ns, at_ns) = (Some(outage.from_ns), Some(outage.until_ns));
 
-    let certificate = Certificate { finding: finding.into(), nodes, since_ns, at_ns, ..Certificate::default() };
-    Some(Violation { check: CheckName::ConnectedMajority, certificate })
+    let certificate = Certificate {
+        finding: finding.into(),
+        nodes,
+        since_ns,
+        at_ns,
+        ..Certificate::default()
+    };
+    Some(Violation {
+        check: CheckName::ConnectedMajority,
+        certificate,
+    })
 }
 
 /// Returns the gaps longer than `limit_ns` between consecutive acknowledgements while `majority` was connected.
 fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit_ns: u64) -> Vec<Outage> {
     let (from_ns, until_ns) = (majority.from_ns, majority.until_ns);
-    let acked = operations.iter().filter(|operation| operation.outcome().is_some()).map(|operation| operation.end_ns);
-    let mut boundaries: Vec<u64> =
-        acked.filter(|ns| (from_ns..until_ns).contains(ns)).chain([from_ns, until_ns]).collect();
+    let acked = operations
+        .iter()
+        .filter(|operation| operation.outcome().is_some())
+        .map(|operation| operation.end_ns);
+    let mut boundaries: Vec<u64> = acked
+        .filter(|ns| (from_ns..until_ns).contains(ns))
+        .chain([from_ns, until_ns])
+        .collect();
     boundaries.sort_unstable();
     let measure_outage = |boundaries: &[u64]| {
-        let mut outage = Outage { from_ns: boundaries[0], until_ns: boundaries[1], ..Outage::default() };
+        let mut outage = Outage {
+            from_ns: boundaries[0],
+            until_ns: boundaries[1],
+            ..Outage::default()
+        };
         let mut counted_ns = outage.from_ns;
         let overlaps_gap =
             |operation: &&&Operation| operation.start_ns < boundaries[1] && operation.end_ns > boundaries[0];
@@ -125,14 +160,20 @@ fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit_n
         }
         outage
     };
-    boundaries.windows(2).filter(|boundaries| boundaries[1] - boundaries[0] > limit_ns).map(measure_outage).collect()
+    boundaries
+        .windows(2)
+        .filter(|boundaries| boundaries[1] - boundaries[0] > limit_ns)
+        .map(measure_outage)
+        .collect()
 }
 
 /// Returns `true` if a node of `majority` received a client request in the given interval.
 fn received_request(trace: &Trace, majority: &ConnectedMajority, from_ns: u64, until_ns: u64) -> bool {
     let at = |ns: u64| trace.events.partition_point(|event| event.t_ns < ns);
     trace.events[at(from_ns)..at(until_ns)].iter().any(|event| {
-        let EventKind::Deliver { from, class, .. } = event.kind else { return false };
+        let EventKind::Deliver { from, class, .. } = event.kind else {
+            return false;
+        };
         class != MessageKind::Members && majority.clients.contains(from) && majority.nodes.contains(event.host)
     })
 }
@@ -173,7 +214,11 @@ enum RequestKind {
 fn format_nodes(nodes: HostSet) -> String {
     let mut names: Vec<String> = nodes.iter().map(|node| node.to_string()).collect();
     let last = names.pop().unwrap_or_default();
-    if names.is_empty() { last } else { format!("{} and {last}", names.join(", ")) }
+    if names.is_empty() {
+        last
+    } else {
+        format!("{} and {last}", names.join(", "))
+    }
 }
 
 #[cfg(test)]
@@ -189,34 +234,85 @@ mod tests {
 
     /// Creates an operation of `client` with start and end times in seconds.
     fn operation(client: u32, from_s: f64, until_s: f64, is_acked: bool) -> Operation {
-        let status =
-            if is_acked { OperationStatus::Ok { outcome: Response::Done, by: None } } else { OperationStatus::Info };
+        let status = if is_acked {
+            OperationStatus::Ok {
+                outcome: Response::Done,
+                by: None,
+            }
+        } else {
+            OperationStatus::Info
+        };
         let (start_ns, end_ns) = ((from_s * 1e9) as u64, (until_s * 1e9) as u64);
-        let (request_id, op) = (RequestId { session: 0, sequence: 0 }, Op::Get { key: Key(1) });
-        Operation { id: 0, client, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+        let (request_id, op) = (
+            RequestId {
+                session: 0,
+                sequence: 0,
+            },
+            Op::Get { key: Key(1) },
+        );
+        Operation {
+            id: 0,
+            client,
+            request_id,
+            op,
+            planned_ns: start_ns,
+            start_ns,
+            end_ns,
+            status,
+            attempts: 1,
+        }
     }
 
     /// Creates consecutive unacknowledged operations of client 0, each lasting two seconds.
     fn timed_out(from_s: u32, until_s: u32) -> Vec<Operation> {
-        (from_s..until_s).step_by(2).map(|s| operation(0, s.into(), f64::from(s) + 2.0, false)).collect()
+        (from_s..until_s)
+            .step_by(2)
+            .map(|s| operation(0, s.into(), f64::from(s) + 2.0, false))
+            .collect()
     }
 
     /// Runs the check on a trace in which n2, n3 and n4 are connected from 8 s to 28 s, and clients send a request to
     /// `target` every second. Client 0 can reach the majority and client 1 cannot.
     fn run_check(operations: &[Operation], target: HostId) -> Option<Certificate> {
         let request = |s: u64| {
-            let message = MessageId { host: CLIENTS, number: s as u32 };
-            let kind = EventKind::Deliver { from: CLIENTS, message, class: MessageKind::Request };
-            Event { t_ns: s * 1_000_000_000, host: target, seq: 0, kind }
+            let message = MessageId {
+                host: CLIENTS,
+                number: s as u32,
+            };
+            let kind = EventKind::Deliver {
+                from: CLIENTS,
+                message,
+                class: MessageKind::Request,
+            };
+            Event {
+                t_ns: s * 1_000_000_000,
+                host: target,
+                seq: 0,
+                kind,
+            }
         };
-        let trace = Trace { nodes: 5, events: (0..40).map(request).collect(), ..Trace::default() };
+        let trace = Trace {
+            nodes: 5,
+            events: (0..40).map(request).collect(),
+            ..Trace::default()
+        };
         let nodes = [2, 3, 4].map(HostId).into_iter().collect();
         let (clients, from_ns, until_ns) = (HostSet::singleton(CLIENTS), 8_000_000_000, 28_000_000_000);
-        let majorities = &[ConnectedMajority { nodes, clients, from_ns, until_ns }];
-        let mut history = History { operations: operations.to_vec() };
+        let majorities = &[ConnectedMajority {
+            nodes,
+            clients,
+            from_ns,
+            until_ns,
+        }];
+        let mut history = History {
+            operations: operations.to_vec(),
+        };
         history.sort();
-        let params =
-            ConnectedMajorityParams { majorities, client_hosts: &[CLIENTS, UNREACHABLE_CLIENTS], limit_ns: LIMIT_NS };
+        let params = ConnectedMajorityParams {
+            majorities,
+            client_hosts: &[CLIENTS, UNREACHABLE_CLIENTS],
+            limit_ns: LIMIT_NS,
+        };
         check(&history, &trace, &params).map(|violation| violation.certificate)
     }
 
@@ -229,7 +325,10 @@ mod tests {
              that their clients attempted"
         );
         assert_eq!(certificate.nodes, [2, 3, 4].map(HostId));
-        assert_eq!((certificate.since_ns, certificate.at_ns), (Some(8_000_000_000), Some(28_000_000_000)));
+        assert_eq!(
+            (certificate.since_ns, certificate.at_ns),
+            (Some(8_000_000_000), Some(28_000_000_000))
+        );
     }
 
     #[test]
@@ -243,7 +342,10 @@ mod tests {
             "13.4 s pass without another acknowledgement"
         );
         let served = [operation(0, 14.5, 14.6, true), operation(0, 21.4, 21.5, true)];
-        assert_eq!(run_check(&[timed_out(8, 28), served.to_vec()].concat(), HostId(3)), None);
+        assert_eq!(
+            run_check(&[timed_out(8, 28), served.to_vec()].concat(), HostId(3)),
+            None
+        );
         assert_eq!(
             with(operation(1, 14.5, 14.6, true)),
             Some(Some(8_000_000_000)),
@@ -254,7 +356,13 @@ mod tests {
     #[test]
     fn reads_do_not_hide_an_outage_of_writes() {
         let brief = |s: u32, is_acked| operation(0, f64::from(s) + 0.1, f64::from(s) + 0.2, is_acked);
-        let put = |s, is_acked| Operation { op: Op::Put { key: Key(1), value: s as u64 }, ..brief(s, is_acked) };
+        let put = |s, is_acked| Operation {
+            op: Op::Put {
+                key: Key(1),
+                value: s as u64,
+            },
+            ..brief(s, is_acked)
+        };
         let symptom = |write: &dyn Fn(u32) -> Operation, is_read_acked| {
             let operations = Vec::from_iter((8..28).flat_map(|s| [write(s), brief(s, is_read_acked)]));
             run_check(&operations, HostId(3)).map(|certificate| certificate.finding.symptom())
@@ -262,17 +370,33 @@ mod tests {
         assert_eq!(symptom(&|s| put(s, false), true).unwrap(), "no writes are served");
         assert_eq!(symptom(&|s| put(s, true), false).unwrap(), "no reads are served");
         assert_eq!(symptom(&|s| put(s, false), false).unwrap(), "no operations are served");
-        assert_eq!(symptom(&|s| put(s, s == 18), true), None, "too few writes fail after the limit");
+        assert_eq!(
+            symptom(&|s| put(s, s == 18), true),
+            None,
+            "too few writes fail after the limit"
+        );
     }
 
     #[test]
     fn time_without_requests_is_not_an_outage() {
-        assert_eq!(run_check(&timed_out(8, 14), HostId(3)), None, "clients waited for only 6 of 20 seconds");
+        assert_eq!(
+            run_check(&timed_out(8, 14), HostId(3)),
+            None,
+            "clients waited for only 6 of 20 seconds"
+        );
         assert!(
             run_check(&[timed_out(8, 12), timed_out(20, 24)].concat(), HostId(3)).is_some(),
             "clients waited for 8 seconds"
         );
-        assert_eq!(run_check(&timed_out(8, 28), HostId(5)), None, "clients contacted only a node outside the majority");
-        assert_eq!(run_check(&timed_out(28, 40), HostId(3)), None, "the requests came after the interval");
+        assert_eq!(
+            run_check(&timed_out(8, 28), HostId(5)),
+            None,
+            "clients contacted only a node outside the majority"
+        );
+        assert_eq!(
+            run_check(&timed_out(28, 40), HostId(3)),
+            None,
+            "the requests came after the interval"
+        );
     }
 }

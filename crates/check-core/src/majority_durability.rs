@@ -24,14 +24,33 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         if event.kind == EventKind::Wipe {
             stored.retain(|(_, node), _| *node != event.host);
         }
-        let EventKind::Version { key, counter, writer, returned } = event.kind else { continue };
+        let EventKind::Version {
+            key,
+            counter,
+            writer,
+            returned,
+        } = event.kind
+        else {
+            continue;
+        };
         let version = (counter, writer);
         if !returned {
             let previous = stored.insert((key, event.host), version);
             if let Some((counter, writer)) = previous.filter(|previous| version < *previous) {
-                let finding =
-                    VersionViolation::Lost { node: event.host, counter, key, writer, time: Seconds(event.t_ns) };
-                return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], finding));
+                let finding = VersionViolation::Lost {
+                    node: event.host,
+                    counter,
+                    key,
+                    writer,
+                    time: Seconds(event.t_ns),
+                };
+                return Some(Violation::from_event(
+                    CheckName::VersionQuorum,
+                    event,
+                    &[event.host],
+                    &[],
+                    finding,
+                ));
             }
             continue;
         }
@@ -47,7 +66,13 @@ pub fn check(trace: &Trace) -> Option<Violation> {
                 holders,
                 nodes: trace.nodes,
             };
-            return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], finding));
+            return Some(Violation::from_event(
+                CheckName::VersionQuorum,
+                event,
+                &[event.host],
+                &[],
+                finding,
+            ));
         }
     }
     None
@@ -60,7 +85,13 @@ enum VersionViolation {
         "{node} lost version {counter} of {key}, written by {writer}: it had stored that version, but has an older \
          one or none at {time}"
     )]
-    Lost { node: HostId, counter: u64, key: Key, writer: RequestId, time: Seconds },
+    Lost {
+        node: HostId,
+        counter: u64,
+        key: Key,
+        writer: RequestId,
+        time: Seconds,
+    },
     #[error(
         "{node} returned version {counter} of {key}, written by {writer}, to a client at {time}, before a majority \
          had stored it ({} of the {nodes} nodes had)",
@@ -88,11 +119,31 @@ mod tests {
     /// message.
     fn violation_message(steps: &[(u16, u64, bool)]) -> Option<String> {
         let events = steps.iter().enumerate().map(|(at, (node, counter, answers))| {
-            let (key, writer) = (Key(1), RequestId { session: 7, sequence: *counter });
-            let kind = EventKind::Version { key, counter: *counter, writer, returned: *answers };
-            Event { t_ns: at as u64, host: HostId(*node), seq: at as u32, kind }
+            let (key, writer) = (
+                Key(1),
+                RequestId {
+                    session: 7,
+                    sequence: *counter,
+                },
+            );
+            let kind = EventKind::Version {
+                key,
+                counter: *counter,
+                writer,
+                returned: *answers,
+            };
+            Event {
+                t_ns: at as u64,
+                host: HostId(*node),
+                seq: at as u32,
+                kind,
+            }
         });
-        let trace = Trace { nodes: 3, events: events.collect(), ..Trace::default() };
+        let trace = Trace {
+            nodes: 3,
+            events: events.collect(),
+            ..Trace::default()
+        };
         check(&trace).map(|violation| violation.certificate.to_string())
     }
 
@@ -108,13 +159,19 @@ mod tests {
             violation_message(&[(1, 1, false), (2, 1, false), (2, 2, false), (3, 2, true)]).unwrap(),
             "n3 returned version 2 of k1, written by p7#2, to a client at 0.000 s, before a majority had stored it (only n2 of the 3 nodes had)"
         );
-        assert!(violation_message(&[(1, 1, false), (1, 1, false), (1, 1, true)]).is_some(), "a node counts once");
+        assert!(
+            violation_message(&[(1, 1, false), (1, 1, false), (1, 1, true)]).is_some(),
+            "a node counts once"
+        );
     }
 
     #[test]
     fn node_must_not_revert_to_older_version() {
         assert!(violation_message(&[(1, 1, false), (1, 2, false), (1, 2, false)]).is_none());
         assert!(violation_message(&[(1, 2, false), (1, 1, false)]).is_some());
-        assert!(violation_message(&[(1, 2, false), (2, 1, false)]).is_none(), "another node may be behind");
+        assert!(
+            violation_message(&[(1, 2, false), (2, 1, false)]).is_none(),
+            "another node may be behind"
+        );
     }
 }

@@ -10,12 +10,23 @@ use std::collections::BTreeMap;
 
 /// Returns a violation for the first term in which two nodes reported that they were leader, at any times.
 pub fn check(trace: &Trace) -> Option<Violation> {
-    if trace.events.iter().any(|event| matches!(event.kind, EventKind::Vote { .. } | EventKind::ApplyEntry { .. })) {
+    if trace
+        .events
+        .iter()
+        .any(|event| matches!(event.kind, EventKind::Vote { .. } | EventKind::ApplyEntry { .. }))
+    {
         return None;
     }
     let mut first_claims = BTreeMap::new();
     trace.events.iter().find_map(|event| {
-        let EventKind::Role { role: Role::Leader, scope, term: term @ 1.. } = event.kind else { return None };
+        let EventKind::Role {
+            role: Role::Leader,
+            scope,
+            term: term @ 1..,
+        } = event.kind
+        else {
+            return None;
+        };
         let first = *first_claims.entry((scope, term)).or_insert(event);
         (first.host != event.host).then(|| {
             let finding = TwoLeaders {
@@ -25,7 +36,13 @@ pub fn check(trace: &Trace) -> Option<Violation> {
                 node: event.host,
                 time: Seconds(event.t_ns),
             };
-            Violation::from_event(CheckName::ElectionSafety, event, &[first.host, event.host], &[term, term], finding)
+            Violation::from_event(
+                CheckName::ElectionSafety,
+                event,
+                &[first.host, event.host],
+                &[term, term],
+                finding,
+            )
         })
     })
 }
@@ -56,14 +73,21 @@ mod tests {
     }
 
     fn leader(scope: KeyScope, term: u64) -> EventKind {
-        EventKind::Role { role: Role::Leader, scope, term }
+        EventKind::Role {
+            role: Role::Leader,
+            scope,
+            term,
+        }
     }
 
     #[test]
     fn two_leaders_of_one_term_and_scope_are_a_violation() {
         for claim in [leader(KeyScope::All, 7), leader(KeyScope::Shard(1), 7)] {
             assert!(is_violated(&[(1, claim), (2, claim)]));
-            assert!(is_violated(&[(1, claim), (1, EventKind::Crash), (2, claim)]), "the tenures need not overlap");
+            assert!(
+                is_violated(&[(1, claim), (1, EventKind::Crash), (2, claim)]),
+                "the tenures need not overlap"
+            );
             assert!(!is_violated(&[(1, claim), (1, EventKind::Crash), (1, claim)]));
         }
     }
@@ -72,9 +96,19 @@ mod tests {
     fn other_terms_and_scopes_and_services_without_terms_pass() {
         let claim = leader(KeyScope::All, 7);
         assert!(!is_violated(&[(1, claim), (2, leader(KeyScope::All, 8))]));
-        assert!(!is_violated(&[(1, leader(KeyScope::Shard(0), 7)), (2, leader(KeyScope::Shard(1), 7))]));
-        assert!(!is_violated(&[(1, leader(KeyScope::All, 0)), (2, leader(KeyScope::All, 0))]));
-        let vote = EventKind::Vote { term: 7, candidate: HostId(1), committed: true };
+        assert!(!is_violated(&[
+            (1, leader(KeyScope::Shard(0), 7)),
+            (2, leader(KeyScope::Shard(1), 7))
+        ]));
+        assert!(!is_violated(&[
+            (1, leader(KeyScope::All, 0)),
+            (2, leader(KeyScope::All, 0))
+        ]));
+        let vote = EventKind::Vote {
+            term: 7,
+            candidate: HostId(1),
+            committed: true,
+        };
         assert!(!is_violated(&[(1, vote), (1, claim), (2, claim)]));
     }
 }

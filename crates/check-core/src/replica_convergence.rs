@@ -36,14 +36,23 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
     let at_ns = trace.events.last().map(|event| event.t_ns);
     Some(Violation {
         check: CheckName::Convergence,
-        certificate: Certificate { finding: finding.into(), nodes, at_ns, ..Default::default() },
+        certificate: Certificate {
+            finding: finding.into(),
+            nodes,
+            at_ns,
+            ..Default::default()
+        },
     })
 }
 
 /// Returns `true` if a membership request was delivered twice or after a newer one.
 fn has_stale_membership_request(trace: &Trace) -> bool {
     let requests = trace.events.iter().filter_map(|event| match event.kind {
-        EventKind::Deliver { message, class: MessageKind::Members, .. } => Some(message),
+        EventKind::Deliver {
+            message,
+            class: MessageKind::Members,
+            ..
+        } => Some(message),
         _ => None,
     });
     !requests.is_sorted_by(|previous, next| previous < next)
@@ -66,26 +75,56 @@ mod tests {
     use schism_trace::{LogPosition, MessageId};
 
     fn certificate(states: &[(u16, u64)]) -> Option<Certificate> {
-        let trace = crate::test_trace(3, states.iter().map(|&(host, state)| (1, host, EventKind::Final { state })));
+        let trace = crate::test_trace(
+            3,
+            states
+                .iter()
+                .map(|&(host, state)| (1, host, EventKind::Final { state })),
+        );
         check(&trace, HostSet::EMPTY).map(|violation| violation.certificate)
     }
 
     #[test]
     fn node_removed_by_stale_request_need_not_converge() {
         let members = EventKind::Members {
-            at: LogPosition { term: 1, leader: HostId(1), index: 2 },
+            at: LogPosition {
+                term: 1,
+                leader: HostId(1),
+                index: 2,
+            },
             voters: [1, 2].map(HostId).into_iter().collect(),
             joint: HostSet::EMPTY,
             learners: HostSet::EMPTY,
         };
-        let finals = [1, 2, 3].map(|node| (node, EventKind::Final { state: u64::from(node / 3) }));
+        let finals = [1, 2, 3].map(|node| {
+            (
+                node,
+                EventKind::Final {
+                    state: u64::from(node / 3),
+                },
+            )
+        });
         let is_violated = |requests: [u32; 2]| {
             let deliveries = requests.map(|number| {
-                let message = MessageId { host: HostId(4), number };
-                (1, EventKind::Deliver { from: HostId(4), message, class: MessageKind::Members })
+                let message = MessageId {
+                    host: HostId(4),
+                    number,
+                };
+                (
+                    1,
+                    EventKind::Deliver {
+                        from: HostId(4),
+                        message,
+                        class: MessageKind::Members,
+                    },
+                )
             });
             let steps = deliveries.into_iter().chain([(1, members)]).chain(finals);
-            check(&crate::test_trace(3, steps.map(|(host, kind)| (1, host, kind))), HostSet::EMPTY).is_some()
+            check(
+                &crate::test_trace(3, steps.map(|(host, kind)| (1, host, kind))),
+                HostSet::EMPTY,
+            )
+            .is_some()
         };
         assert!(is_violated([1, 2]), "the removal was not caused by a stale request");
         assert!(!is_violated([2, 1]) && !is_violated([1, 1]));
@@ -99,12 +138,23 @@ mod tests {
     #[test]
     fn every_node_must_report_the_same_state() {
         assert_eq!(reported_nodes(&[(1, 7), (2, 7), (3, 7)]), None);
-        assert_eq!(reported_nodes(&[(1, 7), (2, 8), (3, 7), (2, 7)]), None, "the last report counts");
+        assert_eq!(
+            reported_nodes(&[(1, 7), (2, 8), (3, 7), (2, 7)]),
+            None,
+            "the last report counts"
+        );
         assert_eq!(reported_nodes(&[(1, 7), (2, 7), (3, 8)]), Some(vec![1, 3]));
-        assert_eq!(reported_nodes(&[(1, 7), (3, 7)]), Some(vec![2]), "a missing state is a violation");
+        assert_eq!(
+            reported_nodes(&[(1, 7), (3, 7)]),
+            Some(vec![2]),
+            "a missing state is a violation"
+        );
         assert_eq!(reported_nodes(&[]), None, "the system does not expose its state");
         let Certificate { finding, at_ns, .. } = certificate(&[(1, 7), (2, 7), (3, 8)]).unwrap();
         let explanation = finding.to_string();
-        assert_eq!((explanation.as_str(), at_ns), ("n1 and n3 hold different states at the end of the run", Some(1)));
+        assert_eq!(
+            (explanation.as_str(), at_ns),
+            ("n1 and n3 hold different states at the end of the run", Some(1))
+        );
     }
 }

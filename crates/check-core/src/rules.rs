@@ -26,7 +26,9 @@ enum Specificity {
 pub fn sort_most_specific_first(violations: &mut [Violation]) {
     let mut first_failures = BTreeMap::new();
     for (position, Violation { check, certificate }) in violations.iter().enumerate() {
-        first_failures.entry(*check).or_insert((certificate.at_ns.unwrap_or(u64::MAX), position));
+        first_failures
+            .entry(*check)
+            .or_insert((certificate.at_ns.unwrap_or(u64::MAX), position));
     }
 
     violations.sort_by_key(|violation| (violation.check.specificity(), first_failures[&violation.check]));
@@ -156,16 +158,32 @@ mod tests {
 
     #[test]
     fn earliest_invariant_precedes_its_consequences() {
-        let found =
-            [(Liveness, 1), (Linearizability, 2), (LostWrite, 3), (Panic, 9), (LeaderCompleteness, 8), (SplitBrain, 4)];
+        let found = [
+            (Liveness, 1),
+            (Linearizability, 2),
+            (LostWrite, 3),
+            (Panic, 9),
+            (LeaderCompleteness, 8),
+            (SplitBrain, 4),
+        ];
         let mut violations = found.map(|(check, at_ns)| Violation {
             check,
-            certificate: Certificate { at_ns: Some(at_ns), ..Certificate::default() },
+            certificate: Certificate {
+                at_ns: Some(at_ns),
+                ..Certificate::default()
+            },
         });
 
         sort_most_specific_first(&mut violations);
 
-        let expected = [LeaderCompleteness, Panic, SplitBrain, LostWrite, Linearizability, Liveness];
+        let expected = [
+            LeaderCompleteness,
+            Panic,
+            SplitBrain,
+            LostWrite,
+            Linearizability,
+            Liveness,
+        ];
         assert_eq!(violations.map(|violation| violation.check), expected);
     }
 }

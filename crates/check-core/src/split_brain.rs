@@ -62,8 +62,15 @@ pub fn check(
         return Vec::new();
     }
     let log = ApplyLog::new(trace, suspects);
-    let has_roles = trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
-    let tenures = if has_roles { tenures(trace) } else { writing_periods(history, trace) };
+    let has_roles = trace
+        .events
+        .iter()
+        .any(|event| matches!(event.kind, EventKind::Role { .. }));
+    let tenures = if has_roles {
+        tenures(trace)
+    } else {
+        writing_periods(history, trace)
+    };
     let certificate = |suspect: &NonLinearizableKey| {
         let acks = collect_acks(history, trace, suspect, &tenures, &log);
         find_conflicting_pair(&acks, &log, has_roles).map(|(a, b)| build_violation(a, b, trace, names))
@@ -73,20 +80,40 @@ pub fn check(
 
 /// Returns the periods in which a node acknowledged one write after another without a crash.
 fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
-    let crashes: Vec<_> = trace.events.iter().filter(|event| event.kind == EventKind::Crash).collect();
+    let crashes: Vec<_> = trace
+        .events
+        .iter()
+        .filter(|event| event.kind == EventKind::Crash)
+        .collect();
     let mut periods: Vec<LeaderTenure> = Vec::new();
-    for write in history.operations.iter().filter(|operation| operation.is_acknowledged_write()) {
+    for write in history
+        .operations
+        .iter()
+        .filter(|operation| operation.is_acknowledged_write())
+    {
         let Some(by) = write.acknowledger() else { continue };
         let is_continued = |period: &&mut LeaderTenure| {
             let gap = period.until_ns..write.end_ns;
             write.end_ns < period.until_ns + MAX_WRITE_GAP_NS
-                && !crashes.iter().any(|crash| crash.host == by.node && gap.contains(&crash.t_ns))
+                && !crashes
+                    .iter()
+                    .any(|crash| crash.host == by.node && gap.contains(&crash.t_ns))
         };
-        match periods.iter_mut().rfind(|period| period.node == by.node).filter(is_continued) {
+        match periods
+            .iter_mut()
+            .rfind(|period| period.node == by.node)
+            .filter(is_continued)
+        {
             Some(period) => period.until_ns = period.until_ns.max(write.end_ns),
             None => {
                 let (node, term, from_ns, until_ns) = (by.node, by.term, write.end_ns, write.end_ns);
-                periods.push(LeaderTenure { node, scope: KeyScope::All, term, from_ns, until_ns });
+                periods.push(LeaderTenure {
+                    node,
+                    scope: KeyScope::All,
+                    term,
+                    from_ns,
+                    until_ns,
+                });
             }
         }
     }
@@ -107,8 +134,13 @@ fn implied_ack(operation: &Operation, trace: &Trace) -> Option<(HostId, usize, u
 
 /// Counts the distinct operations in the split-brain certificates among `violations`.
 pub fn count_conflicting_acks(violations: &[Violation]) -> u64 {
-    let split = violations.iter().filter(|violation| violation.check == CheckName::SplitBrain);
-    let operations: BTreeSet<u32> = split.flat_map(|violation| &violation.certificate.operations).copied().collect();
+    let split = violations
+        .iter()
+        .filter(|violation| violation.check == CheckName::SplitBrain);
+    let operations: BTreeSet<u32> = split
+        .flat_map(|violation| &violation.certificate.operations)
+        .copied()
+        .collect();
     operations.len() as u64
 }
 
@@ -123,9 +155,16 @@ struct ApplyLog<'a> {
 impl<'a> ApplyLog<'a> {
     fn new(trace: &'a Trace, suspects: &[NonLinearizableKey]) -> Self {
         let keys: BTreeSet<Key> = suspects.iter().map(|suspect| suspect.key).collect();
-        let applies = trace.events.iter().any(|event| matches!(event.kind, EventKind::Apply { .. }));
+        let applies = trace
+            .events
+            .iter()
+            .any(|event| matches!(event.kind, EventKind::Apply { .. }));
         let causality = (!applies).then(|| HappenedBefore::new(trace));
-        let mut log = ApplyLog { causality, acknowledged: BTreeMap::new(), applied: BTreeMap::new() };
+        let mut log = ApplyLog {
+            causality,
+            acknowledged: BTreeMap::new(),
+            applied: BTreeMap::new(),
+        };
         // The log index at which each command took effect. A snapshot at or after that index contains the command.
         let mut effects = BTreeMap::<RequestId, u64>::new();
         for (index, event) in trace.events.iter().enumerate() {
@@ -157,7 +196,9 @@ impl<'a> ApplyLog<'a> {
         if let Some(causality) = &self.causality {
             return causality.has_causal_path(other.node, other.operation.start_ns, ack.node, ack.event);
         }
-        self.applied.get(&(other.operation.request_id, ack.node)).is_some_and(|applied| *applied < ack.event)
+        self.applied
+            .get(&(other.operation.request_id, ack.node))
+            .is_some_and(|applied| *applied < ack.event)
     }
 }
 
@@ -170,12 +211,23 @@ fn collect_acks<'a>(
 ) -> Vec<Ack<'a>> {
     let witness: BTreeSet<u32> = suspect.operations.iter().copied().collect();
     let mut acks = Vec::new();
-    let writes = history.operations.iter().filter(|operation| operation.key() == suspect.key);
+    let writes = history
+        .operations
+        .iter()
+        .filter(|operation| operation.key() == suspect.key);
     for operation in writes.filter(|operation| operation.is_acknowledged_write()) {
         let by = operation.acknowledger().map(|by| by.node);
-        let implied = log.acknowledged.is_empty().then(|| implied_ack(operation, trace)).flatten();
-        for (node, event, term, t_ns) in
-            log.acknowledged.get(&operation.request_id).into_iter().flatten().chain(&implied)
+        let implied = log
+            .acknowledged
+            .is_empty()
+            .then(|| implied_ack(operation, trace))
+            .flatten();
+        for (node, event, term, t_ns) in log
+            .acknowledged
+            .get(&operation.request_id)
+            .into_iter()
+            .flatten()
+            .chain(&implied)
         {
             if by.is_some_and(|by| by != *node) {
                 continue;
@@ -216,24 +268,44 @@ fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog, has_roles: bool) 
         });
         let mut pairs =
             pairs.filter(|(a, b)| usize::from(a.is_in_witness) + usize::from(b.is_in_witness) == in_witness);
-        pairs.by_ref().take(MAX_PAIRS).find(|(a, b)| conflict(a, b)).map(|(a, b)| (*a, *b))
+        pairs
+            .by_ref()
+            .take(MAX_PAIRS)
+            .find(|(a, b)| conflict(a, b))
+            .map(|(a, b)| (*a, *b))
     })
 }
 
 /// Returns the request and the response that belong to `ack`, if they were recorded.
 fn request_and_response(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
     let host = |event: &&schism_trace::Event| event.host == ack.node;
-    let reply = trace.events[ack.event..].iter().filter(host).find_map(|event| match event.kind {
-        EventKind::Send { message, class: MessageKind::RequestReply, cause, .. } => Some((cause, message)),
-        _ => None,
-    });
+    let reply = trace.events[ack.event..]
+        .iter()
+        .filter(host)
+        .find_map(|event| match event.kind {
+            EventKind::Send {
+                message,
+                class: MessageKind::RequestReply,
+                cause,
+                ..
+            } => Some((cause, message)),
+            _ => None,
+        });
     match reply {
         Some((cause, reply)) => cause.into_iter().chain([reply]).collect(),
         None => {
-            let request = trace.events[..ack.event].iter().rev().filter(host).find_map(|event| match event.kind {
-                EventKind::Deliver { message, class: MessageKind::Request, .. } => Some(message),
-                _ => None,
-            });
+            let request = trace.events[..ack.event]
+                .iter()
+                .rev()
+                .filter(host)
+                .find_map(|event| match event.kind {
+                    EventKind::Deliver {
+                        message,
+                        class: MessageKind::Request,
+                        ..
+                    } => Some(message),
+                    _ => None,
+                });
             request.into_iter().collect()
         }
     }
@@ -266,7 +338,10 @@ fn build_violation(a: Ack, b: Ack, trace: &Trace, names: OperationNames) -> Viol
         at_ns: Some(b.t_ns),
         ..Certificate::default()
     };
-    Violation { check: CheckName::SplitBrain, certificate }
+    Violation {
+        check: CheckName::SplitBrain,
+        certificate,
+    }
 }
 
 /// Two writes that different leaders acknowledged without knowing of each other.
@@ -307,32 +382,65 @@ mod tests {
     const KEY: Key = Key(3);
 
     fn request_id(id: u32) -> RequestId {
-        RequestId { session: u64::from(id), sequence: 1 }
+        RequestId {
+            session: u64::from(id),
+            sequence: 1,
+        }
     }
 
     fn operation(id: u32, node: u16, op: Op, outcome: Response) -> Operation {
-        let by = Some(Acknowledger { node: HostId(node), term: 0 });
-        Operation { request_id: request_id(id), ..Operation::new(id, op, 0..100, OperationStatus::Ok { outcome, by }) }
+        let by = Some(Acknowledger {
+            node: HostId(node),
+            term: 0,
+        });
+        Operation {
+            request_id: request_id(id),
+            ..Operation::new(id, op, 0..100, OperationStatus::Ok { outcome, by })
+        }
     }
 
     fn put(id: u32, node: u16) -> Operation {
-        operation(id, node, Op::Put { key: KEY, value: u64::from(id) }, Response::Done)
+        operation(
+            id,
+            node,
+            Op::Put {
+                key: KEY,
+                value: u64::from(id),
+            },
+            Response::Done,
+        )
     }
 
     fn leader(shard: u16, term: u64) -> EventKind {
-        EventKind::Role { role: Role::Leader, scope: KeyScope::Shard(shard), term }
+        EventKind::Role {
+            role: Role::Leader,
+            scope: KeyScope::Shard(shard),
+            term,
+        }
     }
 
     fn follower(shard: u16) -> EventKind {
-        EventKind::Role { role: Role::Follower, scope: KeyScope::Shard(shard), term: 0 }
+        EventKind::Role {
+            role: Role::Follower,
+            scope: KeyScope::Shard(shard),
+            term: 0,
+        }
     }
 
     fn apply(id: u32) -> EventKind {
-        EventKind::Apply { request_id: request_id(id), key: KEY, entry: None }
+        EventKind::Apply {
+            request_id: request_id(id),
+            key: KEY,
+            entry: None,
+        }
     }
 
     fn acknowledge(id: u32) -> EventKind {
-        EventKind::Acknowledge { request_id: request_id(id), key: KEY, term: 0 }
+        EventKind::Acknowledge {
+            request_id: request_id(id),
+            key: KEY,
+            term: 0,
+        }
     }
 
     /// Runs the check on steps that are one millisecond apart.
@@ -344,8 +452,13 @@ mod tests {
     /// Runs the check on steps with explicit times in milliseconds.
     fn certificates_at(operations: &[Operation], steps: &[(u64, u16, EventKind)]) -> Vec<Certificate> {
         let trace = crate::test_trace(2, steps.iter().map(|(ms, host, kind)| (ms * 1_000_000, *host, *kind)));
-        let history = History { operations: operations.to_vec() };
-        let suspect = NonLinearizableKey { key: KEY, operations: vec![1, 2] };
+        let history = History {
+            operations: operations.to_vec(),
+        };
+        let suspect = NonLinearizableKey {
+            key: KEY,
+            operations: vec![1, 2],
+        };
         check(&history, &trace, &[suspect], OperationNames::PutGet)
             .into_iter()
             .map(|violation| violation.certificate)
@@ -365,12 +478,29 @@ mod tests {
 
     #[test]
     fn concurrent_leaders_with_conflicting_writes_are_reported() {
-        let request = MessageId { host: HostId(9), number: 4 };
-        let reply = MessageId { host: HostId(1), number: 8 };
+        let request = MessageId {
+            host: HostId(9),
+            number: 4,
+        };
+        let reply = MessageId {
+            host: HostId(1),
+            number: 8,
+        };
         let mut steps = fork();
         let class = MessageKind::RequestReply;
-        steps
-            .insert(4, (1, EventKind::Send { to: HostId(9), message: reply, class, cause: Some(request), payload: 0 }));
+        steps.insert(
+            4,
+            (
+                1,
+                EventKind::Send {
+                    to: HostId(9),
+                    message: reply,
+                    class,
+                    cause: Some(request),
+                    payload: 0,
+                },
+            ),
+        );
         let found = certificates(&[put(1, 1), put(2, 2)], &steps);
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].operations, [1, 2]);
@@ -388,9 +518,22 @@ mod tests {
 
     #[test]
     fn certificate_names_request_if_no_reply_was_recorded() {
-        let request = MessageId { host: HostId(9), number: 4 };
+        let request = MessageId {
+            host: HostId(9),
+            number: 4,
+        };
         let mut steps = fork();
-        steps.insert(2, (1, EventKind::Deliver { from: HostId(9), message: request, class: MessageKind::Request }));
+        steps.insert(
+            2,
+            (
+                1,
+                EventKind::Deliver {
+                    from: HostId(9),
+                    message: request,
+                    class: MessageKind::Request,
+                },
+            ),
+        );
         assert_eq!(certificates(&[put(1, 1), put(2, 2)], &steps)[0].messages, [request]);
     }
 
@@ -421,7 +564,10 @@ mod tests {
     /// Returns the same violation twice, to test that its operations are counted once.
     fn duplicated_violation(steps: &[(u16, EventKind)]) -> Vec<Violation> {
         let certificate = certificates(&[put(1, 1), put(2, 2)], steps).remove(0);
-        let violation = Violation { check: CheckName::SplitBrain, certificate };
+        let violation = Violation {
+            check: CheckName::SplitBrain,
+            certificate,
+        };
         vec![violation.clone(), violation]
     }
 
@@ -429,8 +575,16 @@ mod tests {
     fn stale_read_alone_is_not_split_brain() {
         let get = operation(2, 2, Op::Get { key: KEY }, Response::Value(None));
         assert!(certificates(&[put(1, 1), get], &fork()).is_empty());
-        let missed =
-            operation(2, 2, Op::Cas { key: KEY, expected: None, new: 5 }, Response::Mismatch { found: Some(9) });
+        let missed = operation(
+            2,
+            2,
+            Op::Cas {
+                key: KEY,
+                expected: None,
+                new: 5,
+            },
+            Response::Mismatch { found: Some(9) },
+        );
         assert!(certificates(&[put(1, 1), missed], &fork()).is_empty());
     }
 
@@ -441,30 +595,88 @@ mod tests {
         assert!(certificates(&[put(1, 1), put(2, 2)], &steps).is_empty());
         let mut late = fork();
         late.push((2, apply(1)));
-        assert_eq!(certificates(&[put(1, 1), put(2, 2)], &late).len(), 1, "applied only after acknowledging");
+        assert_eq!(
+            certificates(&[put(1, 1), put(2, 2)], &late).len(),
+            1,
+            "applied only after acknowledging"
+        );
     }
 
     #[test]
     fn causal_path_is_not_a_conflict_without_apply_events() {
-        let without_applies =
-            || fork().into_iter().filter(|(_, kind)| !matches!(kind, EventKind::Apply { .. })).collect::<Vec<_>>();
+        let without_applies = || {
+            fork()
+                .into_iter()
+                .filter(|(_, kind)| !matches!(kind, EventKind::Apply { .. }))
+                .collect::<Vec<_>>()
+        };
         assert_eq!(certificates(&[put(1, 1), put(2, 2)], &without_applies()).len(), 1);
-        let (message, class) = (MessageId { host: HostId(1), number: 1 }, MessageKind::Other);
+        let (message, class) = (
+            MessageId {
+                host: HostId(1),
+                number: 1,
+            },
+            MessageKind::Other,
+        );
         let mut with_message = without_applies();
-        with_message.insert(3, (1, EventKind::Send { to: HostId(2), message, class, cause: None, payload: 0 }));
-        with_message.insert(4, (2, EventKind::Deliver { from: HostId(1), message, class }));
+        with_message.insert(
+            3,
+            (
+                1,
+                EventKind::Send {
+                    to: HostId(2),
+                    message,
+                    class,
+                    cause: None,
+                    payload: 0,
+                },
+            ),
+        );
+        with_message.insert(
+            4,
+            (
+                2,
+                EventKind::Deliver {
+                    from: HostId(1),
+                    message,
+                    class,
+                },
+            ),
+        );
         assert!(certificates(&[put(1, 1), put(2, 2)], &with_message).is_empty());
     }
 
     #[test]
     fn write_received_by_snapshot_is_not_a_conflict() {
-        let at = |index| LogPosition { term: 1, leader: HostId(1), index };
+        let at = |index| LogPosition {
+            term: 1,
+            leader: HostId(1),
+            index,
+        };
         let certified = |upto| {
             let mut steps = fork();
-            let applied =
-                steps.iter().position(|step| *step == (1, apply(1))).expect("n1 should apply its own operation");
-            steps[applied] = (1, EventKind::Apply { request_id: request_id(1), key: KEY, entry: Some(at(7)) });
-            steps.insert(applied + 1, (2, EventKind::SnapshotInstalled { upto: Some(at(upto)), payload: 0 }));
+            let applied = steps
+                .iter()
+                .position(|step| *step == (1, apply(1)))
+                .expect("n1 should apply its own operation");
+            steps[applied] = (
+                1,
+                EventKind::Apply {
+                    request_id: request_id(1),
+                    key: KEY,
+                    entry: Some(at(7)),
+                },
+            );
+            steps.insert(
+                applied + 1,
+                (
+                    2,
+                    EventKind::SnapshotInstalled {
+                        upto: Some(at(upto)),
+                        payload: 0,
+                    },
+                ),
+            );
             certificates(&[put(1, 1), put(2, 2)], &steps).len()
         };
         assert_eq!((certified(7), certified(6)), (0, 1));
@@ -495,13 +707,19 @@ mod tests {
         assert!(certificates(&[put(1, 1), put(2, 2)], &other_shard).is_empty());
         let mut without_ack = fork();
         without_ack.remove(5);
-        assert!(certificates(&[put(1, 1), put(2, 2)], &without_ack).is_empty(), "n2 acknowledged nothing");
+        assert!(
+            certificates(&[put(1, 1), put(2, 2)], &without_ack).is_empty(),
+            "n2 acknowledged nothing"
+        );
     }
 
     #[test]
     fn pairs_in_the_witness_are_preferred() {
         let mut steps = fork();
-        steps.splice(2..2, [(1, apply(7)), (1, acknowledge(7)), (2, apply(8)), (2, acknowledge(8))]);
+        steps.splice(
+            2..2,
+            [(1, apply(7)), (1, acknowledge(7)), (2, apply(8)), (2, acknowledge(8))],
+        );
         let both = certificates(&[put(7, 1), put(8, 2), put(1, 1), put(2, 2)], &steps);
         assert_eq!(both[0].operations, [1, 2]);
         let one = certificates(&[put(7, 1), put(8, 2), put(1, 1)], &steps);

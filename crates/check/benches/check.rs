@@ -16,30 +16,125 @@ const MILLION: GeneratorConfig = GeneratorConfig {
     values: None,
     stale: false,
 };
-const UNKNOWN: GeneratorConfig = GeneratorConfig { unknown_ppm: 50_000, ..MILLION };
+const UNKNOWN: GeneratorConfig = GeneratorConfig {
+    unknown_ppm: 50_000,
+    ..MILLION
+};
 /// Many clients on one key are the worst case for search-based checkers.
-const ONE_KEY: GeneratorConfig = GeneratorConfig { operations: 10_000, keys: 1, ..UNKNOWN };
+const ONE_KEY: GeneratorConfig = GeneratorConfig {
+    operations: 10_000,
+    keys: 1,
+    ..UNKNOWN
+};
 /// Few distinct values force the checker to search.
-const REPEATED: GeneratorConfig = GeneratorConfig { operations: 170, clients: 5, mix: Cas, values: Some(5), ..ONE_KEY };
+const REPEATED: GeneratorConfig = GeneratorConfig {
+    operations: 170,
+    clients: 5,
+    mix: Cas,
+    values: Some(5),
+    ..ONE_KEY
+};
 
 /// The histories. The time for one with a stale read includes minimizing the violation.
 const CASES: [(&str, GeneratorConfig); 16] = [
     ("million", MILLION),
     ("million, unknown outcomes", UNKNOWN),
-    ("million, unknown outcomes, stale", GeneratorConfig { stale: true, ..UNKNOWN }),
-    ("million, deletes", GeneratorConfig { clients: 100, keys: 1, mix: Deletes, ..UNKNOWN }),
-    ("million, creates", GeneratorConfig { keys: 1, mix: Creates, ..UNKNOWN }),
+    (
+        "million, unknown outcomes, stale",
+        GeneratorConfig { stale: true, ..UNKNOWN },
+    ),
+    (
+        "million, deletes",
+        GeneratorConfig {
+            clients: 100,
+            keys: 1,
+            mix: Deletes,
+            ..UNKNOWN
+        },
+    ),
+    (
+        "million, creates",
+        GeneratorConfig {
+            keys: 1,
+            mix: Creates,
+            ..UNKNOWN
+        },
+    ),
     ("one key", ONE_KEY),
     ("one key, stale", GeneratorConfig { stale: true, ..ONE_KEY }),
-    ("one key, long", GeneratorConfig { operations: 100_000, clients: 10, ..ONE_KEY }),
-    ("one key, long, stale", GeneratorConfig { operations: 100_000, clients: 10, stale: true, ..ONE_KEY }),
-    ("one key, creates", GeneratorConfig { mix: Creates, ..ONE_KEY }),
-    ("repeated values", GeneratorConfig { unknown_ppm: 0, ..REPEATED }),
-    ("repeated values, unknown outcomes", GeneratorConfig { unknown_ppm: 200_000, ..REPEATED }),
-    ("appends", GeneratorConfig { mix: Appends, ..ONE_KEY }),
-    ("appends, stale", GeneratorConfig { mix: Appends, stale: true, ..ONE_KEY }),
-    ("appends, repeated", GeneratorConfig { clients: 10, unknown_ppm: 0, mix: Appends, values: Some(20), ..ONE_KEY }),
-    ("typical run", GeneratorConfig { operations: 5_000, clients: 10, keys: 8, mix: Cas, ..UNKNOWN }),
+    (
+        "one key, long",
+        GeneratorConfig {
+            operations: 100_000,
+            clients: 10,
+            ..ONE_KEY
+        },
+    ),
+    (
+        "one key, long, stale",
+        GeneratorConfig {
+            operations: 100_000,
+            clients: 10,
+            stale: true,
+            ..ONE_KEY
+        },
+    ),
+    (
+        "one key, creates",
+        GeneratorConfig {
+            mix: Creates,
+            ..ONE_KEY
+        },
+    ),
+    (
+        "repeated values",
+        GeneratorConfig {
+            unknown_ppm: 0,
+            ..REPEATED
+        },
+    ),
+    (
+        "repeated values, unknown outcomes",
+        GeneratorConfig {
+            unknown_ppm: 200_000,
+            ..REPEATED
+        },
+    ),
+    (
+        "appends",
+        GeneratorConfig {
+            mix: Appends,
+            ..ONE_KEY
+        },
+    ),
+    (
+        "appends, stale",
+        GeneratorConfig {
+            mix: Appends,
+            stale: true,
+            ..ONE_KEY
+        },
+    ),
+    (
+        "appends, repeated",
+        GeneratorConfig {
+            clients: 10,
+            unknown_ppm: 0,
+            mix: Appends,
+            values: Some(20),
+            ..ONE_KEY
+        },
+    ),
+    (
+        "typical run",
+        GeneratorConfig {
+            operations: 5_000,
+            clients: 10,
+            keys: 8,
+            mix: Cas,
+            ..UNKNOWN
+        },
+    ),
 ];
 
 fn main() {
@@ -49,11 +144,19 @@ fn main() {
 /// Checks each history on one thread, with and without recording the linearizations.
 #[divan::bench(consts = [false, true], args = CASES.map(|(name, _)| name), sample_count = 10)]
 fn check<const RECORDS_LINEARIZATIONS: bool>(bencher: Bencher, name: &str) {
-    let (_, config) = CASES.into_iter().find(|case| case.0 == name).expect("the name is that of a case");
+    let (_, config) = CASES
+        .into_iter()
+        .find(|case| case.0 == name)
+        .expect("the name is that of a case");
     let columns = generate_history(config, 1);
-    let options = CheckOptions { record_linearizations: RECORDS_LINEARIZATIONS, ..CheckOptions::default() };
+    let options = CheckOptions {
+        record_linearizations: RECORDS_LINEARIZATIONS,
+        ..CheckOptions::default()
+    };
     assert_eq!(check_columns(&columns, options).is_linearizable(), Some(!config.stale));
-    bencher.counter(ItemsCount::new(columns.len())).bench(|| check_columns(divan::black_box(&columns), options));
+    bencher
+        .counter(ItemsCount::new(columns.len()))
+        .bench(|| check_columns(divan::black_box(&columns), options));
 }
 
 /// Parses one million JSON lines.

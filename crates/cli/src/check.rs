@@ -88,9 +88,15 @@ const UNSUPPORTED_MODELS: [(&str, &str); 4] = [
 /// Returns a parser for the names of all models.
 fn model_name_parser() -> PossibleValuesParser {
     let register = PossibleValue::new("register").help("read/write registers, one per key");
-    let others = MODELS.iter().map(|model| PossibleValue::new(model.name).help(model.description));
+    let others = MODELS
+        .iter()
+        .map(|model| PossibleValue::new(model.name).help(model.description));
     let unsupported = UNSUPPORTED_MODELS.map(|(name, _)| PossibleValue::new(name).hide(true));
-    std::iter::once(register).chain(others).chain(unsupported).collect::<Vec<_>>().into()
+    std::iter::once(register)
+        .chain(others)
+        .chain(unsupported)
+        .collect::<Vec<_>>()
+        .into()
 }
 
 #[derive(Default, Serialize)]
@@ -114,14 +120,20 @@ struct SvgOutput {
 impl CheckArgs {
     /// Checks each file in turn. An unreadable file does not prevent the others from being checked.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        if let Some((name, tool)) = UNSUPPORTED_MODELS.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
+        if let Some((name, tool)) = UNSUPPORTED_MODELS
+            .iter()
+            .find(|(name, _)| self.model.as_deref() == Some(name))
+        {
             return Err(CliError::input(format!(
                 "the model {name} is not supported: check such histories with {tool}"
             )));
         }
         let inputs = self.files.iter().map(|file| input_path(file));
         ensure_no_overwrite(inputs, &[("--svg", &self.svg)])?;
-        let mut summary = CheckSummary { files: self.files.len(), ..CheckSummary::default() };
+        let mut summary = CheckSummary {
+            files: self.files.len(),
+            ..CheckSummary::default()
+        };
         let (mut svg_output, mut verification_failed) = (SvgOutput::default(), false);
         for file in &self.files {
             let (report, svg) = match self.check(file, terminal) {
@@ -155,8 +167,15 @@ impl CheckArgs {
     fn check(&self, file: &str, terminal: &Terminal) -> Result<(CheckReport, Option<String>), CliError> {
         let (started, model_name) = (Instant::now(), self.model.as_deref());
         let finish = |report: CheckReport, read_s| {
-            let keys_omitted = report.keys_violated.saturating_sub(max_keys_shown(self.timeline_detail()));
-            CheckReport { file: file.to_owned(), read_s, keys_omitted, ..report }
+            let keys_omitted = report
+                .keys_violated
+                .saturating_sub(max_keys_shown(self.timeline_detail()));
+            CheckReport {
+                file: file.to_owned(),
+                read_s,
+                keys_omitted,
+                ..report
+            }
         };
         let columns = match (self.input.read(file, terminal)?, model_name) {
             (HistoryFileContents::Register(columns), None | Some("register")) => Ok(columns),
@@ -166,8 +185,10 @@ impl CheckArgs {
                 Err(FormatError { line: 1, reason })
             }
             (HistoryFileContents::Events(history), _) => {
-                let model = model_name
-                    .map_or_else(|| infer_model(&history), |name| MODELS.iter().find(|model| model.name == name));
+                let model = model_name.map_or_else(
+                    || infer_model(&history),
+                    |name| MODELS.iter().find(|model| model.name == name),
+                );
                 if let Some(model) = model {
                     let read_s = started.elapsed().as_secs_f64();
                     return Ok((finish(self.check_model(file, model, &history)?, read_s), None));
@@ -242,7 +263,11 @@ impl CheckArgs {
     }
 
     fn timeline_detail(&self) -> TimelineDetail {
-        if self.all { TimelineDetail::All } else { TimelineDetail::Core }
+        if self.all {
+            TimelineDetail::All
+        } else {
+            TimelineDetail::Core
+        }
     }
 
     /// Writes the timeline of the first violation found. If no file has a violation, writes the timeline of the first
@@ -260,7 +285,11 @@ impl CheckArgs {
         if let (Some(path), Some(svg), true) = (&self.svg, svg, should_write) {
             svg_output.verdict = Some(verdict);
             let written = write_atomic(path, svg).map_err(CliError::from);
-            if svg_output.write_errors.warn_on_error(written, "choose another file with --svg")?.is_some() {
+            if svg_output
+                .write_errors
+                .warn_on_error(written, "choose another file with --svg")?
+                .is_some()
+            {
                 terminal.print_note(&format!("timeline: {}", path.display()));
             }
         }
@@ -272,6 +301,10 @@ impl CheckArgs {
         let mut budget = SearchBudget::default();
         budget.memory_bytes = (self.check_memory as usize).saturating_mul(1 << 20) / jobs;
         budget.steps = self.check_steps.unwrap_or(budget.steps);
-        CheckOptions { budget, record_linearizations: self.verify || self.order || self.svg.is_some(), jobs }
+        CheckOptions {
+            budget,
+            record_linearizations: self.verify || self.order || self.svg.is_some(),
+            jobs,
+        }
     }
 }

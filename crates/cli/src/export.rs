@@ -55,14 +55,20 @@ enum ExportFormat {
 impl ExportFormat {
     /// Returns `true` if the format holds only the client history, not the entire run.
     fn is_history(self) -> bool {
-        matches!(self, ExportFormat::Jepsen | ExportFormat::Porcupine | ExportFormat::Json)
+        matches!(
+            self,
+            ExportFormat::Jepsen | ExportFormat::Porcupine | ExportFormat::Json
+        )
     }
 }
 
 impl ExportArgs {
     /// Writes the history or run in the requested format.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let system_arg = SystemArg { system: self.system, parameters: self.parameters.clone() };
+        let system_arg = SystemArg {
+            system: self.system,
+            parameters: self.parameters.clone(),
+        };
         let scenario = match system_arg.selected()? {
             Some(_) => Some(load_input(&self.source)?),
             None if self.source.ends_with(".toml") => {
@@ -84,7 +90,11 @@ impl ExportArgs {
                      it, or --to perfetto to export the entire run"
                 )));
             }
-            Ok::<_, CliError>(execute(&generate(scenario, system, seed)?, system, &RunOptions::default())?)
+            Ok::<_, CliError>(execute(
+                &generate(scenario, system, seed)?,
+                system,
+                &RunOptions::default(),
+            )?)
         });
         let simulated = simulated.transpose()?;
         let columns = || match &simulated {

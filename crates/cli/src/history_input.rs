@@ -87,10 +87,18 @@ fn read_bytes(
     source.by_ref().take(2).read_to_end(&mut magic).map_err(unreadable)?;
     let is_gzip = magic == GZIP_MAGIC;
     let input = Cursor::new(magic).chain(source);
-    let mut text: Box<dyn Read> = if is_gzip { Box::new(MultiGzDecoder::new(input)) } else { Box::new(input) };
+    let mut text: Box<dyn Read> = if is_gzip {
+        Box::new(MultiGzDecoder::new(input))
+    } else {
+        Box::new(input)
+    };
     let mut bytes = Vec::new();
     loop {
-        let read = text.by_ref().take(CHUNK_SIZE).read_to_end(&mut bytes).map_err(unreadable)?;
+        let read = text
+            .by_ref()
+            .take(CHUNK_SIZE)
+            .read_to_end(&mut bytes)
+            .map_err(unreadable)?;
         if read == 0 {
             break;
         }

@@ -64,11 +64,18 @@ impl TableArgs {
             spec.systems = self
                 .systems
                 .iter()
-                .map(|system| SystemRow { name: toml::Spanned::new(0..0, system.to_string()), note: None })
+                .map(|system| SystemRow {
+                    name: toml::Spanned::new(0..0, system.to_string()),
+                    note: None,
+                })
                 .collect();
             self.systems.clone()
         };
-        self.parameters.apply(&systems)?.into_iter().map(ensure_program_starts).collect()
+        self.parameters
+            .apply(&systems)?
+            .into_iter()
+            .map(ensure_program_starts)
+            .collect()
     }
 
     /// Returns the command that writes the same table to `output`.
@@ -76,7 +83,11 @@ impl TableArgs {
         let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
         let option = (!self.systems.is_empty()).then(|| format!(" --systems {}", shell_quote(&names.join(","))));
         let (input, option, seeds) = (self.file.display(), option.unwrap_or_default(), seeds.iter());
-        format!("{} table {input}{option} --seeds {seeds:?} --markdown {}", command_name(), output.display())
+        format!(
+            "{} table {input}{option} --seeds {seeds:?} --markdown {}",
+            command_name(),
+            output.display()
+        )
     }
 
     /// Runs every cell and prints the table.
@@ -84,17 +95,28 @@ impl TableArgs {
         let invalid = |error| CliError::input(format!("{}: {error}", self.file.display()));
         let (mut spec, scenarios) = TableSpec::read(&self.file).map_err(invalid)?;
         let systems = self.systems(&mut spec)?;
-        let inputs =
-            spec.scenarios.iter().flat_map(|column| [self.file.with_file_name(&column.name), (&column.name).into()]);
+        let inputs = spec
+            .scenarios
+            .iter()
+            .flat_map(|column| [self.file.with_file_name(&column.name), (&column.name).into()]);
         ensure_no_overwrite(
-            inputs.chain(scenario_inputs(&self.file.display().to_string(), &scenarios[0].clone().into(), &systems)),
+            inputs.chain(scenario_inputs(
+                &self.file.display().to_string(),
+                &scenarios[0].clone().into(),
+                &systems,
+            )),
             &[("--markdown", &self.markdown)],
         )?;
         let seeds = self.seeds(&spec)?;
         for scenario in &scenarios {
-            systems.iter().for_each(|system| warn_about_latency(&scenario.settings, *system));
+            systems
+                .iter()
+                .for_each(|system| warn_about_latency(&scenario.settings, *system));
         }
-        let names: Vec<String> = scenarios.iter().map(|scenario| scenario.settings.name.clone()).collect();
+        let names: Vec<String> = scenarios
+            .iter()
+            .map(|scenario| scenario.settings.name.clone())
+            .collect();
         let mut table = ComparisonTable::new(spec, &systems, &scenarios, seeds.count());
         // Runs are numbered by system, scenario and seed; the seed changes fastest.
         let (first, seeds_per_cell, columns) = (seeds.iter().start, seeds.count(), scenarios.len());
@@ -113,11 +135,17 @@ impl TableArgs {
         };
         let run_count = seeds_per_cell * table.cells().len() as u64;
         let (bar, mut results) = (terminal.progress_bar(run_count, "table"), BTreeMap::new());
-        sweep(0..run_count, self.jobs.count(), job, &|| SweepControl::Continue, |number, result| {
-            bar.inc(1);
-            results.insert(number, result.and_then(|run| run.map_err(|error| error.to_string())));
-            SweepControl::Continue
-        });
+        sweep(
+            0..run_count,
+            self.jobs.count(),
+            job,
+            &|| SweepControl::Continue,
+            |number, result| {
+                bar.inc(1);
+                results.insert(number, result.and_then(|run| run.map_err(|error| error.to_string())));
+                SweepControl::Continue
+            },
+        );
         bar.finish_and_clear();
         for (number, result) in results {
             let (row, column, seed) = coordinates(number);
@@ -134,6 +162,10 @@ impl TableArgs {
         } else {
             terminal.print(&table.to_text(terminal.style));
         }
-        Ok(if table.is_as_expected() { CommandStatus::Expected } else { CommandStatus::Violation })
+        Ok(if table.is_as_expected() {
+            CommandStatus::Expected
+        } else {
+            CommandStatus::Violation
+        })
     }
 }

@@ -16,7 +16,9 @@ impl<A: Args, S: Subcommand> Args for ArgsOrSubcommand<A, S> {
     fn augment_args(command: Command) -> Command {
         let about = command.get_about().cloned();
         let command = S::augment_subcommands(A::augment_args(command));
-        let command = command.args_conflicts_with_subcommands(true).subcommand_negates_reqs(true);
+        let command = command
+            .args_conflicts_with_subcommands(true)
+            .subcommand_negates_reqs(true);
         command.about(about.unwrap_or_default())
     }
 
@@ -44,7 +46,9 @@ pub(crate) fn correct_surplus_argument(error: clap::Error, parser: &Command) -> 
     if error.kind() != ErrorKind::ArgumentConflict {
         return error;
     }
-    let Some(argument) = error.get(ContextKind::InvalidSubcommand) else { return error };
+    let Some(argument) = error.get(ContextKind::InvalidSubcommand) else {
+        return error;
+    };
 
     let mut corrected = clap::Error::new(ErrorKind::UnknownArgument).with_cmd(parser);
     corrected.insert(ContextKind::InvalidArg, argument.clone());

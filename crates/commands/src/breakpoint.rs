@@ -54,7 +54,10 @@ impl BreakpointArgs {
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
         if let Some(dir) = self.copy_data.as_ref().filter(|dir| dir.exists()) {
-            return Err(CliError::Usage(format!("{} exists; give --copy-data a new directory", dir.display())));
+            return Err(CliError::Usage(format!(
+                "{} exists; give --copy-data a new directory",
+                dir.display()
+            )));
         }
         let result: Rc<RefCell<Option<Result<String, CliError>>>> = Rc::default();
         let (args, report, style) = (self.clone(), result.clone(), terminal.style);
@@ -67,7 +70,13 @@ impl BreakpointArgs {
             let is_ok = report.borrow_mut().insert(args.inspect(at, &nodes)).is_ok();
             (is_ok && args.signal.is_some()).then_some(at + SIGNAL_RESPONSE_TIME)
         };
-        let hooks = RunHooks { breakpoint: Some(Breakpoint { at, inspect: Box::new(inspect) }), ..RunHooks::default() };
+        let hooks = RunHooks {
+            breakpoint: Some(Breakpoint {
+                at,
+                inspect: Box::new(inspect),
+            }),
+            ..RunHooks::default()
+        };
         let run = execute_with_hooks(spec, system, &RunOptions::default(), hooks);
         match result.take() {
             Some(text) => {
@@ -76,7 +85,9 @@ impl BreakpointArgs {
             }
             None => {
                 let end = format_seconds((run?.outcome.simulated_s * 1e9) as u64);
-                Err(CliError::Usage(format!("the run ends at {end}; give --at an earlier time")))
+                Err(CliError::Usage(format!(
+                    "the run ends at {end}; give --at an earlier time"
+                )))
             }
         }
     }
@@ -97,7 +108,11 @@ impl BreakpointArgs {
             text += &format!("  {} {state}{names}\n", host.name());
             if let Some(dir) = self.copy_data.as_ref().map(|dir| dir.join(host.name())) {
                 let failed = |error| {
-                    CliError::Usage(format!("cannot copy the data of {} to {}: {error}", host.name(), dir.display()))
+                    CliError::Usage(format!(
+                        "cannot copy the data of {} to {}: {error}",
+                        host.name(),
+                        dir.display()
+                    ))
                 };
                 text += &format!(
                     "    copied {} to {}\n",
@@ -110,16 +125,22 @@ impl BreakpointArgs {
             let (programs, process) = self.select_process(nodes)?;
             nodes[0].sim_state().take_output();
             if !programs.send_signal(process.pid, signal.trim_start_matches("SIG")) {
-                return Err(CliError::Usage(format!("unknown signal `{signal}`; use a name such as QUIT or USR1")));
+                return Err(CliError::Usage(format!(
+                    "unknown signal `{signal}`; use a name such as QUIT or USR1"
+                )));
             }
             text += &format!("sent {signal} to {}\n", process.name);
         }
         if let Some(debugger) = &self.debug {
             let (programs, process) = self.select_process(nodes)?;
             programs.detach(process.pid);
-            let status = std::process::Command::new("sh").args(["-c", &format!("{debugger} {}", process.pid)]).status();
+            let status = std::process::Command::new("sh")
+                .args(["-c", &format!("{debugger} {}", process.pid)])
+                .status();
             if !status.is_ok_and(|status| status.success()) {
-                return Err(CliError::Usage(format!("`{debugger}` failed; install it, or use --debug=COMMAND")));
+                return Err(CliError::Usage(format!(
+                    "`{debugger}` failed; install it, or use --debug=COMMAND"
+                )));
             }
         }
         Ok(text)
@@ -128,8 +149,11 @@ impl BreakpointArgs {
     fn select_process(&self, nodes: &[&Host]) -> Result<(Rc<dyn HostPrograms>, ProcessInfo), CliError> {
         let is_named = |process: &ProcessInfo| self.process.as_ref().is_none_or(|name| *name == process.name);
         let found = nodes.first().and_then(|host| host.programs()).and_then(|programs| {
-            let process =
-                programs.processes().into_iter().filter(is_named).min_by_key(|process| process.is_auxiliary)?;
+            let process = programs
+                .processes()
+                .into_iter()
+                .filter(is_named)
+                .min_by_key(|process| process.is_auxiliary)?;
             Some((programs, process))
         });
         let message = "the node has no such process at this time; --at alone lists the processes";
@@ -139,7 +163,12 @@ impl BreakpointArgs {
 
 /// Formats the lines that `host` has printed since the output was last taken.
 fn format_new_output(host: &Host, style: TerminalStyle) -> String {
-    let lines = host.sim_state().take_output().lines.into_iter().filter(|line| line.host == host.id());
+    let lines = host
+        .sim_state()
+        .take_output()
+        .lines
+        .into_iter()
+        .filter(|line| line.host == host.id());
     let source = || host.name().to_owned();
     let entries = lines.map(|line| LogEntry {
         t_ns: line.t_ns,
@@ -162,7 +191,11 @@ fn copy_data(host: &Host, to: &Path) -> io::Result<u64> {
         let written = fs::create_dir_all(path.parent().unwrap_or(to)).and_then(|()| fs::write(&path, contents));
         result = std::mem::replace(&mut result, Ok(0)).and_then(|count| written.map(|()| count + 1));
     };
-    if host.export_data_dir(&mut write) { result } else { Err(io::Error::other("it has no data directory")) }
+    if host.export_data_dir(&mut write) {
+        result
+    } else {
+        Err(io::Error::other("it has no data directory"))
+    }
 }
 
 fn copy_tree(from: &Path, to: &Path) -> io::Result<u64> {

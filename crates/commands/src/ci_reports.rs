@@ -39,7 +39,10 @@ pub(crate) struct CiReportArgs {
 impl CiReportArgs {
     /// Returns an error if a report or the sweep's `log` would overwrite one of `inputs` or another output.
     pub(crate) fn ensure_no_overwrite(&self, inputs: &[PathBuf], log: &Option<PathBuf>) -> Result<(), CliError> {
-        ensure_no_overwrite(inputs, &[("--out", log), ("--junit", &self.junit), ("--markdown", &self.markdown)])
+        ensure_no_overwrite(
+            inputs,
+            &[("--out", log), ("--junit", &self.junit), ("--markdown", &self.markdown)],
+        )
     }
 
     /// Writes the selected reports.
@@ -89,16 +92,24 @@ fn render_junit(results: &SeedResults) -> String {
             SeedClass::HarnessError | SeedClass::NoVerdict => TestCaseStatus::non_success(NonSuccessKind::Error),
             _ => TestCaseStatus::non_success(NonSuccessKind::Failure),
         };
-        status.set_message(escape_control_chars(&report.reason)).set_description(replay.as_str());
+        status
+            .set_message(escape_control_chars(&report.reason))
+            .set_description(replay.as_str());
         case(report.seed, status);
     }
-    if let Some(reason) = summary.tally.describe_missing_evidence().filter(|_| summary.tally.seeds > 0) {
+    if let Some(reason) = summary
+        .tally
+        .describe_missing_evidence()
+        .filter(|_| summary.tally.seeds > 0)
+    {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
         status.set_message(format!("inconclusive: {reason}"));
         suite.add_test_case(TestCase::new("all seeds", status));
     }
     for (check, statuses) in &summary.properties {
-        let counts = statuses.iter().map(|(status, seeds)| format!("{status} in {}", pluralize(*seeds, "seed")));
+        let counts = statuses
+            .iter()
+            .map(|(status, seeds)| format!("{status} in {}", pluralize(*seeds, "seed")));
         suite.add_property((check.name(), Vec::from_iter(counts).join(", ").as_str()));
     }
     let mut report = Report::new("schism sweep");
@@ -110,9 +121,13 @@ fn render_junit(results: &SeedResults) -> String {
 fn group_failures(results: &SeedResults) -> BTreeMap<String, Vec<&SeedFailure>> {
     let mut groups: BTreeMap<_, Vec<&SeedFailure>> = BTreeMap::new();
     for failure in results.untolerated() {
-        group_names(&failure.report).into_iter().for_each(|name| groups.entry(name).or_default().push(failure));
+        group_names(&failure.report)
+            .into_iter()
+            .for_each(|name| groups.entry(name).or_default().push(failure));
     }
-    groups.values_mut().for_each(|group| group.sort_by_key(|failure| failure.report.seed));
+    groups
+        .values_mut()
+        .for_each(|group| group.sort_by_key(|failure| failure.report.seed));
     groups
 }
 
@@ -138,15 +153,26 @@ fn render_markdown(results: &SeedResults) -> String {
         text.push_str("| failure | seeds | command to reproduce the smallest |\n|---|---|---|\n");
     }
     for (name, group) in group_failures(results) {
-        let mut seeds: Vec<String> =
-            group.iter().take(MAX_LISTED_SEEDS).map(|failure| failure.report.seed.to_string()).collect();
+        let mut seeds: Vec<String> = group
+            .iter()
+            .take(MAX_LISTED_SEEDS)
+            .map(|failure| failure.report.seed.to_string())
+            .collect();
         if group.len() > MAX_LISTED_SEEDS {
             seeds.push(format!("and {} more", group.len() - MAX_LISTED_SEEDS));
         }
         let first = (&group[0].report.reason, &group[0].replay);
-        let (label, replay) = summary.symptoms.get(&name).map_or(first, |symptom| (&name, &symptom.replay));
-        let _ =
-            writeln!(text, "| {} | {} | `{}` |", escape_table_cell(label), seeds.join(", "), escape_table_cell(replay));
+        let (label, replay) = summary
+            .symptoms
+            .get(&name)
+            .map_or(first, |symptom| (&name, &symptom.replay));
+        let _ = writeln!(
+            text,
+            "| {} | {} | `{}` |",
+            escape_table_cell(label),
+            seeds.join(", "),
+            escape_table_cell(replay)
+        );
     }
     text
 }
@@ -161,11 +187,16 @@ fn escape_table_cell(text: &str) -> String {
 /// be escaped.
 fn format_annotation(summary: &SweepSummary, failure: &SeedFailure) -> String {
     let escaped = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
-    let title =
-        escaped(&format!("{}, seed {}", title(summary), failure.report.seed)).replace(':', "%3A").replace(',', "%2C");
+    let title = escaped(&format!("{}, seed {}", title(summary), failure.report.seed))
+        .replace(':', "%3A")
+        .replace(',', "%2C");
     format!(
         "::error title={title}::{}",
-        escaped(&format!("{}\n{}", escape_control_chars(&failure.report.reason), failure.replay))
+        escaped(&format!(
+            "{}\n{}",
+            escape_control_chars(&failure.report.reason),
+            failure.replay
+        ))
     )
 }
 
@@ -181,13 +212,26 @@ mod tests {
     /// Returns the results of two passing seeds, two with the same violation, and one without a verdict.
     fn sample_results() -> SeedResults {
         let mut results = empty_results();
-        let violations = vec![Violation { check: CheckName::LostWrite, certificate: Default::default() }];
+        let violations = vec![Violation {
+            check: CheckName::LostWrite,
+            certificate: Default::default(),
+        }];
         for (seed, violations) in [(1, &[][..]), (2, &[]), (7, &violations), (3, &violations)] {
-            let outcome = RunOutcome { violations: violations.to_vec(), ..passing_outcome(seed) };
+            let outcome = RunOutcome {
+                violations: violations.to_vec(),
+                ..passing_outcome(seed)
+            };
             results.add(&SeedEntry::Outcome(Box::new(outcome)), || None);
         }
         let reason = "<a|b> 100 %\nat \u{1b}[1m".into();
-        results.add(&SeedEntry::NoOutcome(AbortedSeed { seed: 4, cause: ErrorClass::Panicked, reason }), || None);
+        results.add(
+            &SeedEntry::NoOutcome(AbortedSeed {
+                seed: 4,
+                cause: ErrorClass::Panicked,
+                reason,
+            }),
+            || None,
+        );
         results
     }
 
@@ -196,7 +240,10 @@ mod tests {
     }
 
     fn command(seed: u64) -> String {
-        format!("{} run split-brain --system raft --seed {seed} --sim turmoil", schism_viewer::command_name())
+        format!(
+            "{} run split-brain --system raft --seed {seed} --sim turmoil",
+            schism_viewer::command_name()
+        )
     }
 
     #[test]
@@ -206,16 +253,31 @@ mod tests {
             text.contains(r#"<testsuite name="split-brain under raft" tests="5" skipped="0" errors="1" failures="2">"#),
             "{text}"
         );
-        assert!(text.contains(r#"<testcase name="seed 1" classname="schism.split-brain.raft""#), "{text}");
-        assert!(text.contains(&format!("<failure message=\"lost_write\">{}</failure>", command(7))), "{text}");
-        assert!(text.contains("<error message=\"harness: &lt;a|b&gt; 100 %") && !text.contains('\u{1b}'), "{text}");
+        assert!(
+            text.contains(r#"<testcase name="seed 1" classname="schism.split-brain.raft""#),
+            "{text}"
+        );
+        assert!(
+            text.contains(&format!("<failure message=\"lost_write\">{}</failure>", command(7))),
+            "{text}"
+        );
+        assert!(
+            text.contains("<error message=\"harness: &lt;a|b&gt; 100 %") && !text.contains('\u{1b}'),
+            "{text}"
+        );
     }
 
     #[test]
     fn markdown_groups_seeds_by_symptom() {
         let text = render_markdown(&sample_results());
-        assert!(text.starts_with("## split-brain under raft: 5 seeds, **3 seeds not as expected**\n"), "{text}");
-        assert!(text.contains(&format!("| lost_write | 3, 7 | `{}` |\n", command(3))), "{text}");
+        assert!(
+            text.starts_with("## split-brain under raft: 5 seeds, **3 seeds not as expected**\n"),
+            "{text}"
+        );
+        assert!(
+            text.contains(&format!("| lost_write | 3, 7 | `{}` |\n", command(3))),
+            "{text}"
+        );
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
         let mut clean = empty_results();
         clean.add(&SeedEntry::Outcome(Box::new(passing_outcome(0))), || None);

@@ -73,22 +73,37 @@ impl CompareArgs {
         ensure_no_overwrite(&inputs, &[("--html", &self.html)])?;
         let seed = self.seed.resolve(&input);
         let input = self.sim.apply(input, &systems)?;
-        let options = self.scenario_args.run_options().with_message_descriptions(self.html.is_some());
+        let options = self
+            .scenario_args
+            .run_options()
+            .with_message_descriptions(self.html.is_some());
         let comparison = compare(input.clone(), &systems, seed, &options)?;
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(dir) = &self.out {
             // The name of a recording is known only after its run.
-            let paths: Vec<PathBuf> =
-                comparison.runs.iter().map(|run| dir.join(recording_file_name(&run.to_recording(), ""))).collect();
+            let paths: Vec<PathBuf> = comparison
+                .runs
+                .iter()
+                .map(|run| dir.join(recording_file_name(&run.to_recording(), "")))
+                .collect();
             for path in &paths {
                 ensure_no_overwrite(&inputs, &[("--out", &Some(path.clone())), ("--html", &self.html)])?;
             }
-            write_errors.warn_on_error(write_recordings(&comparison, &paths), "choose another directory with --out")?;
+            write_errors.warn_on_error(
+                write_recordings(&comparison, &paths),
+                "choose another directory with --out",
+            )?;
         }
-        terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose });
+        terminal.print_report(&ComparisonReport {
+            comparison: &comparison,
+            verbose: self.verbose,
+        });
         if let Some(path) = &self.html {
-            let command =
-                format!("{} {}", command_name(), self.reproduce_args(&systems, seed, input.settings().simulator()));
+            let command = format!(
+                "{} {}",
+                command_name(),
+                self.reproduce_args(&systems, seed, input.settings().simulator())
+            );
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.write_html(&page, path, terminal)?;
         }
@@ -110,7 +125,10 @@ impl CompareArgs {
 fn write_recordings(comparison: &SystemComparison, paths: &[PathBuf]) -> Result<(), CliError> {
     for (run, path) in comparison.runs.iter().zip(paths) {
         save_run(run, path)?;
-        warn(&format!("recorded: {}", recording_files::format_replay_command(path, &run.outcome.system)));
+        warn(&format!(
+            "recorded: {}",
+            recording_files::format_replay_command(path, &run.outcome.system)
+        ));
     }
     Ok(())
 }

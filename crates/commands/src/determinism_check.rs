@@ -92,7 +92,11 @@ fn with_changed_env<T: Send>(
             EnvFactor::Logging => _ = command.env("SCHISM_LOG", "debug"),
         }
     }
-    if is_pinned { on_one_cpu(|| start(command)) } else { start(command) }
+    if is_pinned {
+        on_one_cpu(|| start(command))
+    } else {
+        start(command)
+    }
 }
 
 /// The description of the repetition in which all factors are changed.
@@ -151,12 +155,24 @@ impl DeterminismCheck<'_> {
         let setup = WorkerSetup::new(self.system, self.options, None);
         let reply = with_changed_env(varied, worker_process::command(), dir.path(), |command| {
             let mut worker = setup.spawn(command, |_| ())?;
-            worker.send(&WorkerRequest::new(spec.into(), Capture { trace: true, ..Capture::default() }));
+            worker.send(&WorkerRequest::new(
+                spec.into(),
+                Capture {
+                    trace: true,
+                    ..Capture::default()
+                },
+            ));
             worker.receive::<Result<WorkerResponse, RunError>>(Duration::MAX)
         });
-        let reply = reply.map_err(|error| failed(&error))?.map_err(|cause| failed(&cause))?.summary;
+        let reply = reply
+            .map_err(|error| failed(&error))?
+            .map_err(|cause| failed(&cause))?
+            .summary;
         let recorded = reply.trace.and_then(|bytes| recording_file::decode_trace(&bytes[..]));
-        Ok((reply.outcome.digest, recorded.ok_or_else(|| failed(&"the trace is too long"))?.trace))
+        Ok((
+            reply.outcome.digest,
+            recorded.ok_or_else(|| failed(&"the trace is too long"))?.trace,
+        ))
     }
 }
 
@@ -193,7 +209,10 @@ fn on_one_cpu<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     let pin = || {
         let allowed = sched_getaffinity(None)?;
         let mut single_cpu = CpuSet::new();
-        (0..CpuSet::MAX_CPU).find(|cpu| allowed.is_set(*cpu)).iter().for_each(|cpu| single_cpu.set(*cpu));
+        (0..CpuSet::MAX_CPU)
+            .find(|cpu| allowed.is_set(*cpu))
+            .iter()
+            .for_each(|cpu| single_cpu.set(*cpu));
         sched_setaffinity(None, &single_cpu)
     };
     // A child process inherits the affinity of the thread that starts it, so use a temporary thread.
@@ -220,7 +239,12 @@ fn report_repetition(
     let identical = first.outcome.digest == digest;
     let divergence = (!identical).then(|| event_format::describe_digest_mismatch(&first.trace, trace));
     if terminal.json {
-        let line = RepetitionReport { circumstance, identical, digest, first_diverging_event: divergence };
+        let line = RepetitionReport {
+            circumstance,
+            identical,
+            digest,
+            first_diverging_event: divergence,
+        };
         terminal.line(&json_lines::to_json_line("determinism", line));
     } else if let Some(divergence) = divergence {
         let text = format!("NOT deterministic {circumstance} (build {}): {divergence}", build_id());
@@ -253,9 +277,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let observe = |varied: &[(EnvFactor, &str)]| {
             let mut command = Command::new("/bin/sh");
-            command.args(["-c", "pwd; echo \"$HOME|$PATH|$LC_ALL|$SCHISM_LOG\"; /bin/date +%z; /usr/bin/nproc"]);
+            command.args([
+                "-c",
+                "pwd; echo \"$HOME|$PATH|$LC_ALL|$SCHISM_LOG\"; /bin/date +%z; /usr/bin/nproc",
+            ]);
             let output = with_changed_env(varied, command, dir.path(), |mut command| command.output());
-            String::from_utf8(output.unwrap().stdout).unwrap().lines().map(String::from).collect::<Vec<_>>()
+            String::from_utf8(output.unwrap().stdout)
+                .unwrap()
+                .lines()
+                .map(String::from)
+                .collect::<Vec<_>>()
         };
         let (original, changed) = (observe(&[]), observe(&ENV_FACTORS));
         for (original, changed) in original.iter().zip(&changed).take(3) {

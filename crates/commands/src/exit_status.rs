@@ -75,7 +75,11 @@ impl CliError {
         match self {
             CliError::Usage(text) | CliError::Harness(text) => text,
             // Omit the source excerpt.
-            CliError::Input(text) => text.lines().filter(|line| !is_excerpt_line(line)).collect::<Vec<_>>().join("; "),
+            CliError::Input(text) => text
+                .lines()
+                .filter(|line| !is_excerpt_line(line))
+                .collect::<Vec<_>>()
+                .join("; "),
             CliError::PipeClosed => String::new(),
         }
     }
@@ -86,9 +90,13 @@ impl CliError {
             CliError::Usage(text) | CliError::Harness(text) => warn(&format!("error: {text}")),
             CliError::Input(text) => {
                 let lines = format!("error: {text}");
-                let wrapped = lines
-                    .lines()
-                    .map(|line| if is_excerpt_line(line) { line.into() } else { wrap_text(line, LINE_WIDTH, 2) });
+                let wrapped = lines.lines().map(|line| {
+                    if is_excerpt_line(line) {
+                        line.into()
+                    } else {
+                        wrap_text(line, LINE_WIDTH, 2)
+                    }
+                });
                 warn(&wrapped.collect::<Vec<String>>().join("\n"));
             }
             CliError::PipeClosed => {}
@@ -98,7 +106,8 @@ impl CliError {
 
 /// Returns `true` if a line of an error message is part of a source excerpt.
 fn is_excerpt_line(line: &str) -> bool {
-    line.split_once(" | ").is_some_and(|(number, _)| number.trim().bytes().all(|byte| byte.is_ascii_digit()))
+    line.split_once(" | ")
+        .is_some_and(|(number, _)| number.trim().bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 impl From<ScenarioError> for CliError {
@@ -139,6 +148,9 @@ mod tests {
 
     #[test]
     fn rejected_witness_is_an_internal_error() {
-        assert_eq!(CliError::from(RunError::invalid_witness("k1".into())).status(), CommandStatus::Harness);
+        assert_eq!(
+            CliError::from(RunError::invalid_witness("k1".into())).status(),
+            CommandStatus::Harness
+        );
     }
 }

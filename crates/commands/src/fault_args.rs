@@ -20,8 +20,16 @@ pub(crate) struct FaultArgs {
 impl FaultArgs {
     /// Returns the options that are set, each with a leading space.
     pub(crate) fn to_options(&self) -> String {
-        let bound = self.enumerate.as_ref().map_or(String::new(), |bound| format!(" --enumerate {bound}"));
-        bound + if self.random_sequences { " --random-sequences" } else { "" }
+        let bound = self
+            .enumerate
+            .as_ref()
+            .map_or(String::new(), |bound| format!(" --enumerate {bound}"));
+        bound
+            + if self.random_sequences {
+                " --random-sequences"
+            } else {
+                ""
+            }
     }
 
     /// Applies the options. Sequences use the scenario's own kinds of fault and ranges, because a system may not
@@ -33,7 +41,9 @@ impl FaultArgs {
         let RunInput::Scenario(mut scenario) = input else {
             let name = &input.settings().name;
             let remedy = "use the scenario from which it was recorded";
-            return Err(CliError::Usage(format!("cannot add faults to {name}: it is a recording; {remedy}")));
+            return Err(CliError::Usage(format!(
+                "cannot add faults to {name}: it is a recording; {remedy}"
+            )));
         };
 
         scenario.enumerate = self.enumerate.clone().or(scenario.enumerate);
@@ -41,11 +51,24 @@ impl FaultArgs {
             return Ok(RunInput::Scenario(scenario));
         }
         if scenario.enumerate.is_some() {
-            return Err(CliError::Usage("cannot add faults to an enumeration; omit --random-sequences".into()));
+            return Err(CliError::Usage(
+                "cannot add faults to an enumeration; omit --random-sequences".into(),
+            ));
         }
         let (start_ms, until_ms) = (scenario.workload.start_ms, scenario.settings.timing.duration_ms);
-        let without_faults = Nemesis { faults: 0, start_ms, until_ms, min_ms: 1, max_ms: 1, ..Nemesis::default() };
-        scenario.nemesis.get_or_insert(without_faults).patterns.push(FaultPattern::RandomSequence);
+        let without_faults = Nemesis {
+            faults: 0,
+            start_ms,
+            until_ms,
+            min_ms: 1,
+            max_ms: 1,
+            ..Nemesis::default()
+        };
+        scenario
+            .nemesis
+            .get_or_insert(without_faults)
+            .patterns
+            .push(FaultPattern::RandomSequence);
         Ok(RunInput::Scenario(scenario))
     }
 }

@@ -17,14 +17,26 @@ use std::sync::OnceLock;
 
 /// The name and description of each subcommand that the complete executable adds.
 const OTHER_SUBCOMMANDS: [(&str, &str); 8] = [
-    ("check", "Check histories from any system for linearizability, and explain violations"),
+    (
+        "check",
+        "Check histories from any system for linearizability, and explain violations",
+    ),
     ("export", "Convert a history to a format that other checkers read"),
     ("table", "Compare systems across the scenarios listed in a table file"),
-    ("doctor", "Check that this machine can run unmodified programs, and print the remedy if not"),
+    (
+        "doctor",
+        "Check that this machine can run unmodified programs, and print the remedy if not",
+    ),
     ("lesson", "Run a lesson or a case study"),
     ("playground", "Serve the interactive playground on localhost"),
-    ("course", "Show the course on writing distributed nodes, or grade submissions"),
-    ("real", "Run a scenario against real processes, such as third-party stores, in real time"),
+    (
+        "course",
+        "Show the course on writing distributed nodes, or grade submissions",
+    ),
+    (
+        "real",
+        "Run a scenario against real processes, such as third-party stores, in real time",
+    ),
 ];
 
 /// The names of the built-in systems that only the complete executable has, other than injected bugs.
@@ -38,7 +50,11 @@ pub struct OtherSystems {
 impl OtherSystems {
     /// Returns these names and those of the embedded system files.
     fn names(&self) -> impl Iterator<Item = &'static str> {
-        self.designs.iter().chain(self.libraries).chain(SYSTEM_FILES.iter().map(|(name, _)| name)).copied()
+        self.designs
+            .iter()
+            .chain(self.libraries)
+            .chain(SYSTEM_FILES.iter().map(|(name, _)| name))
+            .copied()
     }
 }
 
@@ -57,10 +73,15 @@ impl super::CliExtension for NoExtension {
 /// Runs the command line. It is handed over if it needs another crate's subcommand, one of `other_systems`, an injected
 /// bug, a system file or a program.
 pub fn main(other_systems: OtherSystems) -> ExitCode {
-    let mut words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+    let mut words = std::env::args_os()
+        .skip(1)
+        .map(|word| word.to_string_lossy().into_owned());
     let is_global_option = |word: &str| word.starts_with('-') || OutputFormat::from_str(word, false).is_ok();
     let subcommand = words.find(|word| word != "help" && !is_global_option(word));
-    if OTHER_SUBCOMMANDS.iter().any(|(name, _)| subcommand.as_deref() == Some(name)) {
+    if OTHER_SUBCOMMANDS
+        .iter()
+        .any(|(name, _)| subcommand.as_deref() == Some(name))
+    {
         hand_over();
     }
     OTHER_SYSTEMS.get_or_init(|| other_systems);
@@ -70,7 +91,10 @@ pub fn main(other_systems: OtherSystems) -> ExitCode {
 
 /// Returns the names of the systems of the complete executable. In the small one, [`BUG_PREFIX`] stands for the injected bugs.
 pub(crate) fn system_names() -> Vec<&'static str> {
-    let others = OTHER_SYSTEMS.get().into_iter().flat_map(|others| others.names().chain([BUG_PREFIX]));
+    let others = OTHER_SYSTEMS
+        .get()
+        .into_iter()
+        .flat_map(|others| others.names().chain([BUG_PREFIX]));
     System::names().into_iter().chain(others).collect()
 }
 

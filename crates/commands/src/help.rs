@@ -32,7 +32,10 @@ fn assert_subcommand_examples_parse<M: CliExtension>(parent: &Command, parent_pa
         let arguments = help.strip_prefix(&example("")).unwrap_or_default();
         let words = Vec::from_iter(["schism"].into_iter().chain(arguments.split_whitespace()));
         let is_own_example = words.get(1..).is_some_and(|arguments| arguments.starts_with(&path));
-        assert!(is_own_example, "the help of {path:?} should end in an example of that subcommand, not `{help}`");
+        assert!(
+            is_own_example,
+            "the help of {path:?} should end in an example of that subcommand, not `{help}`"
+        );
         if let Err(error) = Cli::<M>::try_parse_from(words) {
             panic!("{help}\n{error}");
         }
@@ -68,8 +71,15 @@ mod tests {
     #[test]
     fn system_option_shows_default_and_values() {
         schism_core::run::System::register(schism_kv::SYSTEMS);
-        let help = Cli::<NoExtension>::command().find_subcommand_mut("run").unwrap().render_help().to_string();
+        let help = Cli::<NoExtension>::command()
+            .find_subcommand_mut("run")
+            .unwrap()
+            .render_help()
+            .to_string();
         let help = Vec::from_iter(help.split_whitespace()).join(" ");
-        assert!(help.contains("otherwise the first value] [possible values: raft, dual-primary,"), "{help}");
+        assert!(
+            help.contains("otherwise the first value] [possible values: raft, dual-primary,"),
+            "{help}"
+        );
     }
 }

@@ -184,7 +184,10 @@ impl ScenarioArgs {
 /// # Errors
 /// Returns an error if the scenario does not exist, is invalid, or refers to an unknown system.
 pub fn load_input(name_or_path: &str) -> Result<RunInput, CliError> {
-    Ok(schism_core::scenario::load_input(name_or_path, Some(&hand_over::system_names()))?)
+    Ok(schism_core::scenario::load_input(
+        name_or_path,
+        Some(&hand_over::system_names()),
+    )?)
 }
 
 /// Loads the recording in `file`.
@@ -282,12 +285,18 @@ impl SystemArg {
 
 /// Returns the registered systems that commands use by default.
 pub fn default_stores() -> Vec<System> {
-    System::all().into_iter().filter(|system| system.kind() == SystemKind::Store).collect()
+    System::all()
+        .into_iter()
+        .filter(|system| system.kind() == SystemKind::Store)
+        .collect()
 }
 
 /// Returns the first of [`default_stores`].
 fn default_store() -> Result<System, CliError> {
-    default_stores().first().copied().ok_or_else(|| CliError::Harness("this executable has registered no store".into()))
+    default_stores()
+        .first()
+        .copied()
+        .ok_or_else(|| CliError::Harness("this executable has registered no store".into()))
 }
 
 /// Looks up a system by a name that may contain a command line.
@@ -316,7 +325,9 @@ fn recorded_system(name: &str) -> Result<System, CliError> {
 /// Returns an error if the system is an external program that fails to start.
 pub fn ensure_program_starts(system: System) -> Result<System, CliError> {
     match system.program() {
-        Some(program) => (program.check_starts)().map(|()| system).map_err(|error| CliError::Usage(error.to_string())),
+        Some(program) => (program.check_starts)()
+            .map(|()| system)
+            .map_err(|error| CliError::Usage(error.to_string())),
         None => Ok(system),
     }
 }
@@ -354,7 +365,10 @@ pub fn parse_system(text: &str) -> Result<System, Box<dyn Error + Send + Sync>> 
             let names = hand_over::system_names();
             let suggestion =
                 similar_name(text, &names).map_or(String::new(), |name| format!("did you mean `{name}`? "));
-            let help = format!("{suggestion}`{} list --all` shows the systems", schism_viewer::command_name());
+            let help = format!(
+                "{suggestion}`{} list --all` shows the systems",
+                schism_viewer::command_name()
+            );
             format!("unknown system `{text}`\n{}", wrap_with_prefix("  ", &help, 2)).into()
         }
         error => error.into(),
@@ -381,7 +395,12 @@ fn run_command_line<M: CliExtension>(mut parser: clap::Command) -> ExitCode {
             // Printing fails only if the pipe is closed, in which case the error cannot be reported.
             let _ = error.print();
             let is_help_or_version = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-            return if is_help_or_version { CommandStatus::Expected } else { CommandStatus::Usage }.into();
+            return if is_help_or_version {
+                CommandStatus::Expected
+            } else {
+                CommandStatus::Usage
+            }
+            .into();
         }
     };
     // A panic on any thread is an internal error. Its message is already on stderr.

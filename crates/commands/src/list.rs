@@ -30,24 +30,36 @@ impl ListArgs {
     /// Prints the list.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if self.faults {
-            FaultKind::catalogue().iter().for_each(|kind| terminal.print_report(kind));
-            terminal.print_report(&FaultsFooter { kinds: FaultKind::NAMES.len() });
+            FaultKind::catalogue()
+                .iter()
+                .for_each(|kind| terminal.print_report(kind));
+            terminal.print_report(&FaultsFooter {
+                kinds: FaultKind::NAMES.len(),
+            });
             return Ok(CommandStatus::Expected);
         }
         if let Some(name) = &self.scenario {
             terminal.print_report(&ScenarioEntry::new(&load_input(name)?, None));
             if terminal.json {
-                terminal.print_report(&ListFooter { scenarios: 1, systems: 0 });
+                terminal.print_report(&ListFooter {
+                    scenarios: 1,
+                    systems: 0,
+                });
             }
             return Ok(CommandStatus::Expected);
         }
         if self.all {
             hand_over::require_complete_executable();
         }
-        let (scenarios, mut systems) =
-            (scenario::built_in_scenarios(), if self.all { System::all() } else { default_stores() });
+        let (scenarios, mut systems) = (
+            scenario::built_in_scenarios(),
+            if self.all { System::all() } else { default_stores() },
+        );
         systems.sort_by_key(|system| system.kind());
-        let column = scenarios.iter().map(|scenario| column_after(&scenario.settings.name)).max();
+        let column = scenarios
+            .iter()
+            .map(|scenario| column_after(&scenario.settings.name))
+            .max();
         for scenario in &scenarios {
             terminal.print_report(&ScenarioEntry {
                 is_first: scenario.settings.name == scenarios[0].settings.name,
@@ -55,14 +67,28 @@ impl ListArgs {
             });
         }
         for group in systems.chunk_by(|a, b| a.kind() == b.kind()) {
-            let column = group.iter().map(|system| column_after(system.name())).chain(column).max().unwrap_or_default();
+            let column = group
+                .iter()
+                .map(|system| column_after(system.name()))
+                .chain(column)
+                .max()
+                .unwrap_or_default();
             for system in group {
                 let (name, title, group, is_first) =
                     (system.name(), system.title(), system.kind(), *system == group[0]);
-                terminal.print_report(&SystemEntry { name, title, group, is_first, column });
+                terminal.print_report(&SystemEntry {
+                    name,
+                    title,
+                    group,
+                    is_first,
+                    column,
+                });
             }
         }
-        terminal.print_report(&ListFooter { scenarios: scenarios.len(), systems: systems.len() });
+        terminal.print_report(&ListFooter {
+            scenarios: scenarios.len(),
+            systems: systems.len(),
+        });
         Ok(CommandStatus::Expected)
     }
 }
@@ -162,13 +188,31 @@ struct ScenarioEntry<'a> {
 
 impl ScenarioEntry<'_> {
     fn new(input: &RunInput, column: Option<usize>) -> ScenarioEntry<'_> {
-        let RunSettings { name, title, description, sites, timing, expect, .. } = input.settings();
+        let RunSettings {
+            name,
+            title,
+            description,
+            sites,
+            timing,
+            expect,
+            ..
+        } = input.settings();
         let duration_ms = timing.duration_ms;
         let operations = match input {
             RunInput::Scenario(scenario) => scenario.workload.operations,
             RunInput::Recording(recording) => recording.spec.script.len() as u32,
         };
-        ScenarioEntry { name, title, description, sites, duration_ms, operations, expect, column, is_first: false }
+        ScenarioEntry {
+            name,
+            title,
+            description,
+            sites,
+            duration_ms,
+            operations,
+            expect,
+            column,
+            is_first: false,
+        }
     }
 }
 
@@ -184,17 +228,36 @@ impl Report for ScenarioEntry<'_> {
         }
         text.paragraph(Highlight::Strong, format!("{}: {}", self.name, self.title));
         let site = |site: &SiteConfig| format!("{} ({} nodes, {} clients)", site.name, site.nodes, site.clients);
-        text.paragraph(None, format!("Sites: {}.", self.sites.iter().map(site).collect::<Vec<_>>().join(", ")));
+        text.paragraph(
+            None,
+            format!("Sites: {}.", self.sites.iter().map(site).collect::<Vec<_>>().join(", ")),
+        );
         text.paragraphs(self.description);
-        for (system, SystemExpectation { safety, strands_majority, because, tolerate, .. }) in self.expect {
+        for (
+            system,
+            SystemExpectation {
+                safety,
+                strands_majority,
+                because,
+                tolerate,
+                ..
+            },
+        ) in self.expect
+        {
             let safety = match safety {
                 ExpectedSafety::Holds => "stays safe",
                 ExpectedSafety::SplitBrain => "has a certified split-brain",
                 ExpectedSafety::Violated => "violates safety",
                 ExpectedSafety::MayBreak => "may violate safety",
             };
-            let unavailability = if *strands_majority { " and leaves a connected majority unavailable" } else { "" };
-            let known = tolerate.as_ref().map_or(String::new(), |known| format!("Known limitation: {}", known.because));
+            let unavailability = if *strands_majority {
+                " and leaves a connected majority unavailable"
+            } else {
+                ""
+            };
+            let known = tolerate
+                .as_ref()
+                .map_or(String::new(), |known| format!("Known limitation: {}", known.because));
             text.line("");
             text.paragraph(None, format!("{system} {safety}{unavailability}. {because} {known}"));
         }

@@ -39,7 +39,10 @@ impl DeferredWriteErrors {
     /// Returns any error that is not a write error.
     pub fn write_html(&mut self, page: &str, path: &Path, terminal: &mut Terminal) -> Result<(), CliError> {
         let written = write_atomic(path, page).map_err(CliError::from);
-        if self.warn_on_error(written, "choose another file with --html")?.is_some() {
+        if self
+            .warn_on_error(written, "choose another file with --html")?
+            .is_some()
+        {
             terminal.print_note(&format!("report: {}", path.display()));
         }
         Ok(())
@@ -48,6 +51,10 @@ impl DeferredWriteErrors {
     /// Returns the final exit status. If a write has failed, the status is [`CommandStatus::Harness`], unless `result`
     /// reports a violation.
     pub fn final_status(&self, result: CommandStatus) -> CommandStatus {
-        if self.has_failed && result != CommandStatus::Violation { CommandStatus::Harness } else { result }
+        if self.has_failed && result != CommandStatus::Violation {
+            CommandStatus::Harness
+        } else {
+            result
+        }
     }
 }

@@ -28,9 +28,13 @@ pub fn ensure_no_overwrite(
         files.extend(FileId::new(&path).map(|id| (id, format!("the input file {}", path.display()))));
     }
     for (option, path) in outputs {
-        let Some((path, id)) = path.as_ref().and_then(|path| Some((path, FileId::new(path)?))) else { continue };
+        let Some((path, id)) = path.as_ref().and_then(|path| Some((path, FileId::new(path)?))) else {
+            continue;
+        };
         if let Some((_, file)) = files.iter().find(|(other, _)| *other == id) {
-            return Err(CliError::Usage(format!("{option} would overwrite {file}; choose another file")));
+            return Err(CliError::Usage(format!(
+                "{option} would overwrite {file}; choose another file"
+            )));
         }
         files.push((id, format!("{}, the output of {option}", path.display())));
     }
@@ -40,17 +44,32 @@ pub fn ensure_no_overwrite(
 /// Returns the files that may be read to run `scenario`, which was loaded from `argument`, with `systems`: the scenario
 /// file, the trace of a recording, system files, and the files that the commands of their programs name.
 pub fn scenario_inputs(argument: &str, input: &RunInput, systems: &[System]) -> Vec<PathBuf> {
-    let file = built_in_sources().iter().all(|(name, _)| *name != argument).then(|| PathBuf::from(argument));
+    let file = built_in_sources()
+        .iter()
+        .all(|(name, _)| *name != argument)
+        .then(|| PathBuf::from(argument));
     let trace = input.recording().map(|_| trace_path(Path::new(argument)));
-    let commands = systems.iter().filter_map(|system| Some(system.name().split_once(':')?.1));
+    let commands = systems
+        .iter()
+        .filter_map(|system| Some(system.name().split_once(':')?.1));
     let system_files = systems
         .iter()
         .map(|system| system.name())
         .filter(|name| is_system_file(name))
         .map(|name| split_parameters(name).0);
-    let named = commands.filter_map(split_command).flatten().chain(system_files.map(str::to_owned));
-    let programs = systems.iter().filter_map(|system| system.program()).flat_map(|program| program.inputs.clone());
-    file.into_iter().chain(trace).chain(named.map(PathBuf::from)).chain(programs).collect()
+    let named = commands
+        .filter_map(split_command)
+        .flatten()
+        .chain(system_files.map(str::to_owned));
+    let programs = systems
+        .iter()
+        .filter_map(|system| system.program())
+        .flat_map(|program| program.inputs.clone());
+    file.into_iter()
+        .chain(trace)
+        .chain(named.map(PathBuf::from))
+        .chain(programs)
+        .collect()
 }
 
 /// The identity of a regular file that may not exist yet.

@@ -34,7 +34,10 @@ impl ParameterArgs {
             }
             suffix += &format!(":{assignment}");
         }
-        Ok(names.iter().map(|name| format!("{name}{}", if is_system_file(name) { &suffix } else { "" })).collect())
+        Ok(names
+            .iter()
+            .map(|name| format!("{name}{}", if is_system_file(name) { &suffix } else { "" }))
+            .collect())
     }
 
     /// Returns `systems`, with the parameters set in each that is a system file.
@@ -46,6 +49,9 @@ impl ParameterArgs {
             return Ok(systems.to_vec());
         }
         let names = self.apply_to_names(&systems.iter().map(|system| system.name()).collect::<Vec<_>>())?;
-        names.iter().map(|name| System::from_trusted_name(name).map_err(CliError::input)).collect()
+        names
+            .iter()
+            .map(|name| System::from_trusted_name(name).map_err(CliError::input))
+            .collect()
     }
 }

@@ -38,10 +38,16 @@ impl PartitionsArgs {
         // The partition lasts long enough for each client to try every node after a failover.
         let bound = format!("nodes={},phases=1,length=6,links=partitions", self.nodes);
         let bound: ScheduleBound = bound.parse().map_err(CliError::Usage)?;
-        let faults = FaultArgs { random_sequences: false, enumerate: Some(bound.clone()) };
+        let faults = FaultArgs {
+            random_sequences: false,
+            enumerate: Some(bound.clone()),
+        };
         let input = faults.apply(load_input(&self.scenario)?)?;
         let systems = self.systems.resolve(input.settings())?;
-        ensure_no_overwrite(scenario_inputs(&self.scenario, &input, &systems), &[("--html", &self.html)])?;
+        ensure_no_overwrite(
+            scenario_inputs(&self.scenario, &input, &systems),
+            &[("--html", &self.html)],
+        )?;
         let input = self.sim.apply(input, &systems)?;
         let arguments = portable_scenario_arg(&self.scenario) + &faults.to_options();
         let command = |system: &str, seed| format_run_command(&arguments, system, seed, input.settings().simulator());
@@ -49,7 +55,10 @@ impl PartitionsArgs {
         let (mut rows, mut statuses) = (Vec::new(), Vec::new());
         let bar = terminal.progress_bar(bound.count(), &input.settings().name);
         for seed in bar.wrap_iter(0..bound.count()) {
-            let groups = bound.schedule(seed)[0].connectivity.groups(bound.nodes).expect("the links are partitions");
+            let groups = bound.schedule(seed)[0]
+                .connectivity
+                .groups(bound.nodes)
+                .expect("the links are partitions");
             let mut cells = Vec::new();
             // Each system runs on its own, so that the times are scaled to it as in the command that replays a cell.
             for system in &systems {
@@ -61,7 +70,13 @@ impl PartitionsArgs {
         }
         bar.finish_and_clear();
 
-        let (grid, mut write_errors) = (PartitionGrid { nodes: bound.nodes, rows }, DeferredWriteErrors::default());
+        let (grid, mut write_errors) = (
+            PartitionGrid {
+                nodes: bound.nodes,
+                rows,
+            },
+            DeferredWriteErrors::default(),
+        );
         terminal.print_report(&grid);
         if let Some(path) = &self.html {
             write_errors.write_html(&grid.to_html(), path, terminal)?;

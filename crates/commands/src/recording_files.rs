@@ -43,10 +43,16 @@ pub(crate) fn save_to_default_dir(run: &CompletedRun) -> Result<PathBuf, CliErro
 pub(crate) fn save_with_trace(run: &CompletedRun, path: &Path) -> Result<(), CliError> {
     let trace_path = recording_file::trace_path(path);
     if recording_file::holds_other_data(&trace_path) {
-        return Err(CliError::input(format!("{} is not a trace of schism; move or remove it", trace_path.display())));
+        return Err(CliError::input(format!(
+            "{} is not a trace of schism; move or remove it",
+            trace_path.display()
+        )));
     }
     recording_file::save_run(run, path)?;
-    Ok(write_atomic(&trace_path, recording_file::encode_trace(&run.trace, build_id()))?)
+    Ok(write_atomic(
+        &trace_path,
+        recording_file::encode_trace(&run.trace, build_id()),
+    )?)
 }
 
 /// Writes a recording and its trace to the regressions directory, which the tests replay.
@@ -61,9 +67,9 @@ pub(crate) fn save_regression(run: &CompletedRun, label: &str) -> Result<PathBuf
 /// appended to the message of the resulting usage error.
 pub(crate) fn reject_in_ci(flag: &str, hint: &str) -> Result<(), CliError> {
     match std::env::var_os("CI") {
-        Some(_) => {
-            Err(CliError::Usage(format!("{flag} writes to the source tree, which is not allowed when CI is set{hint}")))
-        }
+        Some(_) => Err(CliError::Usage(format!(
+            "{flag} writes to the source tree, which is not allowed when CI is set{hint}"
+        ))),
         None => Ok(()),
     }
 }
@@ -84,26 +90,47 @@ pub(crate) fn load_trace_for(file: &Path) -> Result<Option<RecordedTrace>, CliEr
 /// Returns a shell-quoted scenario argument for use on other machines. An absolute path is reduced to its file name.
 pub fn portable_scenario_arg(scenario: &str) -> String {
     let path = Path::new(scenario);
-    let name = path.file_name().filter(|_| path.is_absolute()).and_then(|name| name.to_str());
+    let name = path
+        .file_name()
+        .filter(|_| path.is_absolute())
+        .and_then(|name| name.to_str());
     shell_quote(name.unwrap_or(scenario))
 }
 
 /// Returns the shell command that runs one seed. `scenario` must already be shell-quoted.
 pub(crate) fn format_run_command(scenario: &str, system: &str, seed: u64, simulator: SimulatorKind) -> String {
-    format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", command_name(), shell_quote(system))
+    format!(
+        "{} run {scenario} --system {} --seed {seed} --sim {simulator}",
+        command_name(),
+        shell_quote(system)
+    )
 }
 
 /// Returns the shell command that replays a recording of `system`.
 pub(crate) fn format_replay_command(path: &Path, system: &str) -> String {
-    format!("{} replay {}{}", command_name(), shell_quote(&path.display().to_string()), system_file_option(system))
+    format!(
+        "{} replay {}{}",
+        command_name(),
+        shell_quote(&path.display().to_string()),
+        system_file_option(system)
+    )
 }
 
 /// Returns the shell command that shrinks a recording of `system`.
 pub(crate) fn format_shrink_command(path: &Path, system: &str) -> String {
-    format!("{} shrink {}{}", command_name(), shell_quote(&path.display().to_string()), system_file_option(system))
+    format!(
+        "{} shrink {}{}",
+        command_name(),
+        shell_quote(&path.display().to_string()),
+        system_file_option(system)
+    )
 }
 
 /// Returns the option, with a leading space, that a recording of a system file needs. It is empty for other systems.
 pub(crate) fn system_file_option(system: &str) -> String {
-    if is_system_file(system) { format!(" --system {}", shell_quote(system)) } else { String::new() }
+    if is_system_file(system) {
+        format!(" --system {}", shell_quote(system))
+    } else {
+        String::new()
+    }
 }

@@ -55,9 +55,15 @@ pub(crate) struct ReplayOverrides {
 impl ReplayOverrides {
     /// Returns the run and the system with which `recording` is replayed.
     fn apply(&self, recording: &Recording) -> Result<(RunSpec, System), CliError> {
-        let system = self.system_arg.selected()?.map_or_else(|| recorded_system(&recording.system), Ok)?;
+        let system = self
+            .system_arg
+            .selected()?
+            .map_or_else(|| recorded_system(&recording.system), Ok)?;
         let input = self.sim.apply(recording.clone().into(), &[system])?;
-        Ok((generate(input, system, self.seed.unwrap_or(recording.spec.seed))?, system))
+        Ok((
+            generate(input, system, self.seed.unwrap_or(recording.spec.seed))?,
+            system,
+        ))
     }
 }
 
@@ -73,9 +79,13 @@ impl ReplayArgs {
         let has_default_options = self.show == RunOutputArgs::default() && seed.is_none() && sim.sim.is_none();
         match (is_single_file, has_default_options && self.breakpoint.at.is_none()) {
             (true, _) if !self.update && self.breakpoint.at.is_some() => self.stop_at_breakpoint(terminal),
-            (true, _) if !self.update => {
-                replay(&self.files[0].display().to_string(), &self.overrides, &options, &self.show, terminal)
-            }
+            (true, _) if !self.update => replay(
+                &self.files[0].display().to_string(),
+                &self.overrides,
+                &options,
+                &self.show,
+                terminal,
+            ),
             (_, true) => replay_batch::replay_all(&self.files, system_arg.selected()?, &options, self.update, terminal),
             _ => Err(CliError::Usage(
                 "options for a single replay cannot be used with multiple recordings or with --update".into(),
@@ -87,7 +97,8 @@ impl ReplayArgs {
         let recording = load_recording(&self.files[0].display().to_string())?;
         let (spec, system) = self.overrides.apply(&recording)?;
         let node = self.show.selected_node(spec.settings.topology().node_count)?;
-        self.breakpoint.run(self.breakpoint.at.unwrap_or_default(), &spec, system, node, terminal)
+        self.breakpoint
+            .run(self.breakpoint.at.unwrap_or_default(), &spec, system, node, terminal)
     }
 }
 
@@ -107,10 +118,21 @@ pub(crate) fn replay(
         spec.seed == recording.spec.seed && spec.settings.simulator() == recording.spec.settings.simulator();
     let is_overridden = !is_same_schedule || !is_recorded_system(system, &recording);
     // With overrides, the recorded trace is not comparable.
-    let trace = if is_overridden { None } else { load_trace_for(Path::new(file))? };
+    let trace = if is_overridden {
+        None
+    } else {
+        load_trace_for(Path::new(file))?
+    };
     let described = &options.with_message_descriptions(output.writes_html());
     let (entry, replayed) = if is_same_schedule {
-        Replay { file, recording: &recording, trace, system, options: described }.run()?
+        Replay {
+            file,
+            recording: &recording,
+            trace,
+            system,
+            options: described,
+        }
+        .run()?
     } else {
         let replayed = execute(&spec, system, described)?;
         (ReplayEntry::new(file, &recording, &replayed.outcome), replayed)
@@ -129,15 +151,27 @@ pub(crate) fn replay(
     let seed = replayed.outcome.seed;
     let is_recorded = !is_overridden && seed == recording.spec.seed;
     if !is_recorded {
-        let system = if is_system_file(system.name()) { String::new() } else { format!(" --system {system}") };
+        let system = if is_system_file(system.name()) {
+            String::new()
+        } else {
+            format!(" --system {system}")
+        };
         command += &format!("{system} --seed {seed} --sim {}", spec.settings.simulator());
     }
-    let determinism = DeterminismCheck { spec: &spec.with_seed(seed), system, options };
+    let determinism = DeterminismCheck {
+        spec: &spec.with_seed(seed),
+        system,
+        options,
+    };
     let output_status = output.write_output(&replayed, &determinism, (&command, is_recorded), terminal)?;
     let status = match replayed.outcome.verdict {
         Verdict::Pass | Verdict::Inconclusive if entry.is_deterministic == Some(false) => CommandStatus::Harness,
         verdict => verdict.into(),
     };
-    terminal.print_report(&ReplayVerdict { entry, recorded, is_overridden });
+    terminal.print_report(&ReplayVerdict {
+        entry,
+        recorded,
+        is_overridden,
+    });
     Ok(output_status.status(status))
 }

@@ -27,7 +27,13 @@ pub(crate) fn replay_all(
 ) -> Result<CommandStatus, CliError> {
     if system.is_none() {
         let recorded = |file: PathBuf| Some(load_recording(file.to_str()?).ok()?.system);
-        hand_over::require_systems(paths.iter().flat_map(|path| list_recordings(path)).flatten().filter_map(recorded));
+        hand_over::require_systems(
+            paths
+                .iter()
+                .flat_map(|path| list_recordings(path))
+                .flatten()
+                .filter_map(recorded),
+        );
     }
     let (mut totals, mut has_harness_error) = (ReplayTotals::default(), false);
     for path in paths {
@@ -45,7 +51,12 @@ pub(crate) fn replay_all(
                 Err(failure) => {
                     has_harness_error |= failure.status() == CommandStatus::Harness;
                     let (file, reason) = (file.display().to_string(), Some(failure.into_message()));
-                    ReplayEntry { file, reason, result: ReplayStatus::Unreadable, ..ReplayEntry::default() }
+                    ReplayEntry {
+                        file,
+                        reason,
+                        result: ReplayStatus::Unreadable,
+                        ..ReplayEntry::default()
+                    }
                 }
             };
             totals.add(&entry);
@@ -69,13 +80,21 @@ fn list_recordings(path: &Path) -> Result<Vec<PathBuf>, CliError> {
     }
     let invalid = |cause: &dyn std::fmt::Display| {
         let path = path.display();
-        CliError::input(format!("{path}: {cause}; expected a directory of recordings, as written by `run --save`"))
+        CliError::input(format!(
+            "{path}: {cause}; expected a directory of recordings, as written by `run --save`"
+        ))
     };
     let entries = std::fs::read_dir(path).map_err(|error| invalid(&error))?;
-    let mut files: Vec<PathBuf> = entries.map(|entry| Ok(entry?.path())).collect::<Result<_, std::io::Error>>()?;
+    let mut files: Vec<PathBuf> = entries
+        .map(|entry| Ok(entry?.path()))
+        .collect::<Result<_, std::io::Error>>()?;
     files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
     files.sort();
-    if files.is_empty() { Err(invalid(&"no recordings found")) } else { Ok(files) }
+    if files.is_empty() {
+        Err(invalid(&"no recordings found"))
+    } else {
+        Ok(files)
+    }
 }
 
 fn replay_file(
@@ -88,7 +107,10 @@ fn replay_file(
     let system = system.map_or_else(|| recorded_system(&recording.system), Ok)?;
     // `--update` would otherwise replace the recording with one of another system.
     if system.name() != recording.system && !(is_system_file(&recording.system) && is_system_file(system.name())) {
-        return Err(CliError::input(format!("the recording is of {}, not of {system}", recording.system)));
+        return Err(CliError::input(format!(
+            "the recording is of {}, not of {system}",
+            recording.system
+        )));
     }
     // The trace only helps to explain a divergence, so an invalid trace must not prevent the verdict from being
     // reported.
@@ -96,13 +118,24 @@ fn replay_file(
         Ok(trace) => (trace, None),
         Err(failure) => (None, Some(failure.into_message())),
     };
-    let replay = Replay { file: &name, recording: &recording, trace, system, options };
+    let replay = Replay {
+        file: &name,
+        recording: &recording,
+        trace,
+        system,
+        options,
+    };
     let (mut entry, replayed) = replay.run()?;
-    let (expected, actual) =
-        (summarize_verdict(&recording.verdict), summarize_verdict(&replayed.outcome.to_recorded_verdict()));
+    let (expected, actual) = (
+        summarize_verdict(&recording.verdict),
+        summarize_verdict(&replayed.outcome.to_recorded_verdict()),
+    );
     entry.reason = match entry.result {
         ReplayStatus::Identical => return Ok((entry, replayed)),
-        ReplayStatus::Diverged => Some(format!("the verdict is as recorded ({expected}), but {}", entry.divergence)),
+        ReplayStatus::Diverged => Some(format!(
+            "the verdict is as recorded ({expected}), but {}",
+            entry.divergence
+        )),
         _ => Some(format!("recorded: {expected}; now: {actual}")),
     };
     entry.first_diverging_event = entry.first_diverging_event.or(error);

@@ -36,7 +36,13 @@ impl Replay<'_> {
     /// Replays the recording. If its violation does not recur, this tries other schedules, and returns the first run
     /// that fails instead of the replay.
     pub(crate) fn run(self) -> Result<(ReplayEntry, CompletedRun), CliError> {
-        let Replay { file, recording, trace, system, options } = self;
+        let Replay {
+            file,
+            recording,
+            trace,
+            system,
+            options,
+        } = self;
         let mut replayed = execute(&recording.spec, system, options)?;
         let mut entry = ReplayEntry::new(file, recording, &replayed.outcome);
         entry.same_build = trace.as_ref().map(|trace| trace.build == build_id());
@@ -63,11 +69,20 @@ impl Replay<'_> {
             };
         }
 
-        let runner = InProcessRunner { system, options: options.with_message_descriptions(false) };
+        let runner = InProcessRunner {
+            system,
+            options: options.with_message_descriptions(false),
+        };
         let investigation = investigate(&runner, recording, replayed.outcome.verdict, has_system_changed)?;
-        let Some(Investigation { schedules, doubt }) = investigation else { return Ok((entry, replayed)) };
+        let Some(Investigation { schedules, doubt }) = investigation else {
+            return Ok((entry, replayed));
+        };
         if let Some(seed) = schedules.failing_seed {
-            replayed = InProcessRunner { system, options: *options }.execute(&recording.spec.with_seed(seed))?;
+            replayed = InProcessRunner {
+                system,
+                options: *options,
+            }
+            .execute(&recording.spec.with_seed(seed))?;
         }
         if let Some(reason) = doubt
             && replayed.outcome.verdict == Verdict::Pass
@@ -76,6 +91,13 @@ impl Replay<'_> {
         }
 
         let result = ReplayStatus::new(&recording.verdict, &replayed.outcome);
-        Ok((ReplayEntry { result, other_schedules: Some(schedules), ..entry }, replayed))
+        Ok((
+            ReplayEntry {
+                result,
+                other_schedules: Some(schedules),
+                ..entry
+            },
+            replayed,
+        ))
     }
 }

@@ -36,20 +36,34 @@ impl RunArgs {
             (&self.scenario_args, self.scenario_args.run_options());
         let input = self.faults.apply(self.scenario_args.load()?)?;
         if input.recording().is_some() {
-            let overrides =
-                ReplayOverrides { system_arg: self.system_arg.clone(), seed: self.seed.explicit(), sim: self.sim };
+            let overrides = ReplayOverrides {
+                system_arg: self.system_arg.clone(),
+                seed: self.seed.explicit(),
+                sim: self.sim,
+            };
             return replay(argument, &overrides, &options, &self.output, terminal);
         }
         let (system, seed) = (self.system_arg.resolve(&input)?, self.seed.seed);
-        self.output.ensure_no_overwrite(scenario_inputs(argument, &input, &[system]))?;
+        self.output
+            .ensure_no_overwrite(scenario_inputs(argument, &input, &[system]))?;
 
         let spec = generate(self.sim.apply(input, &[system])?, system, seed)?;
-        let result = execute(&spec, system, &options.with_message_descriptions(self.output.writes_html()))?;
+        let result = execute(
+            &spec,
+            system,
+            &options.with_message_descriptions(self.output.writes_html()),
+        )?;
 
-        let determinism = DeterminismCheck { spec: &spec, system, options: &options };
+        let determinism = DeterminismCheck {
+            spec: &spec,
+            system,
+            options: &options,
+        };
         let arguments = portable_scenario_arg(argument) + &self.faults.to_options();
         let command = format_run_command(&arguments, system.name(), seed, spec.settings.simulator());
-        let output_status = self.output.write_output(&result, &determinism, (&command, false), terminal)?;
+        let output_status = self
+            .output
+            .write_output(&result, &determinism, (&command, false), terminal)?;
         Ok(output_status.status(result.outcome.verdict.into()))
     }
 }

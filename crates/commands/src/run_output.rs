@@ -57,7 +57,11 @@ pub(crate) struct OutputStatus {
 impl OutputStatus {
     /// Returns the final exit status, given the status that the verdict alone would produce.
     pub(crate) fn status(&self, verdict_status: CommandStatus) -> CommandStatus {
-        if self.is_deterministic { self.write_errors.final_status(verdict_status) } else { CommandStatus::Harness }
+        if self.is_deterministic {
+            self.write_errors.final_status(verdict_status)
+        } else {
+            CommandStatus::Harness
+        }
     }
 }
 
@@ -70,7 +74,14 @@ impl RunOutputArgs {
     /// Returns an error if an output would overwrite one of `inputs` or another output.
     pub(crate) fn ensure_no_overwrite(&self, inputs: Vec<PathBuf>) -> Result<(), CliError> {
         let trace = self.recording_trace_path();
-        ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace), ("--html", &self.html)])
+        ensure_no_overwrite(
+            inputs,
+            &[
+                ("--out", &self.out),
+                ("the trace of --out", &trace),
+                ("--html", &self.html),
+            ],
+        )
     }
 
     /// Returns the path of the trace that accompanies `--out`, unless the recording is not a regular file.
@@ -92,8 +103,11 @@ impl RunOutputArgs {
         let node = self.selected_node(run.trace.nodes)?;
         let mut entries = event_log(run);
         entries.retain(|entry| node.is_none() || entry.host.is_none() || entry.host == node);
-        terminal
-            .print_note(&String::from_iter(entries.iter().map(|entry| log_text::format_entry(entry, terminal.style))));
+        terminal.print_note(&String::from_iter(
+            entries
+                .iter()
+                .map(|entry| log_text::format_entry(entry, terminal.style)),
+        ));
         Ok(())
     }
 
@@ -124,7 +138,10 @@ impl RunOutputArgs {
             }
         }
         if self.timeline && !terminal.json {
-            terminal.print(&format!("\n{}", text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)));
+            terminal.print(&format!(
+                "\n{}",
+                text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)
+            ));
         }
         let system = &run.outcome.system;
         let replay_command = |path: &Path| recording_files::format_replay_command(path, system);
@@ -134,7 +151,10 @@ impl RunOutputArgs {
                 Some(_) => recording_files::save_with_trace(run, path),
                 None => recording_file::save_run(run, path).map_err(CliError::from),
             };
-            if write_errors.warn_on_error(written, "choose another file with --out")?.is_some() {
+            if write_errors
+                .warn_on_error(written, "choose another file with --out")?
+                .is_some()
+            {
                 terminal.print_note(&format!("recorded: {}", replay_command(path)));
                 is_recorded = true;
             }
@@ -151,7 +171,10 @@ impl RunOutputArgs {
                 write_errors.warn_on_error(recording_files::save_to_default_dir(run), UNWRITABLE_DIR_HINT)?
         {
             terminal.print_note(&format!("reproduce: {}", replay_command(&path)));
-            terminal.print_note(&format!("minimize: {}", recording_files::format_shrink_command(&path, system)));
+            terminal.print_note(&format!(
+                "minimize: {}",
+                recording_files::format_shrink_command(&path, system)
+            ));
         }
         if let Some(path) = &self.html {
             let page = render_html_report(std::slice::from_ref(run), None, command);
@@ -161,6 +184,9 @@ impl RunOutputArgs {
         if terminal.json {
             terminal.print_report(&RunReport(run));
         }
-        Ok(OutputStatus { is_deterministic, write_errors })
+        Ok(OutputStatus {
+            is_deterministic,
+            write_errors,
+        })
     }
 }

@@ -26,7 +26,9 @@ impl SeedArg {
     /// in the scenario, the seed in the environment variable, or 0. The environment variable applies to all commands,
     /// so it must not override a recording.
     pub fn resolve(self, input: &RunInput) -> u64 {
-        self.explicit().or(input.recording().map(|recording| recording.spec.seed)).unwrap_or(self.seed)
+        self.explicit()
+            .or(input.recording().map(|recording| recording.spec.seed))
+            .unwrap_or(self.seed)
     }
 }
 
@@ -46,7 +48,10 @@ impl Args for SeedArg {
 impl FromArgMatches for SeedArg {
     fn from_arg_matches(matches: &ArgMatches) -> Result<SeedArg, clap::Error> {
         let seed = *matches.get_one(NAME).expect("the seed should have a default");
-        Ok(SeedArg { seed, is_explicit: matches.value_source(NAME) == Some(ValueSource::CommandLine) })
+        Ok(SeedArg {
+            seed,
+            is_explicit: matches.value_source(NAME) == Some(ValueSource::CommandLine),
+        })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {

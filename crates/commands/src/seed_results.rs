@@ -54,7 +54,11 @@ impl Report for SeedFailure {
 
 /// Returns the symptoms of a seed or, if no check failed, the wording of its reason.
 pub(crate) fn group_names(report: &SeedReport) -> BTreeSet<String> {
-    if report.symptoms.is_empty() { [wording(&report.reason)].into() } else { report.symptoms.clone() }
+    if report.symptoms.is_empty() {
+        [wording(&report.reason)].into()
+    } else {
+        report.symptoms.clone()
+    }
 }
 
 /// The results of a sweep's seeds.
@@ -76,10 +80,19 @@ impl SeedResults {
     pub(crate) fn new(header: &LogHeader, expect: ExpectedVerdict, log: &ParsedLog) -> SeedResults {
         let summary = SweepSummary::new(header, expect == ExpectedVerdict::Violation);
         let (expected, failures, failure_count, shown) = Default::default();
-        let mut results = SeedResults { header: header.clone(), summary, expected, failures, failure_count, shown };
+        let mut results = SeedResults {
+            header: header.clone(),
+            summary,
+            expected,
+            failures,
+            failure_count,
+            shown,
+        };
         // The tally needs a seed before its replacement, which may be the smaller number.
-        let (requested, replacements): (Vec<_>, Vec<_>) =
-            log.entries.iter().partition(|(seed, _)| log.headers.iter().any(|header| header.contains(**seed)));
+        let (requested, replacements): (Vec<_>, Vec<_>) = log
+            .entries
+            .iter()
+            .partition(|(seed, _)| log.headers.iter().any(|header| header.contains(**seed)));
         for (_, entry) in requested.into_iter().chain(replacements) {
             results.add(entry, || None);
         }
@@ -116,12 +129,27 @@ impl SeedResults {
         record: impl FnOnce() -> Option<String>,
     ) -> Option<String> {
         let size = (outcome.acked + outcome.failed + outcome.unknown, report.seed);
-        let is_smallest = |symptom| self.summary.symptoms.get(symptom).is_none_or(|group| size < group.smallest);
+        let is_smallest = |symptom| {
+            self.summary
+                .symptoms
+                .get(symptom)
+                .is_none_or(|group| size < group.smallest)
+        };
         let replay = report.symptoms.iter().any(is_smallest).then(record);
         let replay = replay.map(|recorded| recorded.unwrap_or_else(|| self.reproduce_command(report.seed)));
         for symptom in &report.symptoms {
-            let known = self.summary.tally.rule.find_known(symptom).map(|known| known.because.clone());
-            let new = SymptomGroup { seeds: 0, known, replay: String::new(), smallest: size };
+            let known = self
+                .summary
+                .tally
+                .rule
+                .find_known(symptom)
+                .map(|known| known.because.clone());
+            let new = SymptomGroup {
+                seeds: 0,
+                known,
+                replay: String::new(),
+                smallest: size,
+            };
             let group = self.summary.symptoms.entry(symptom.clone()).or_insert(new);
             group.seeds += 1;
             if let Some(replay) = replay.as_ref().filter(|_| size <= group.smallest) {
@@ -143,21 +171,39 @@ impl SeedResults {
         self.failure_count += u64::from(matches!(report.class, SeedClass::HarnessError | SeedClass::Unexpected));
         let shown = self.shown.len();
         self.shown.extend(group_names(&report));
-        self.failures.push(SeedFailure { report, nodes, replay, is_new: self.shown.len() > shown });
+        self.failures.push(SeedFailure {
+            report,
+            nodes,
+            replay,
+            is_new: self.shown.len() > shown,
+        });
         self.failures.last().expect("a failure was just added")
     }
 
     /// Returns the command that runs one seed of the sweep.
     pub(crate) fn reproduce_command(&self, seed: u64) -> String {
-        let LogHeader { argument, system, sim, random_sequences, enumerate, .. } = &self.header;
-        let options = FaultArgs { random_sequences: *random_sequences, enumerate: enumerate.clone() }.to_options();
+        let LogHeader {
+            argument,
+            system,
+            sim,
+            random_sequences,
+            enumerate,
+            ..
+        } = &self.header;
+        let options = FaultArgs {
+            random_sequences: *random_sequences,
+            enumerate: enumerate.clone(),
+        }
+        .to_options();
         format_run_command(&(shell_quote(argument) + &options), system, seed, *sim)
     }
 
     /// Returns the failures that are not tolerated. Call this after the sweep, because tolerances are fractions of the
     /// total number of seeds.
     pub(crate) fn untolerated(&self) -> impl Iterator<Item = &SeedFailure> {
-        self.failures.iter().filter(|failure| !self.summary.tally.tolerates(failure.report.class))
+        self.failures
+            .iter()
+            .filter(|failure| !self.summary.tally.tolerates(failure.report.class))
     }
 
     /// Returns the exit status of the sweep. A harness error takes precedence, because it makes all other results

@@ -92,7 +92,11 @@ impl Workers {
     pub(crate) fn new(system: System, options: &RunOptions, limits: WorkerLimits) -> Workers {
         let setup = WorkerSetup::new(system, options, Some(limits.memory_mb));
         let spawn = move || setup.spawn(worker_process::command(), |line| warn(line.trim_end()));
-        Workers { pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout), system, limits }
+        Workers {
+            pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout),
+            system,
+            limits,
+        }
     }
 
     /// Converts the failure of a worker into the error of its run.
@@ -104,9 +108,10 @@ impl Workers {
             WorkerError::TimedOut => watchdog::hang_error(self.limits.timeout, is_system_file(self.system.name())),
             // The memory of external programs is not limited.
             WorkerError::Exited { .. } if self.system.program().is_some() => RunError::new(ErrorClass::Crashed, error),
-            WorkerError::Exited { .. } => {
-                RunError::new(ErrorClass::Crashed, format!("{error} (--memory allows {} MiB)", self.limits.memory_mb))
-            }
+            WorkerError::Exited { .. } => RunError::new(
+                ErrorClass::Crashed,
+                format!("{error} (--memory allows {} MiB)", self.limits.memory_mb),
+            ),
             _ => RunError::new(ErrorClass::Internal, error),
         })?
     }
@@ -123,13 +128,23 @@ impl SeedRunner {
     /// Runs a seed, and replays its recording if it is in the determinism sample.
     pub(crate) fn run(&self, seed: u64) -> Result<CompletedSeed, RunError> {
         let is_sampled = self.sample.contains(seed);
-        let recording = if is_sampled { RecordingPolicy::Always } else { RecordingPolicy::Never };
+        let recording = if is_sampled {
+            RecordingPolicy::Always
+        } else {
+            RecordingPolicy::Never
+        };
         let request = WorkerRequest {
             run: RunRequest::Seed(Box::new(self.generator.clone()), seed),
-            capture: Capture { recording, ..Capture::default() },
+            capture: Capture {
+                recording,
+                ..Capture::default()
+            },
             formats_violation: self.records_violations,
         };
-        let WorkerResponse { summary, violation_file } = self.workers.to_response(self.workers.pool.call(&request))?;
+        let WorkerResponse {
+            summary,
+            violation_file,
+        } = self.workers.to_response(self.workers.pool.call(&request))?;
 
         let mut determinism = None;
         if is_sampled {
@@ -137,7 +152,11 @@ impl SeedRunner {
             let result = determinism::check(&self.workers, &spec, &summary, SHARED_STATE_REMEDY);
             determinism = Some(result.map_err(|difference| format!("the run is {difference}")));
         }
-        Ok(CompletedSeed { summary, violation_file, determinism })
+        Ok(CompletedSeed {
+            summary,
+            violation_file,
+            determinism,
+        })
     }
 }
 
@@ -171,7 +190,10 @@ mod tests {
         let mut summary = RunSummary::new(run, Capture::default());
         summary.outcome.digest = Digest(0);
 
-        let reply = WorkerResponse { summary, violation_file: None };
+        let reply = WorkerResponse {
+            summary,
+            violation_file: None,
+        };
         let reply = serde_json::to_string(&Ok::<_, RunError>(reply)).unwrap();
         let digest = Digest(0).to_string();
         let (before, after) = reply.split_once(&digest).unwrap();
@@ -181,14 +203,29 @@ mod tests {
         let (before, after) = (before.to_string(), after.to_string());
         let spawn = move || {
             let mut command = std::process::Command::new("sh");
-            command.args(["-c", &script]).env("BEFORE", &before).env("AFTER", &after);
+            command
+                .args(["-c", &script])
+                .env("BEFORE", &before)
+                .env("AFTER", &after);
             schism_core::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
         };
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);
-        let limits = WorkerLimits { timeout: Duration::from_secs(60), memory_mb: 0 };
-        let workers = Workers { pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout), system: RAFT, limits };
+        let limits = WorkerLimits {
+            timeout: Duration::from_secs(60),
+            memory_mb: 0,
+        };
+        let workers = Workers {
+            pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout),
+            system: RAFT,
+            limits,
+        };
         let generator = Generator::without_measurement(scenario.into(), DeclaredSystem::default()).unwrap();
-        SeedRunner { workers, generator, sample, records_violations: false }
+        SeedRunner {
+            workers,
+            generator,
+            sample,
+            records_violations: false,
+        }
     }
 
     #[cfg(unix)]
@@ -196,14 +233,21 @@ mod tests {
     fn leaked_counter_is_detected() {
         for leaks in [false, true] {
             let runner = fake_runner(leaks);
-            let comparison = (0..6)
-                .filter_map(|seed| runner.run(seed).unwrap_or_else(|_| panic!("the seed should run")).determinism);
+            let comparison = (0..6).filter_map(|seed| {
+                runner
+                    .run(seed)
+                    .unwrap_or_else(|_| panic!("the seed should run"))
+                    .determinism
+            });
             let comparison: Vec<_> = comparison.collect();
             assert_eq!(comparison.len(), 1);
             assert_eq!(comparison[0].is_err(), leaks);
             if let Err(message) = &comparison[0] {
                 let alone = "then pass with digest 00000000000000000000000000000001; state persists";
-                assert!(message.contains(alone) && message.matches("digest 0").count() == 2, "{message}");
+                assert!(
+                    message.contains(alone) && message.matches("digest 0").count() == 2,
+                    "{message}"
+                );
             }
         }
     }

@@ -74,7 +74,9 @@ impl ShrinkArgs {
         let inputs = scenario_inputs(&self.scenario_args.scenario, &input, &[system]);
         ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace)])?;
 
-        let was_violation = input.recording().is_some_and(|recording| recording.verdict.is_violation());
+        let was_violation = input
+            .recording()
+            .is_some_and(|recording| recording.verdict.is_violation());
         let spec = generate(self.sim.apply(input, &[system])?, system, seed)?;
         let runner = InProcessRunner { system, options };
         let is_cancelled = || interrupt.is_set();
@@ -82,15 +84,28 @@ impl ShrinkArgs {
         shrinker.is_cancelled = &is_cancelled;
 
         let Some(check) = self.check_to_preserve(&shrinker.first_trial)? else {
-            let help = if was_violation { "; `replay` names what has changed, and tries other schedules" } else { "" };
+            let help = if was_violation {
+                "; `replay` names what has changed, and tries other schedules"
+            } else {
+                ""
+            };
             let note = format!("nothing to shrink: the run {}{help}", shrinker.first_trial.verdict);
             terminal.print_note(&wrap_text(&note, LINE_WIDTH, 2));
             return Ok(CommandStatus::Inconclusive);
         };
 
-        let simulated_ms = self.budget.map_or(shrinker.default_budget_ms(DEFAULT_BUDGET_S * 1000), |s| s * 1000);
-        let shrunk =
-            shrinker.minimize(check, &ShrinkLimits { jobs: self.jobs.count(), simulated_ms }).map_err(|error| {
+        let simulated_ms = self
+            .budget
+            .map_or(shrinker.default_budget_ms(DEFAULT_BUDGET_S * 1000), |s| s * 1000);
+        let shrunk = shrinker
+            .minimize(
+                check,
+                &ShrinkLimits {
+                    jobs: self.jobs.count(),
+                    simulated_ms,
+                },
+            )
+            .map_err(|error| {
                 CliError::Harness(format!(
                     "the run aborts before the faults of its patterns are recorded; without them, {error}"
                 ))
@@ -141,7 +156,11 @@ impl ShrinkArgs {
                 "the shrunk run is not deterministic: repeating it gave a different result".into(),
             ));
         }
-        let path = write_with_fallback(path, |path| recording_files::save_with_trace(&rerun, path), write_errors)?;
+        let path = write_with_fallback(
+            path,
+            |path| recording_files::save_with_trace(&rerun, path),
+            write_errors,
+        )?;
         if self.save {
             let saved = recording_files::save_regression(&rerun, SHRUNK_SUFFIX);
             if let Some(saved) = write_errors.warn_on_error(saved, "use the file below instead")? {
@@ -182,8 +201,11 @@ impl ShrinkArgs {
 
     /// Returns the failure to preserve, or `None` if no check fails.
     fn check_to_preserve(&self, first: &TrialResult) -> Result<Option<Failure>, CliError> {
-        let is_selected =
-            |failed: &&FailedCheck| self.check.as_ref().is_none_or(|requested| failed.check.name() == requested);
+        let is_selected = |failed: &&FailedCheck| {
+            self.check
+                .as_ref()
+                .is_none_or(|requested| failed.check.name() == requested)
+        };
         let selected = first.failed.iter().find(is_selected).map(|failed| failed.check);
         match &self.check {
             Some(requested) if selected.is_none() && !first.failed.is_empty() => {

@@ -94,13 +94,19 @@ impl SweepArgs {
     /// Applies the defaults of `schism fuzz`.
     pub(crate) fn with_fuzz_defaults(mut self) -> SweepArgs {
         self.limits.set_fuzz_default();
-        SweepArgs { prefers_fast: true, ..self }
+        SweepArgs {
+            prefers_fast: true,
+            ..self
+        }
     }
 
     /// Runs every seed and prints the summary.
     pub(crate) fn run(mut self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (input, system) = self.prepare()?;
-        let limits = WorkerLimits { timeout: Duration::from_secs(self.seed_timeout), memory_mb: self.memory };
+        let limits = WorkerLimits {
+            timeout: Duration::from_secs(self.seed_timeout),
+            memory_mb: self.memory,
+        };
         let workers = Workers::new(system, &self.scenario_args.run_options(), limits);
         let generator = create_generator(input.clone(), &*system.instantiate(input.settings()).cluster, &workers)?;
 
@@ -119,8 +125,12 @@ impl SweepArgs {
         }
 
         // Expected violations are not recorded.
-        let runner =
-            SeedRunner { workers, generator, sample, records_violations: self.expect == ExpectedVerdict::Pass };
+        let runner = SeedRunner {
+            workers,
+            generator,
+            sample,
+            records_violations: self.expect == ExpectedVerdict::Pass,
+        };
         let mut state = SweepState {
             sweep: &self,
             bar: terminal.progress_bar(self.limits.progress_length(seeds), ""),
@@ -134,10 +144,17 @@ impl SweepArgs {
         // Keep only the seed numbers, because the outcomes of a long sweep use too much memory.
         let finished: BTreeSet<u64> = previous.entries.into_keys().collect();
         let replacements = state.results.summary.tally.pending.clone();
-        let remaining = replacements.into_iter().chain(seeds.iter().filter(move |seed| !finished.contains(seed)));
+        let remaining = replacements
+            .into_iter()
+            .chain(seeds.iter().filter(move |seed| !finished.contains(seed)));
         let (started, mut error) = (Instant::now(), None);
-        let poll_control =
-            || if interrupt.is_set() { SweepControl::Stop } else { self.limits.sweep_control(started, 0) };
+        let poll_control = || {
+            if interrupt.is_set() {
+                SweepControl::Stop
+            } else {
+                self.limits.sweep_control(started, 0)
+            }
+        };
         sweep(
             remaining,
             self.jobs.count(),
@@ -163,8 +180,10 @@ impl SweepArgs {
     fn prepare(&self) -> Result<(RunInput, System), CliError> {
         let mut input = self.faults.apply(self.scenario_args.load()?)?;
         let system = self.system_arg.resolve(&input)?;
-        self.reports
-            .ensure_no_overwrite(&scenario_inputs(&self.scenario_args.scenario, &input, &[system]), &self.out)?;
+        self.reports.ensure_no_overwrite(
+            &scenario_inputs(&self.scenario_args.scenario, &input, &[system]),
+            &self.out,
+        )?;
 
         if self.prefers_fast {
             input.settings_mut().prefer_fast();
@@ -228,7 +247,9 @@ impl SweepState<'_> {
     }
 
     fn show_progress(&self) {
-        let SeedResults { summary, failure_count, .. } = &self.results;
+        let SeedResults {
+            summary, failure_count, ..
+        } = &self.results;
         let counts = [
             (*failure_count, "failure"),
             (summary.tally.known, "known failure"),
@@ -237,7 +258,8 @@ impl SweepState<'_> {
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
         let failures = String::from_iter(counts.map(|(count, noun)| format!(", {}", pluralize(count, noun))));
         self.bar.set_position(summary.tally.requested_seeds());
-        self.bar.set_message(format!("{} {}{failures}", summary.scenario, summary.system));
+        self.bar
+            .set_message(format!("{} {}{failures}", summary.scenario, summary.system));
     }
 
     /// Prints the summary and, if the sweep stopped early, the command that resumes it.
@@ -247,9 +269,20 @@ impl SweepState<'_> {
         seeds: SeedRange,
         stop_reason: Option<String>,
     ) -> Result<CommandStatus, CliError> {
-        let SweepState { sweep, terminal, log, mut write_errors, mut results, .. } = self;
+        let SweepState {
+            sweep,
+            terminal,
+            log,
+            mut write_errors,
+            mut results,
+            ..
+        } = self;
         let (summary, is_unbounded) = (&mut results.summary, sweep.limits.is_unbounded());
-        let missing = if is_unbounded { 0 } else { seeds.count().saturating_sub(summary.tally.requested_seeds()) };
+        let missing = if is_unbounded {
+            0
+        } else {
+            seeds.count().saturating_sub(summary.tally.requested_seeds())
+        };
         summary.finish(started.elapsed(), missing);
         // If every seed ran, do not report the sweep as stopped early, even if the last seed reached a limit.
         summary.stopped = stop_reason.filter(|_| is_unbounded || summary.not_run > 0);
@@ -258,7 +291,11 @@ impl SweepState<'_> {
         terminal.print_report(summary);
         sweep.reports.write(&results, &mut write_errors, terminal)?;
         let status = write_errors.final_status(results.status());
-        Ok(if is_log_complete || status == CommandStatus::Violation { status } else { CommandStatus::Harness })
+        Ok(if is_log_complete || status == CommandStatus::Violation {
+            status
+        } else {
+            CommandStatus::Harness
+        })
     }
 
     /// Logs and counts a finished seed, and reports any failure immediately.
@@ -271,19 +308,31 @@ impl SweepState<'_> {
                 0 => String::new(),
                 earlier => format!("giving up after {} seeds without a verdict; ", earlier + 1),
             };
-            return Err(
-                RunError::new(error.class, format!("{summary}seed {seed}: {error}\nreproduce: {command}")).into()
-            );
+            return Err(RunError::new(
+                error.class,
+                format!("{summary}seed {seed}: {error}\nreproduce: {command}"),
+            )
+            .into());
         }
 
-        let result = result.map_err(|error| AbortedSeed { seed, cause: error.class, reason: error.message });
+        let result = result.map_err(|error| AbortedSeed {
+            seed,
+            cause: error.class,
+            reason: error.message,
+        });
         if let Some(log) = &mut self.log {
             log.append(seed, &result);
         }
         let (entry, recording, determinism) = match result {
-            Ok(CompletedSeed { summary, violation_file, determinism }) => {
-                (SeedEntry::Outcome(Box::new(summary.outcome)), violation_file, determinism)
-            }
+            Ok(CompletedSeed {
+                summary,
+                violation_file,
+                determinism,
+            }) => (
+                SeedEntry::Outcome(Box::new(summary.outcome)),
+                violation_file,
+                determinism,
+            ),
             Err(aborted) => (SeedEntry::NoOutcome(aborted), None, None),
         };
         if let Some(failure) = determinism.and_then(|result| self.results.add_determinism_check(seed, result)) {
@@ -296,11 +345,16 @@ impl SweepState<'_> {
             let name = recording_file::file_name_from_parts((&scenario, &system, seed), "", &text);
             let path = recording_files::default_path(&name);
             error = write_atomic(&path, text).err();
-            error.is_none().then(|| recording_files::format_replay_command(&path, &system))
+            error
+                .is_none()
+                .then(|| recording_files::format_replay_command(&path, &system))
         };
         if let Some(failure) = self.results.add(&entry, record) {
             if let Some(error) = error {
-                self.bar.suspend(|| self.write_errors.warn_on_error::<()>(Err(error.into()), UNWRITABLE_DIR_HINT))?;
+                self.bar.suspend(|| {
+                    self.write_errors
+                        .warn_on_error::<()>(Err(error.into()), UNWRITABLE_DIR_HINT)
+                })?;
                 self.has_recording_failed = true;
             }
             self.bar.suspend(|| self.terminal.print_report(failure));
@@ -308,14 +362,22 @@ impl SweepState<'_> {
         }
         self.show_progress();
         // Stop if stdout cannot be written and there is no log file, because further results would be lost.
-        Ok(if self.terminal.has_write_error() && self.log.is_none() { SweepControl::Stop } else { control })
+        Ok(if self.terminal.has_write_error() && self.log.is_none() {
+            SweepControl::Stop
+        } else {
+            control
+        })
     }
 }
 
 /// Describes a change of the system's programs since `log` was written, if there is one.
 fn find_change(log: &ParsedLog, generator: &Generator, system: System, options: &RunOptions) -> Option<String> {
     system.program()?;
-    if let Some((path, _)) = log.inputs.all_files().find(|(path, hash)| hash_file(Path::new(path)) != Some(**hash)) {
+    if let Some((path, _)) = log
+        .inputs
+        .all_files()
+        .find(|(path, hash)| hash_file(Path::new(path)) != Some(**hash))
+    {
         return Some(format!("{path} has changed"));
     }
     // The command may now start another file, or the program may have read files that are not known.
@@ -324,11 +386,18 @@ fn find_change(log: &ParsedLog, generator: &Generator, system: System, options: 
         SeedEntry::NoOutcome(_) => None,
     })?;
     let spec = generator.generate(logged.seed).ok();
-    let rerun =
-        spec.and_then(|spec| execute(&spec, system, options).ok()).filter(|run| run.outcome.digest == logged.digest);
-    let Some(rerun) = rerun else { return Some(format!("seed {} no longer gives the same run", logged.seed)) };
+    let rerun = spec
+        .and_then(|spec| execute(&spec, system, options).ok())
+        .filter(|run| run.outcome.digest == logged.digest);
+    let Some(rerun) = rerun else {
+        return Some(format!("seed {} no longer gives the same run", logged.seed));
+    };
     let changes = log.inputs.compare(&(&rerun.inputs).into());
-    changes.descriptions.into_iter().next().filter(|_| changes.has_system_changed)
+    changes
+        .descriptions
+        .into_iter()
+        .next()
+        .filter(|_| changes.has_system_changed)
 }
 
 /// Returns this process's command line with `--resume` added.

@@ -61,7 +61,11 @@ impl SweepLimits {
     /// Returns the seeds of all shards.
     fn all_seeds(&self) -> SeedRange {
         let shards = self.shard.map_or(1, |shard| shard.of);
-        self.seeds_or(if self.is_unbounded() { UNBOUNDED_SEEDS.saturating_mul(shards) } else { DEFAULT_SEEDS })
+        self.seeds_or(if self.is_unbounded() {
+            UNBOUNDED_SEEDS.saturating_mul(shards)
+        } else {
+            DEFAULT_SEEDS
+        })
     }
 
     /// Returns the given seeds, or else `default_count` of them.
@@ -89,7 +93,11 @@ impl SweepLimits {
     /// Returns this machine's shard, if the sweep is sharded.
     pub(crate) fn shard_info(&self) -> Option<ShardInfo> {
         let all = self.all_seeds();
-        self.shard.map(|shard| ShardInfo { shard, first_seed: all.iter().start, seeds: all.count() })
+        self.shard.map(|shard| ShardInfo {
+            shard,
+            first_seed: all.iter().start,
+            seeds: all.count(),
+        })
     }
 
     fn failure_limit(&self) -> Option<u64> {
@@ -101,13 +109,22 @@ impl SweepLimits {
         let expired = self.time_limit.filter(|time| started.elapsed() >= *time);
         let reached = self.failure_limit().filter(|limit| failures >= *limit);
         expired
-            .map(|time| format!("--time-limit {}", humantime::format_duration(time).to_string().replace(' ', "")))
+            .map(|time| {
+                format!(
+                    "--time-limit {}",
+                    humantime::format_duration(time).to_string().replace(' ', "")
+                )
+            })
             .or(reached.map(|_| pluralize(failures, "failure")))
     }
 
     /// Returns whether the sweep should continue or finish.
     pub(crate) fn sweep_control(&self, started: Instant, failures: u64) -> SweepControl {
-        if self.stop_reason(started, failures).is_some() { SweepControl::Finish } else { SweepControl::Continue }
+        if self.stop_reason(started, failures).is_some() {
+            SweepControl::Finish
+        } else {
+            SweepControl::Continue
+        }
     }
 
     /// Returns the length of the progress bar, or `None` for an unbounded sweep.
@@ -125,10 +142,15 @@ fn parse_shard(text: &str) -> Result<SeedShard, String> {
 }
 
 fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
-    let Some(shard_count) = text.strip_prefix("job/") else { return Ok(text.into()) };
+    let Some(shard_count) = text.strip_prefix("job/") else {
+        return Ok(text.into());
+    };
     let number = |name: &str| -> Result<Option<u64>, String> {
         let Some(value) = variable(name) else { return Ok(None) };
-        value.parse().map(Some).map_err(|_| format!("{name}={value} is not a job index"))
+        value
+            .parse()
+            .map(Some)
+            .map_err(|_| format!("{name}={value} is not a job index"))
     };
     // Kubernetes counts from 0, and Slurm from the array's first index.
     let kubernetes = number("JOB_COMPLETION_INDEX")?.map(|index| index.saturating_add(1));
@@ -136,16 +158,16 @@ fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> R
     let slurm = number("SLURM_ARRAY_TASK_ID")?.map(|index| index.saturating_add(1).saturating_sub(first));
     match (kubernetes, slurm) {
         (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{shard_count}")),
-        (None, None) => {
-            Err("cannot determine the shard index: neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; \
+        (None, None) => Err(
+            "cannot determine the shard index: neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; \
              specify it, as in 3/8"
-                .into())
-        }
-        (Some(_), Some(_)) => {
-            Err("the shard index is ambiguous: both JOB_COMPLETION_INDEX and SLURM_ARRAY_TASK_ID are set; specify \
+                .into(),
+        ),
+        (Some(_), Some(_)) => Err(
+            "the shard index is ambiguous: both JOB_COMPLETION_INDEX and SLURM_ARRAY_TASK_ID are set; specify \
              it, as in 3/8"
-                .into())
-        }
+                .into(),
+        ),
     }
 }
 
@@ -157,15 +179,25 @@ mod tests {
     fn shard_index_comes_from_scheduler() {
         let with = |pairs: &'static [(&str, &str)]| {
             resolve_job_index("job/8", &move |name: &str| {
-                pairs.iter().find(|(key, _)| *key == name).map(|(_, value)| value.to_string())
+                pairs
+                    .iter()
+                    .find(|(key, _)| *key == name)
+                    .map(|(_, value)| value.to_string())
             })
         };
         assert_eq!(with(&[("JOB_COMPLETION_INDEX", "0")]), Ok("1/8".into()));
         assert_eq!(with(&[("SLURM_ARRAY_TASK_ID", "8")]), Ok("8/8".into()));
-        assert_eq!(with(&[("SLURM_ARRAY_TASK_ID", "0"), ("SLURM_ARRAY_TASK_MIN", "0")]), Ok("1/8".into()));
+        assert_eq!(
+            with(&[("SLURM_ARRAY_TASK_ID", "0"), ("SLURM_ARRAY_TASK_MIN", "0")]),
+            Ok("1/8".into())
+        );
         assert!(with(&[]).unwrap_err().contains("JOB_COMPLETION_INDEX"));
         assert!(with(&[("JOB_COMPLETION_INDEX", "0"), ("SLURM_ARRAY_TASK_ID", "8")]).is_err());
-        assert!(with(&[("JOB_COMPLETION_INDEX", "x")]).unwrap_err().contains("JOB_COMPLETION_INDEX=x"));
+        assert!(
+            with(&[("JOB_COMPLETION_INDEX", "x")])
+                .unwrap_err()
+                .contains("JOB_COMPLETION_INDEX=x")
+        );
         assert_eq!(resolve_job_index("3/8", &|_| None), Ok("3/8".into()));
     }
 }

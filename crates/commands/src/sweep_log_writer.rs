@@ -44,13 +44,18 @@ impl LogWriter {
         if metadata.is_file() && metadata.len() > 0 {
             let backup = backup_path(path);
             std::fs::rename(path, &backup).map_err(to_write_error)?;
-            warn(&format!("{} already exists; moved it to {}", path.display(), backup.display()));
+            warn(&format!(
+                "{} already exists; moved it to {}",
+                path.display(),
+                backup.display()
+            ));
             file = open().map_err(to_write_error)?;
             lock(&file, path)?;
         }
         let mut log = LogWriter::from_file(path, file, None);
         // Write the header now, so that a full disk is reported before the work starts.
-        log.write(&json_lines::to_json_line("log", header)).map_err(to_write_error)?;
+        log.write(&json_lines::to_json_line("log", header))
+            .map_err(to_write_error)?;
         Ok(log)
     }
 
@@ -70,7 +75,10 @@ impl LogWriter {
         lock(&file, path)?;
         let metadata = file.metadata().map_err(to_write_error)?;
         if !metadata.is_file() {
-            return Err(CliError::Usage(format!("{}: --resume requires a regular file", path.display())));
+            return Err(CliError::Usage(format!(
+                "{}: --resume requires a regular file",
+                path.display()
+            )));
         }
         let invalid = |problem: &dyn Display| {
             let help = "omit --resume to keep this file as a backup and start again";
@@ -78,19 +86,27 @@ impl LogWriter {
         };
         let mut parsed_log = ParsedLog::default();
         if metadata.len() > 0 {
-            parsed_log.read(BufReader::new(&file)).map_err(|error| invalid(&error))?;
+            parsed_log
+                .read(BufReader::new(&file))
+                .map_err(|error| invalid(&error))?;
         }
         if let Some(first) = parsed_log.headers.first().filter(|first| !first.is_same_sweep(header)) {
             return Err(mismatch_error(path, first, header));
         }
         if let Some(change) = find_change(&parsed_log) {
-            return Err(invalid(&format!("the logged results are of another version of the system: {change}")));
+            return Err(invalid(&format!(
+                "the logged results are of another version of the system: {change}"
+            )));
         }
         end_last_line(&file, parsed_log.is_truncated).map_err(to_write_error)?;
         let last_seed = parsed_log.entries.keys().next_back().copied();
-        let mut log = LogWriter { inputs: parsed_log.inputs.clone(), ..LogWriter::from_file(path, file, last_seed) };
+        let mut log = LogWriter {
+            inputs: parsed_log.inputs.clone(),
+            ..LogWriter::from_file(path, file, last_seed)
+        };
         if !parsed_log.headers.contains(header) {
-            log.write(&json_lines::to_json_line("log", header)).map_err(to_write_error)?;
+            log.write(&json_lines::to_json_line("log", header))
+                .map_err(to_write_error)?;
         }
         Ok((log, parsed_log))
     }
@@ -133,7 +149,9 @@ impl LogWriter {
             && !std::mem::replace(&mut self.has_failed, true)
         {
             let error = add_path_to_error(&self.path, &error);
-            warn(&format!("warning: {error}; the sweep continues, but seed {seed} is missing from the log"));
+            warn(&format!(
+                "warning: {error}; the sweep continues, but seed {seed} is missing from the log"
+            ));
         }
     }
 
@@ -169,7 +187,9 @@ fn end_last_line(mut file: &File, is_truncated: bool) -> io::Result<()> {
     file.read_to_end(&mut tail)?;
     match tail.iter().rev().take_while(|byte| **byte != b'\n').count() as u64 {
         0 => Ok(()),
-        last_line if is_truncated => file.set_len(length - last_line).and(file.seek(SeekFrom::End(0)).map(drop)),
+        last_line if is_truncated => file
+            .set_len(length - last_line)
+            .and(file.seek(SeekFrom::End(0)).map(drop)),
         _ => file.write_all(b"\n"),
     }
 }
@@ -182,7 +202,10 @@ fn mismatch_error(path: &Path, logged: &LogHeader, requested: &LogHeader) -> Cli
         ("--check-steps", logged.check_steps != requested.check_steps),
         ("build", logged.build != requested.build),
     ];
-    let differing: Vec<&str> = fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect();
+    let differing: Vec<&str> = fields
+        .into_iter()
+        .filter_map(|(name, differs)| differs.then_some(name))
+        .collect();
     CliError::input(format!(
         "{}: this log belongs to a sweep with a different {}\nhelp: choose another file, or omit --resume to \
          keep this file as a backup",
@@ -222,7 +245,10 @@ fn backup_path(path: &Path) -> PathBuf {
         name.push(format!(".{number}"));
         path.with_file_name(name)
     };
-    (1..).map(name).find(|path| !path.exists()).unwrap_or_else(|| path.to_path_buf())
+    (1..)
+        .map(name)
+        .find(|path| !path.exists())
+        .unwrap_or_else(|| path.to_path_buf())
 }
 
 fn sort(path: &Path) -> io::Result<()> {
@@ -231,7 +257,11 @@ fn sort(path: &Path) -> io::Result<()> {
         seed: Option<u64>,
     }
     let text = std::fs::read_to_string(path)?;
-    let seed = |line: &str| serde_json::from_str::<SeedField>(line).ok().and_then(|field| field.seed);
+    let seed = |line: &str| {
+        serde_json::from_str::<SeedField>(line)
+            .ok()
+            .and_then(|field| field.seed)
+    };
     let mut lines: Vec<(Option<u64>, &str)> = text.split_inclusive('\n').map(|line| (seed(line), line)).collect();
     lines.sort_by_key(|(seed, _)| *seed);
     write_atomic(path, lines.into_iter().map(|(_, line)| line).collect::<String>())

@@ -58,23 +58,41 @@ impl MergeArgs {
         let seeds_in_missing_shards = if is_unbounded {
             missing.len() as u64
         } else {
-            missing.iter().map(|(_, seeds)| seeds.end - seeds.start).fold(0, u64::saturating_add)
+            missing
+                .iter()
+                .map(|(_, seeds)| seeds.end - seeds.start)
+                .fold(0, u64::saturating_add)
         };
         // In an unbounded sweep, an unreadable line may be the only evidence that a seed is missing. Report at least as
         // many missing seeds as there are unreadable lines.
         let status = self.report(
             &merge,
-            merge.log.missing_seed_count().saturating_add(seeds_in_missing_shards).max(unreadable_lines),
+            merge
+                .log
+                .missing_seed_count()
+                .saturating_add(seeds_in_missing_shards)
+                .max(unreadable_lines),
             terminal,
         )?;
         for (shard, seeds) in missing {
             warn(&format!("missing: shard {shard}, seeds {seeds:?}"));
         }
         if let Some(path) = &self.out {
-            let headers = merge.log.headers.iter().map(|header| json_lines::to_json_line("log", header) + "\n");
-            let inputs =
-                merge.log.inputs.all_files().next().map(|_| json_lines::to_json_line("inputs", &merge.log.inputs));
-            let lines = inputs.into_iter().chain(merge.lines().map(|line| line.to_string())).map(|line| line + "\n");
+            let headers = merge
+                .log
+                .headers
+                .iter()
+                .map(|header| json_lines::to_json_line("log", header) + "\n");
+            let inputs = merge
+                .log
+                .inputs
+                .all_files()
+                .next()
+                .map(|_| json_lines::to_json_line("inputs", &merge.log.inputs));
+            let lines = inputs
+                .into_iter()
+                .chain(merge.lines().map(|line| line.to_string()))
+                .map(|line| line + "\n");
             write_atomic(path, headers.chain(lines).collect::<String>())?;
         }
         Ok(status)
@@ -87,7 +105,9 @@ impl MergeArgs {
         missing: u64,
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
-        let Some(header) = log.headers.first() else { return Err(CliError::input("no log")) };
+        let Some(header) = log.headers.first() else {
+            return Err(CliError::input("no log"));
+        };
         let mut results = SeedResults::new(header, self.expect, log);
         results.failures.sort_by_key(|failure| failure.report.seed);
         let mut failures = results.failures.iter().peekable();
@@ -114,11 +134,15 @@ fn read_log(path: &Path, merge: &mut LogMerger) -> Result<u64, CliError> {
     let file = File::open(path).map_err(|error| invalid(&error))?;
     merge.read(BufReader::new(file)).map_err(|error| invalid(&error))?;
     if std::mem::take(&mut merge.log.is_truncated) {
-        warn(&format!("{name}: ignoring the truncated last line; the sweep may have been killed while writing"));
+        warn(&format!(
+            "{name}: ignoring the truncated last line; the sweep may have been killed while writing"
+        ));
     }
     let unreadable_lines = std::mem::take(&mut merge.log.unparsable_lines);
     if unreadable_lines > 0 {
-        warn(&format!("{name}: ignoring {unreadable_lines} unreadable line(s); the disk may have been full"));
+        warn(&format!(
+            "{name}: ignoring {unreadable_lines} unreadable line(s); the disk may have been full"
+        ));
     }
     Ok(unreadable_lines)
 }

@@ -32,13 +32,24 @@ impl Terminal {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let colour =
             stdout().is_terminal() && variable("NO_COLOR").is_none() && variable("TERM").as_deref() != Some("dumb");
-        let style = TerminalStyle { colour, unicode: !output.ascii && is_utf8(&variable) };
-        Terminal { style, json: output.format == OutputFormat::Json, error: None }
+        let style = TerminalStyle {
+            colour,
+            unicode: !output.ascii && is_utf8(&variable),
+        };
+        Terminal {
+            style,
+            json: output.format == OutputFormat::Json,
+            error: None,
+        }
     }
 
     /// Writes a report as text or as JSON.
     pub fn print_report(&mut self, report: &impl Report) {
-        if self.json { self.line(&report.to_json()) } else { self.print(&report.to_text(self.style)) }
+        if self.json {
+            self.line(&report.to_json())
+        } else {
+            self.print(&report.to_text(self.style))
+        }
     }
 
     /// Writes text. Control characters are escaped, except for schism's own colour codes.
@@ -61,7 +72,11 @@ impl Terminal {
         match &self.error {
             Some(error) if error.kind() != ErrorKind::BrokenPipe => {
                 warn(&format!("warning: cannot write to standard output: {error}"));
-                if status == CommandStatus::Violation { status } else { CommandStatus::Harness }
+                if status == CommandStatus::Violation {
+                    status
+                } else {
+                    CommandStatus::Harness
+                }
             }
             _ => status,
         }
@@ -91,7 +106,11 @@ impl Terminal {
     /// Panics if the built-in template is invalid, which would be a bug.
     pub fn progress_bar(&self, length: impl Into<Option<u64>>, message: &str) -> ProgressBar {
         let length = length.into();
-        let target = if stderr().is_terminal() { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
+        let target = if stderr().is_terminal() {
+            ProgressDrawTarget::stderr()
+        } else {
+            ProgressDrawTarget::hidden()
+        };
         let bar =
             ProgressBar::with_draw_target(length, target).with_message(escape_control_chars(message).into_owned());
         let template = match (length, self.style.unicode) {
@@ -100,7 +119,11 @@ impl Terminal {
             (Some(_), false) => "{msg} [{wide_bar}] {pos}/{len}, {per_sec}, {eta} left",
         };
         let style = ProgressStyle::with_template(template).expect("the template should be valid");
-        bar.with_style(if self.style.unicode { style } else { style.progress_chars("=> ") })
+        bar.with_style(if self.style.unicode {
+            style
+        } else {
+            style.progress_chars("=> ")
+        })
     }
 }
 
@@ -119,13 +142,20 @@ fn is_utf8(variable: &dyn Fn(&str) -> Option<String>) -> bool {
 
 /// Enables logging to stderr if `SCHISM_LOG` is set.
 pub(crate) fn start_logging() -> Result<(), CliError> {
-    let Ok(filter) = std::env::var(LOG_ENV_VAR) else { return Ok(()) };
+    let Ok(filter) = std::env::var(LOG_ENV_VAR) else {
+        return Ok(());
+    };
     let filter: Targets = filter
         .parse()
         .map_err(|error| CliError::Usage(format!("invalid log filter {LOG_ENV_VAR}={filter}: {error}")))?;
     // A full or closed stderr must not end the run.
-    let lines = tracing_subscriber::fmt::layer().log_internal_errors(false).with_writer(stderr);
-    tracing_subscriber::registry().with(filter).with(lines.with_ansi(stderr().is_terminal())).init();
+    let lines = tracing_subscriber::fmt::layer()
+        .log_internal_errors(false)
+        .with_writer(stderr);
+    tracing_subscriber::registry()
+        .with(filter)
+        .with(lines.with_ansi(stderr().is_terminal()))
+        .init();
     Ok(())
 }
 
@@ -137,7 +167,12 @@ mod tests {
     fn first_set_locale_variable_wins() {
         let with = |pairs: &[(&str, &str)]| {
             let pairs: Vec<(String, String)> = pairs.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
-            is_utf8(&move |name: &str| pairs.iter().find(|(key, _)| key == name).map(|(_, value)| value.clone()))
+            is_utf8(&move |name: &str| {
+                pairs
+                    .iter()
+                    .find(|(key, _)| key == name)
+                    .map(|(_, value)| value.clone())
+            })
         };
         assert!(with(&[("LANG", "de_DE.UTF-8")]));
         assert!(with(&[("LC_ALL", "C.utf8"), ("LANG", "C")]));

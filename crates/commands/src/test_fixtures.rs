@@ -22,5 +22,8 @@ pub(crate) fn failing_run() -> CompletedRun {
 
 /// Returns the outcome of [`passing_run`] with its seed set to `seed`.
 pub(crate) fn passing_outcome(seed: u64) -> RunOutcome {
-    RunOutcome { seed, ..SPLIT_BRAIN.runs[0].outcome.clone() }
+    RunOutcome {
+        seed,
+        ..SPLIT_BRAIN.runs[0].outcome.clone()
+    }
 }

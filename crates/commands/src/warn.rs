@@ -13,9 +13,13 @@ pub fn warn(text: &str) {
 
 /// Prints a warning if two nodes of `settings` are too far apart for `system` to replicate between them.
 pub fn warn_about_latency(settings: &RunSettings, system: System) {
-    let Some(timeout) = system.instantiate(settings).cluster.properties().max_round_trip else { return };
+    let Some(timeout) = system.instantiate(settings).cluster.properties().max_round_trip else {
+        return;
+    };
     let topology = settings.topology();
-    let links = topology.node_ids().flat_map(|b| topology.node_ids().filter(move |a| *a < b).map(move |a| (a, b)));
+    let links = topology
+        .node_ids()
+        .flat_map(|b| topology.node_ids().filter(move |a| *a < b).map(move |a| (a, b)));
     let round_trips = links.map(|(a, b)| (2 * settings.one_way_latency_ns(&topology, a, b) / 1_000_000, a, b));
     let timeout_ms = timeout.as_millis() as u64;
     if let Some((round_trip_ms, a, b)) = round_trips.max().filter(|(ms, ..)| *ms >= timeout_ms) {

@@ -43,7 +43,11 @@ impl WorkerSetup {
         // Do not limit memory if the system runs an external program. The program would inherit the limit, and some
         // runtimes map far more memory than they use.
         let memory_mb = memory_mb.filter(|_| system.program().is_none());
-        WorkerSetup { system: system.name().into(), check_steps: options.budget.steps, memory_mb }
+        WorkerSetup {
+            system: system.name().into(),
+            check_steps: options.budget.steps,
+            memory_mb,
+        }
     }
 
     /// Starts a worker process with `command` and sends it this setup.
@@ -56,7 +60,11 @@ impl WorkerSetup {
 
 impl WorkerRequest {
     pub(crate) fn new(run: RunRequest, capture: Capture) -> WorkerRequest {
-        WorkerRequest { run, capture, formats_violation: false }
+        WorkerRequest {
+            run,
+            capture,
+            formats_violation: false,
+        }
     }
 
     fn execute(self, runner: &InProcessRunner) -> Result<WorkerResponse, RunError> {
@@ -64,14 +72,21 @@ impl WorkerRequest {
 
         let has_file = self.formats_violation && run.outcome.verdict == Verdict::Violation;
         let violation_file = has_file.then(|| run.to_recording().to_toml());
-        Ok(WorkerResponse { summary: RunSummary::new(run, self.capture), violation_file })
+        Ok(WorkerResponse {
+            summary: RunSummary::new(run, self.capture),
+            violation_file,
+        })
     }
 }
 
 /// Returns the command that starts a worker.
 pub(crate) fn command() -> Command {
     // Use the running executable, even if a rebuild has since replaced its file.
-    let program = if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() };
+    let program = if cfg!(target_os = "linux") {
+        Ok("/proc/self/exe".into())
+    } else {
+        std::env::current_exe()
+    };
     let mut command = Command::new(program.unwrap_or_else(|_| "schism".into()));
     command
         .arg("worker")
@@ -86,7 +101,10 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
     let setup: WorkerSetup = worker_process::read_setup_message().map_err(CliError::input)?;
     limit_memory(setup.memory_mb)?;
     let system = System::from_trusted_name(&setup.system).map_err(CliError::input)?;
-    let runner = InProcessRunner { system, options: run_options(Some(setup.check_steps)) };
+    let runner = InProcessRunner {
+        system,
+        options: run_options(Some(setup.check_steps)),
+    };
 
     worker_process::send_heartbeats();
     for request in worker_process::read_requests::<WorkerRequest>() {
@@ -103,11 +121,20 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
 #[cfg(target_os = "linux")]
 pub fn limit_memory(memory_mb: Option<u64>) -> Result<(), CliError> {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let Some(bytes) = memory_mb.map(|megabytes| megabytes.saturating_mul(1 << 20)) else { return Ok(()) };
+    let Some(bytes) = memory_mb.map(|megabytes| megabytes.saturating_mul(1 << 20)) else {
+        return Ok(());
+    };
     let maximum = getrlimit(Resource::As).maximum;
     let bytes = maximum.map_or(bytes, |maximum| maximum.min(bytes));
     let limit_error = |error| CliError::Harness(format!("cannot limit memory to {bytes} bytes: {error}"));
-    setrlimit(Resource::As, Rlimit { current: Some(bytes), maximum }).map_err(limit_error)
+    setrlimit(
+        Resource::As,
+        Rlimit {
+            current: Some(bytes),
+            maximum,
+        },
+    )
+    .map_err(limit_error)
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -50,11 +50,17 @@ pub struct UnmetExpectation {
 
 impl UnmetExpectation {
     fn new(description: String) -> UnmetExpectation {
-        UnmetExpectation { description, certificate: None }
+        UnmetExpectation {
+            description,
+            certificate: None,
+        }
     }
 
     fn contradicted_by(violation: &Violation, description: String) -> UnmetExpectation {
-        UnmetExpectation { description, certificate: Some(violation.certificate.clone()) }
+        UnmetExpectation {
+            description,
+            certificate: Some(violation.certificate.clone()),
+        }
     }
 }
 
@@ -163,11 +169,17 @@ pub fn compare_while(
 
     let mut runs: Vec<CompletedRun> = Vec::new();
     for system in systems {
-        let hooks = RunHooks { should_continue: Some(should_continue), ..RunHooks::default() };
+        let hooks = RunHooks {
+            should_continue: Some(should_continue),
+            ..RunHooks::default()
+        };
         let run = execute_with_hooks(&spec, *system, options, hooks)?;
 
         // Triggers and patterns would act at different times on each system, so the others repeat the first run.
-        spec = RunSpec { settings: spec.settings, ..run.spec.clone() };
+        spec = RunSpec {
+            settings: spec.settings,
+            ..run.spec.clone()
+        };
         runs.push(run);
     }
     Ok(compare_runs(runs))
@@ -186,7 +198,11 @@ pub fn compare_runs(runs: Vec<CompletedRun>) -> SystemComparison {
     for run in &runs {
         unexpected.extend(unmet_expectations(&run.spec.settings, &run.outcome));
         if run.outcome.verdict == Verdict::Inconclusive {
-            let reason = run.outcome.inconclusive.iter().map(|reason| format!("{}: {reason}", run.outcome.system));
+            let reason = run
+                .outcome
+                .inconclusive
+                .iter()
+                .map(|reason| format!("{}: {reason}", run.outcome.system));
             inconclusive.extend(reason);
         }
     }
@@ -231,8 +247,10 @@ fn first_difference(
     by_id.into_iter().find_map(|(id, results)| {
         // A run that never invoked the operation ended early, which is not a difference between the systems.
         let (_, reference) = results.first().filter(|_| results.len() == runs.len())?;
-        let statuses: Vec<CompletionStatus> =
-            results.iter().map(|(_, operation)| CompletionStatus::from_operation(operation)).collect();
+        let statuses: Vec<CompletionStatus> = results
+            .iter()
+            .map(|(_, operation)| CompletionStatus::from_operation(operation))
+            .collect();
         let same = results.iter().all(|(_, other)| {
             CompletionStatus::from_operation(other) == CompletionStatus::from_operation(reference)
                 && other.outcome() == reference.outcome()
@@ -242,7 +260,10 @@ fn first_difference(
             operation: id,
             client: reference.client,
             planned_ns: reference.planned_ns,
-            results: results.iter().map(|(run, operation)| ObservedResult::new(run, operation)).collect(),
+            results: results
+                .iter()
+                .map(|(run, operation)| ObservedResult::new(run, operation))
+                .collect(),
         })
     })
 }
@@ -296,7 +317,9 @@ pub fn unmet_expectations(settings: &RunSettings, outcome: &RunOutcome) -> Vec<U
     }
 
     let violation_of = |check| outcome.violations.iter().find(|violation| violation.check == check);
-    let tolerance = system.parse().map_or(expected.tolerate.as_ref(), |system| find_tolerance(settings, system));
+    let tolerance = system
+        .parse()
+        .map_or(expected.tolerate.as_ref(), |system| find_tolerance(settings, system));
     match (expected.strands_majority, violation_of(CheckName::ConnectedMajority)) {
         (false, Some(violation)) if tolerance.is_none_or(|known| known.unavailable_percent == 0) => {
             let description = format!("{system} was expected to stay available during faults");
@@ -322,7 +345,10 @@ pub fn unmet_expectations(settings: &RunSettings, outcome: &RunOutcome) -> Vec<U
     }
     unmet.extend(unmet_liveness(expected, outcome));
 
-    let missed_bounds = expected.availability.iter().filter_map(|bound| describe_missed_bound(bound, outcome));
+    let missed_bounds = expected
+        .availability
+        .iter()
+        .filter_map(|bound| describe_missed_bound(bound, outcome));
     unmet.extend(missed_bounds.map(UnmetExpectation::new));
     unmet
 }
@@ -330,11 +356,17 @@ pub fn unmet_expectations(settings: &RunSettings, outcome: &RunOutcome) -> Vec<U
 fn unmet_safety(expected: ExpectedSafety, outcome: &RunOutcome) -> Option<UnmetExpectation> {
     let system = &outcome.system;
     let violation = outcome.violations.iter().find(|violation| violation.check.is_safety());
-    let has_split_brain = outcome.violations.iter().any(|violation| violation.check == CheckName::SplitBrain);
+    let has_split_brain = outcome
+        .violations
+        .iter()
+        .any(|violation| violation.check == CheckName::SplitBrain);
 
     let missing = match (expected, violation) {
         (ExpectedSafety::Holds, Some(violation)) => {
-            return Some(UnmetExpectation::contradicted_by(violation, format!("{system} was expected to be safe")));
+            return Some(UnmetExpectation::contradicted_by(
+                violation,
+                format!("{system} was expected to be safe"),
+            ));
         }
         (ExpectedSafety::SplitBrain, _) if !has_split_brain => "show a certified split-brain, but none was found",
         (ExpectedSafety::Violated, None) => "violate safety, but no violation was found",

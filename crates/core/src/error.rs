@@ -46,7 +46,10 @@ pub enum ErrorClass {
 impl RunError {
     /// Creates an error.
     pub fn new(class: ErrorClass, message: impl ToString) -> RunError {
-        RunError { class, message: message.to_string() }
+        RunError {
+            class,
+            message: message.to_string(),
+        }
     }
 
     /// Creates the error for a violation of linearizability whose witness the independent verifier rejects.

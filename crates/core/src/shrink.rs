@@ -10,8 +10,11 @@ use crate::scenario::{Recording, RunSpec};
 const START_COST_MS: u64 = 4000;
 
 /// The parts of a run that the shrinker needs.
-pub const TRIAL_CAPTURE: Capture =
-    Capture { recording: RecordingPolicy::OnViolation, trace: false, measurement: false };
+pub const TRIAL_CAPTURE: Capture = Capture {
+    recording: RecordingPolicy::OnViolation,
+    trace: false,
+    measurement: false,
+};
 
 /// The oracle for minimizing one run, whose candidates a [`Runner`] executes.
 pub struct Shrinker<'a> {
@@ -42,7 +45,10 @@ impl<'a> Shrinker<'a> {
     pub fn from_trial(runner: &'a dyn Runner, system: &str, spec: &RunSpec, first_trial: TrialResult) -> Shrinker<'a> {
         Shrinker {
             runner,
-            recording: first_trial.recording.clone().unwrap_or_else(|| Recording::without_result(spec.clone(), system)),
+            recording: first_trial
+                .recording
+                .clone()
+                .unwrap_or_else(|| Recording::without_result(spec.clone(), system)),
             is_complete: first_trial.recording.is_some() || spec.reactions.is_empty(),
             first_trial,
             is_cancelled: &|| false,
@@ -52,7 +58,11 @@ impl<'a> Shrinker<'a> {
 
     /// Returns the default budget in simulated milliseconds, which is `usual_ms` except for unmodified programs.
     pub fn default_budget_ms(&self, usual_ms: u64) -> u64 {
-        if self.is_slow() { self.first_trial.simulated_ms.saturating_mul(SLOW_BUDGET_RUNS) } else { usual_ms }
+        if self.is_slow() {
+            self.first_trial.simulated_ms.saturating_mul(SLOW_BUDGET_RUNS)
+        } else {
+            usual_ms
+        }
     }
 
     /// Minimizes the run while preserving `failure`.
@@ -96,7 +106,13 @@ impl ShrinkOracle for Shrinker<'_> {
 /// # Errors
 /// Returns the error of a run that has neither completed, panicked nor hung.
 pub fn to_trial(spec: &RunSpec, result: Result<RunSummary, RunError>) -> Result<TrialResult, RunError> {
-    let RunSummary { outcome, inputs, recording, probes, .. } = match result {
+    let RunSummary {
+        outcome,
+        inputs,
+        recording,
+        probes,
+        ..
+    } = match result {
         Ok(run) => run,
         Err(error) => {
             let failed = vec![error.into_failure()?];
@@ -117,10 +133,21 @@ pub fn to_trial(spec: &RunSpec, result: Result<RunSummary, RunError>) -> Result<
         Verdict::Inconclusive => format!("inconclusive: {}", outcome.inconclusive.join("; ")),
     };
 
-    let at_ns = outcome.violations.iter().filter_map(|violation| violation.certificate.at_ns).min();
+    let at_ns = outcome
+        .violations
+        .iter()
+        .filter_map(|violation| violation.certificate.at_ns)
+        .min();
     let start_cost_ms = if inputs.has_processes() { START_COST_MS } else { 0 };
     let simulated_ms = (outcome.simulated_s * 1000.0) as u64 + start_cost_ms;
-    Ok(TrialResult { failed, verdict, at_ns, simulated_ms, recording, probes })
+    Ok(TrialResult {
+        failed,
+        verdict,
+        at_ns,
+        simulated_ms,
+        recording,
+        probes,
+    })
 }
 
 #[cfg(test)]
@@ -134,7 +161,11 @@ mod tests {
 
     impl Runner for PanicsOnFault {
         fn run(&self, spec: &RunSpec, _: Capture) -> Result<RunSummary, RunError> {
-            let class = if spec.faults.is_empty() { ErrorClass::SimulatorLimit } else { ErrorClass::Panicked };
+            let class = if spec.faults.is_empty() {
+                ErrorClass::SimulatorLimit
+            } else {
+                ErrorClass::Panicked
+            };
             Err(RunError::new(class, "a message"))
         }
     }
@@ -143,10 +174,28 @@ mod tests {
     fn panic_is_minimized_and_a_limit_is_not_a_failure() {
         let spec = load("small-cluster").unwrap().generate(1).unwrap();
         let shrinker = Shrinker::new(&PanicsOnFault, "test", &spec).unwrap();
-        let shrunk = shrinker.minimize(Failure::Aborted, &ShrinkLimits { jobs: 1, simulated_ms: 50_000 }).unwrap();
+        let shrunk = shrinker
+            .minimize(
+                Failure::Aborted,
+                &ShrinkLimits {
+                    jobs: 1,
+                    simulated_ms: 50_000,
+                },
+            )
+            .unwrap();
         assert_eq!(shrunk.after.faults, 1);
         assert_eq!(shrunk.necessity[0].verdict_without, "has no verdict: a message");
 
-        assert!(Shrinker::new(&PanicsOnFault, "test", &RunSpec { faults: Vec::new(), ..spec }).is_err());
+        assert!(
+            Shrinker::new(
+                &PanicsOnFault,
+                "test",
+                &RunSpec {
+                    faults: Vec::new(),
+                    ..spec
+                }
+            )
+            .is_err()
+        );
     }
 }

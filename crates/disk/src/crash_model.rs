@@ -57,7 +57,11 @@ impl CrashModel {
                 writeback_time: before(CrashModel::WRITEBACK_DELAY),
                 is_ordered: true,
             },
-            CrashModel::Posix => DurableHorizon { journal_time: 0, writeback_time: 0, is_ordered: false },
+            CrashModel::Posix => DurableHorizon {
+                journal_time: 0,
+                writeback_time: 0,
+                is_ordered: false,
+            },
         }
     }
 }
@@ -77,7 +81,11 @@ pub struct DurableHorizon {
 impl DurableHorizon {
     /// Returns the horizon of a disk that was synced at `time` and writes nothing back on its own.
     pub fn synced_at(time: u64) -> DurableHorizon {
-        DurableHorizon { journal_time: time, writeback_time: 0, is_ordered: false }
+        DurableHorizon {
+            journal_time: time,
+            writeback_time: 0,
+            is_ordered: false,
+        }
     }
 
     /// Moves the time of the last journal commit forward to a random time no later than `now`. This models a power loss

@@ -69,7 +69,10 @@ impl DiskOperationCounter {
     pub fn set_faults(&mut self, fails_at: &BTreeMap<u32, u64>, power_at: Option<PowerLossPoint>) {
         let (known, now) = (std::mem::take(&mut self.fails_at), self.operations);
         let at = |fault_id: &u32, nth: &u64| known.get(fault_id).copied().unwrap_or(now + nth);
-        self.fails_at = fails_at.iter().map(|(fault_id, nth)| (*fault_id, at(fault_id, nth))).collect();
+        self.fails_at = fails_at
+            .iter()
+            .map(|(fault_id, nth)| (*fault_id, at(fault_id, nth)))
+            .collect();
         let armed = self.power_loss_at;
         self.power_loss_at = power_at.map(|new| {
             let same = armed.filter(|(known, _)| known.fault_id == new.fault_id);
@@ -96,7 +99,10 @@ impl DiskOperationCounter {
         {
             *at = Some(self.operations + *nth - 1);
         }
-        if self.power_loss_at.is_some_and(|(_, at)| at.is_some_and(|at| self.operations >= at)) {
+        if self
+            .power_loss_at
+            .is_some_and(|(_, at)| at.is_some_and(|at| self.operations >= at))
+        {
             return IoOutcome::PowerLost;
         }
         match self.fails_at.values().any(|at| *at == self.operations) {
@@ -115,7 +121,14 @@ mod tests {
     fn power_loss_index(nth: u64, from_seek: bool, operations: &[Option<Range<u64>>]) -> Option<usize> {
         let mut counter = DiskOperationCounter::default();
         assert_eq!(counter.record(Some((0, 0..9))), IoOutcome::Done);
-        counter.set_faults(&BTreeMap::new(), Some(PowerLossPoint { fault_id: 3, nth, from_seek }));
+        counter.set_faults(
+            &BTreeMap::new(),
+            Some(PowerLossPoint {
+                fault_id: 3,
+                nth,
+                from_seek,
+            }),
+        );
         operations
             .iter()
             .position(|range| counter.record(range.clone().map(|range| (0, range))) == IoOutcome::PowerLost)
@@ -123,9 +136,24 @@ mod tests {
 
     #[test]
     fn power_loss_is_counted_from_now_or_from_the_next_seek() {
-        let journal = [Some(9..12), None, Some(12..15), None, Some(0..2), None, Some(15..18), None];
-        assert_eq!([1, 2, 8, 9].map(|nth| power_loss_index(nth, false, &journal)), [Some(0), Some(1), Some(7), None]);
-        assert_eq!([1, 2, 4, 5].map(|nth| power_loss_index(nth, true, &journal)), [Some(4), Some(5), Some(7), None]);
+        let journal = [
+            Some(9..12),
+            None,
+            Some(12..15),
+            None,
+            Some(0..2),
+            None,
+            Some(15..18),
+            None,
+        ];
+        assert_eq!(
+            [1, 2, 8, 9].map(|nth| power_loss_index(nth, false, &journal)),
+            [Some(0), Some(1), Some(7), None]
+        );
+        assert_eq!(
+            [1, 2, 4, 5].map(|nth| power_loss_index(nth, true, &journal)),
+            [Some(4), Some(5), Some(7), None]
+        );
     }
 
     #[test]
@@ -133,7 +161,14 @@ mod tests {
         let mut counter = DiskOperationCounter::default();
         counter.record(Some((0, 0..9)));
         counter.reset_write_position();
-        counter.set_faults(&BTreeMap::new(), Some(PowerLossPoint { fault_id: 3, nth: 1, from_seek: true }));
+        counter.set_faults(
+            &BTreeMap::new(),
+            Some(PowerLossPoint {
+                fault_id: 3,
+                nth: 1,
+                from_seek: true,
+            }),
+        );
         assert_eq!(
             [None, Some((0, 9..12))].map(|written| counter.record(written)),
             [IoOutcome::Done, IoOutcome::PowerLost]

@@ -4,7 +4,9 @@
 pub fn keyed_random(seed: u64, key: u64) -> u64 {
     let mut mixed = seed ^ key.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(32);
     for factor in [0xbf58_476d_1ce4_e5b9_u64, 0x94d0_49bb_1331_11eb] {
-        mixed = (mixed ^ (mixed >> 30)).wrapping_add(0x9e37_79b9_7f4a_7c15).wrapping_mul(factor);
+        mixed = (mixed ^ (mixed >> 30))
+            .wrapping_add(0x9e37_79b9_7f4a_7c15)
+            .wrapping_mul(factor);
     }
     mixed ^ (mixed >> 31)
 }

@@ -22,7 +22,9 @@ impl fmt::Display for LostData {
         let mut ranges = Vec::from_iter(self.ranges.iter().filter(|range| !range.is_empty()).cloned());
         ranges.sort_by_key(|range| range.start);
         ranges.dedup_by(|next, merged| {
-            (next.start <= merged.end).then(|| merged.end = merged.end.max(next.end)).is_some()
+            (next.start <= merged.end)
+                .then(|| merged.end = merged.end.max(next.end))
+                .is_some()
         });
         let listed = Vec::from_iter(ranges.iter().take(MAX_LISTED_RANGES).map(|range| format!("{range:?}"))).join(", ");
         match ranges.len() {
@@ -31,6 +33,10 @@ impl fmt::Display for LostData {
             count => write!(f, "bytes {listed} and {} more", count - MAX_LISTED_RANGES)?,
         }
         let [before, after] = self.lengths;
-        if before == after { Ok(()) } else { write!(f, " (length {after} instead of {before})") }
+        if before == after {
+            Ok(())
+        } else {
+            write!(f, " (length {after} instead of {before})")
+        }
     }
 }

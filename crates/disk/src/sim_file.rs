@@ -77,7 +77,9 @@ impl UnsyncedChange {
     /// Returns the length of the file if this change is an append of which only a prefix reaches the disk. The prefix
     /// ends at a multiple of `unit`. Half of all values of `random` select no prefix.
     fn torn_length(&self, unit: u64, random: u64) -> Option<u64> {
-        let ChangeKind::Write { at, end } = self.kind else { return None };
+        let ChangeKind::Write { at, end } = self.kind else {
+            return None;
+        };
         let boundaries = at.max(self.length) / unit + 1..end.div_ceil(unit);
         let chosen = boundaries.start + scale_below(random, 2 * boundaries.end.saturating_sub(boundaries.start));
         boundaries.contains(&chosen).then_some(chosen * unit)
@@ -139,7 +141,12 @@ impl SimFile {
         }
         let (end, pages) = (offset + bytes.len() as u64, self.content.page_count());
         let before = self.content.extents(offset, end.min(self.length));
-        self.push_undo(ChangeKind::Write { at: offset, end }, before, time, CrashModel::NOT_JOURNALLED);
+        self.push_undo(
+            ChangeKind::Write { at: offset, end },
+            before,
+            time,
+            CrashModel::NOT_JOURNALLED,
+        );
         self.content.write(offset, bytes);
         if end > self.length || self.content.page_count() > pages {
             self.resized_at = time;
@@ -150,7 +157,12 @@ impl SimFile {
     /// Truncates the file or extends it with zeros.
     pub fn set_length(&mut self, to: u64, crash_model: CrashModel, time: u64) {
         let before = self.content.extents(to, self.length);
-        self.push_undo(ChangeKind::Length(to), before, time, crash_model.metadata_journal_time(time));
+        self.push_undo(
+            ChangeKind::Length(to),
+            before,
+            time,
+            crash_model.metadata_journal_time(time),
+        );
         self.content.clear(to, self.length);
         self.was_emptied |= to == 0 && self.length > 0;
         (self.length, self.resized_at) = (to, time);
@@ -161,7 +173,12 @@ impl SimFile {
         let end = end.min(self.length);
         if at < end {
             let before = self.content.extents(at, end);
-            self.push_undo(ChangeKind::Clear { at, end }, before, time, crash_model.metadata_journal_time(time));
+            self.push_undo(
+                ChangeKind::Clear { at, end },
+                before,
+                time,
+                crash_model.metadata_journal_time(time),
+            );
             self.content.clear(at, end);
             self.resized_at = time;
         }
@@ -169,14 +186,22 @@ impl SimFile {
 
     fn push_undo(&mut self, kind: ChangeKind, before: Vec<Extent>, time: u64, journal_time: u64) {
         self.undo_bytes += before.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
-        self.unsynced.push_back(UnsyncedChange { kind, length: self.length, before, time, journal_time });
+        self.unsynced.push_back(UnsyncedChange {
+            kind,
+            length: self.length,
+            before,
+            time,
+            journal_time,
+        });
         while self.undo_bytes > MAX_UNDO_BYTES || self.unsynced.len() > MAX_UNSYNCED_CHANGES {
             self.pop_oldest_undo();
         }
     }
 
     fn pop_oldest_undo(&mut self) {
-        let Some(oldest) = self.unsynced.pop_front() else { return };
+        let Some(oldest) = self.unsynced.pop_front() else {
+            return;
+        };
         self.undo_bytes -= oldest.before.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
         if matches!(oldest.kind, ChangeKind::Length(to) if to > oldest.length) {
             return;
@@ -201,22 +226,42 @@ impl SimFile {
     pub fn fail_sync(&mut self, crash_model: CrashModel, time: u64) {
         let is_write = |change: &&UnsyncedChange| matches!(change.kind, ChangeKind::Write { .. });
         let writes = self.unsynced.iter().filter(is_write);
-        let pages = writes.map(UnsyncedChange::range).flat_map(|(at, end)| at / PAGE_SIZE..end.div_ceil(PAGE_SIZE));
+        let pages = writes
+            .map(UnsyncedChange::range)
+            .flat_map(|(at, end)| at / PAGE_SIZE..end.div_ceil(PAGE_SIZE));
         let offsets: Vec<u64> = pages.map(|page| page * PAGE_SIZE).collect();
         if offsets.is_empty() {
             return;
         }
         let (durable, mut unwritten) = (self.durable_bytes(), std::mem::take(&mut self.unwritten));
         for offset in offsets {
-            let old = durable.iter().skip(offset as usize).copied().chain(std::iter::repeat(0));
-            unwritten.entry(offset).or_insert_with(|| old.take(PAGE_SIZE as usize).collect());
+            let old = durable
+                .iter()
+                .skip(offset as usize)
+                .copied()
+                .chain(std::iter::repeat(0));
+            unwritten
+                .entry(offset)
+                .or_insert_with(|| old.take(PAGE_SIZE as usize).collect());
         }
-        let old_length = self.unsynced.iter().rev().take_while(is_write).last().map(|first| first.length);
+        let old_length = self
+            .unsynced
+            .iter()
+            .rev()
+            .take_while(is_write)
+            .last()
+            .map(|first| first.length);
         self.sync();
         self.unwritten = unwritten;
         if let Some(length) = old_length.filter(|length| *length < self.length) {
             let (kind, journal_time) = (ChangeKind::Length(self.length), crash_model.metadata_journal_time(time));
-            self.unsynced.push_back(UnsyncedChange { kind, length, before: Vec::new(), time, journal_time });
+            self.unsynced.push_back(UnsyncedChange {
+                kind,
+                length,
+                before: Vec::new(),
+                time,
+                journal_time,
+            });
         }
     }
 
@@ -225,7 +270,9 @@ impl SimFile {
     pub fn damage(&mut self, random: u64, truncates: bool) -> bool {
         self.sync();
         let bytes = self.durable_bytes();
-        let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else { return false };
+        let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else {
+            return false;
+        };
         let at = scale_below(random, last as u64 + 1);
         match truncates {
             // An empty file could not be told from a new disk.
@@ -239,7 +286,10 @@ impl SimFile {
     /// Returns `true` if a power loss now would lose changes.
     pub fn is_dirty(&self, durable_up_to: &DurableHorizon) -> bool {
         !self.unwritten.is_empty()
-            || self.unsynced.iter().any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
+            || self
+                .unsynced
+                .iter()
+                .any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
     }
 
     /// Returns the number of unsynced changes.
@@ -266,7 +316,11 @@ impl SimFile {
     /// Discards the undo records of changes that have become durable, and returns their number.
     pub fn discard_durable_undo(&mut self, durable_up_to: &DurableHorizon) -> u64 {
         let count = self.unsynced.len();
-        while self.unsynced.front().is_some_and(|oldest| durable_up_to.is_durable(oldest.time, oldest.journal_time)) {
+        while self
+            .unsynced
+            .front()
+            .is_some_and(|oldest| durable_up_to.is_durable(oldest.time, oldest.journal_time))
+        {
             self.pop_oldest_undo();
         }
         (count - self.unsynced.len()) as u64
@@ -275,7 +329,9 @@ impl SimFile {
     /// Adds all unsynced changes to the journal, so that they become durable once the journal has been committed up to
     /// `time`.
     pub fn bind_to_journal(&mut self, time: u64) {
-        self.unsynced.iter_mut().for_each(|change| change.journal_time = change.journal_time.min(time));
+        self.unsynced
+            .iter_mut()
+            .for_each(|change| change.journal_time = change.journal_time.min(time));
     }
 
     /// Simulates a power loss and returns what was lost. To simulate torn writes,
@@ -292,13 +348,20 @@ impl SimFile {
         let is_durable = |change: &UnsyncedChange| durable_up_to.is_durable(change.time, change.journal_time);
         // If a length change is lost, later changes are lost too, because they were written to different blocks.
         let is_lost = |change: &UnsyncedChange| !matches!(change.kind, ChangeKind::Write { .. }) && !is_durable(change);
-        let limit = undone.iter().position(|undone| is_lost(&undone.change)).unwrap_or(undone.len()) as u64;
+        let limit = undone
+            .iter()
+            .position(|undone| is_lost(&undone.change))
+            .unwrap_or(undone.len()) as u64;
         let random = |key: u64| torn.map(|seed| keyed_random(seed, key));
         // The length and each sector keep the changes before their own cutoff.
         let cutoff = |key: u64| random(key).map_or(0, |random| scale_below(random, limit + 1));
         let (length_cutoff, synced_length, is_ordered) = (cutoff(LENGTH_KEY), self.length, durable_up_to.is_ordered);
         let garbage = random(GARBAGE_KEY).filter(|random| !is_ordered && random & 1 == 0);
-        let rewritten = if torn.is_some() { rewritten_sectors(&undone, durable_up_to) } else { BTreeMap::new() };
+        let rewritten = if torn.is_some() {
+            rewritten_sectors(&undone, durable_up_to)
+        } else {
+            BTreeMap::new()
+        };
         for (index, UndoneChange { change, bytes }) in (0..).zip(&undone) {
             let has_length = is_durable(change) || index < length_cutoff;
             let is_within = matches!(change.kind, ChangeKind::Write { end, .. } if end <= synced_length);
@@ -316,13 +379,18 @@ impl SimFile {
                 ChangeKind::Write { at, end } => {
                     let unit = if is_ordered { PAGE_SIZE } else { 1 };
                     let prefix = random(PREFIX_KEY).filter(|_| index == length_cutoff && index < limit);
-                    let length = if has_length { Some(end) } else { prefix.and_then(|n| change.torn_length(unit, n)) };
+                    let length = if has_length {
+                        Some(end)
+                    } else {
+                        prefix.and_then(|n| change.torn_length(unit, n))
+                    };
                     let new_blocks = change.length.next_multiple_of(PAGE_SIZE)..length.unwrap_or(0);
                     for sector in at / SECTOR_SIZE..end.div_ceil(SECTOR_SIZE) {
                         let (start, stop) = (at.max(sector * SECTOR_SIZE), end.min((sector + 1) * SECTOR_SIZE));
                         let is_kept = index < cutoff(sector).max(rewritten.get(&sector).copied().unwrap_or(0));
                         if is_kept || is_durable(change) || is_ordered && new_blocks.contains(&start) {
-                            self.content.write(start, &bytes[(start - at) as usize..(stop - at) as usize]);
+                            self.content
+                                .write(start, &bytes[(start - at) as usize..(stop - at) as usize]);
                             continue;
                         }
                         is_complete = false;
@@ -338,13 +406,20 @@ impl SimFile {
         }
         self.content.clear(self.length, u64::MAX);
         ranges.push(self.length..old_length);
-        LostData { changes, ranges, lengths: [old_length, self.length] }
+        LostData {
+            changes,
+            ranges,
+            lengths: [old_length, self.length],
+        }
     }
 
     /// Fills `from..to` with random bytes, which stand for the earlier contents of a block.
     fn write_garbage(&mut self, from: u64, to: u64, seed: u64) {
         if from < to {
-            self.content.write(from, &(from..to).map(|at| keyed_random(seed, at) as u8).collect::<Vec<_>>());
+            self.content.write(
+                from,
+                &(from..to).map(|at| keyed_random(seed, at) as u8).collect::<Vec<_>>(),
+            );
         }
     }
 
@@ -415,7 +490,10 @@ mod tests {
             let mut bytes = bytes(&file);
             let tail = bytes.split_off(synced);
             assert_eq!(bytes, vec![1; synced], "seed {seed} damaged synced data");
-            let mut runs: Vec<_> = tail.iter().map(|byte| ["zeros", "garbage", "data"].get(*byte as usize)).collect();
+            let mut runs: Vec<_> = tail
+                .iter()
+                .map(|byte| ["zeros", "garbage", "data"].get(*byte as usize))
+                .collect();
             runs.dedup();
             let runs: Option<Vec<&str>> = runs.into_iter().map(|run| run.copied()).collect();
             (tail.len(), runs.map_or("garbage".into(), |runs| runs.join(" ")))
@@ -428,11 +506,20 @@ mod tests {
         let states = |states: &[(usize, &str)]| states.iter().map(|(length, runs)| (*length, (*runs).into())).collect();
         let tear = |synced, appended| torn_appends(CrashModel::Ext4, synced, appended);
         assert_eq!(tear(40, 40), states(&[(0, ""), (40, "data"), (40, "zeros")]));
-        let across_sectors = [(0, ""), (40, "data"), (40, "zeros"), (40, "data zeros"), (40, "zeros data")];
+        let across_sectors = [
+            (0, ""),
+            (40, "data"),
+            (40, "zeros"),
+            (40, "data zeros"),
+            (40, "zeros data"),
+        ];
         assert_eq!(tear(500, 40), states(&across_sectors));
         let across_blocks = [(0, ""), (6, "data"), (6, "zeros"), (40, "data"), (40, "zeros data")];
         assert_eq!(tear(4090, 40), states(&across_blocks));
-        assert_eq!(tear(0, 10_000), states(&[(0, ""), (4096, "data"), (8192, "data"), (10_000, "data")]));
+        assert_eq!(
+            tear(0, 10_000),
+            states(&[(0, ""), (4096, "data"), (8192, "data"), (10_000, "data")])
+        );
     }
 
     #[test]
@@ -456,8 +543,16 @@ mod tests {
     #[test]
     fn posix_append_ends_anywhere_and_may_hold_garbage() {
         let states = torn_appends(CrashModel::Posix, 40, 8);
-        assert!((1..=8).all(|length| states.contains(&(length, "data".into()))), "{states:?}");
-        assert!(["zeros", "garbage"].iter().all(|runs| states.contains(&(8, (*runs).into()))), "{states:?}");
+        assert!(
+            (1..=8).all(|length| states.contains(&(length, "data".into()))),
+            "{states:?}"
+        );
+        assert!(
+            ["zeros", "garbage"]
+                .iter()
+                .all(|runs| states.contains(&(8, (*runs).into()))),
+            "{states:?}"
+        );
     }
 
     proptest! {

@@ -18,7 +18,11 @@ pub type Extent = (u64, Vec<u8>);
 fn page_ranges(from: u64, to: u64) -> impl Iterator<Item = (u64, usize, usize)> {
     (from / PAGE_SIZE..to.div_ceil(PAGE_SIZE)).map(move |page| {
         let start = page * PAGE_SIZE;
-        (page, from.saturating_sub(start) as usize, (to - start).min(PAGE_SIZE) as usize)
+        (
+            page,
+            from.saturating_sub(start) as usize,
+            (to - start).min(PAGE_SIZE) as usize,
+        )
     })
 }
 
@@ -57,7 +61,10 @@ impl SparseContent {
         pages
             .map(|(page, bytes)| {
                 let (start, end) = (from.max(page * PAGE_SIZE), to.min((page + 1) * PAGE_SIZE));
-                (start, bytes[(start - page * PAGE_SIZE) as usize..(end - page * PAGE_SIZE) as usize].to_vec())
+                (
+                    start,
+                    bytes[(start - page * PAGE_SIZE) as usize..(end - page * PAGE_SIZE) as usize].to_vec(),
+                )
             })
             .collect()
     }
@@ -85,7 +92,12 @@ impl SparseContent {
         let found = match data {
             true => self.0.range(first..).next().map(|(page, _)| *page),
             false => {
-                let run = self.0.range(first..).zip(first..).take_while(|((page, _), next)| *page == next).count();
+                let run = self
+                    .0
+                    .range(first..)
+                    .zip(first..)
+                    .take_while(|((page, _), next)| *page == next)
+                    .count();
                 Some(first + run as u64)
             }
         };

@@ -77,7 +77,11 @@ impl Inode {
 
     /// Returns the number of pages that count against the capacity of the disk.
     pub(super) fn page_count(&self) -> u64 {
-        if let InodeKind::File(file) = &self.kind { file.page_count() } else { 0 }
+        if let InodeKind::File(file) = &self.kind {
+            file.page_count()
+        } else {
+            0
+        }
     }
 }
 
@@ -149,9 +153,16 @@ impl SimFileSystem {
             is_off: false,
             power_loss_listener: Box::new(|| {}),
         };
-        let meta = FileAttributes { mode: S_IFDIR | 0o755, ..FileAttributes::default() };
+        let meta = FileAttributes {
+            mode: S_IFDIR | 0o755,
+            ..FileAttributes::default()
+        };
         files.add_inode(InodeKind::Directory(SimDirectory::new(ROOT_INODE)), meta);
-        files.inodes.get_mut(&ROOT_INODE).expect("the root was just added").link_count = 1;
+        files
+            .inodes
+            .get_mut(&ROOT_INODE)
+            .expect("the root was just added")
+            .link_count = 1;
         files
     }
 
@@ -180,12 +191,23 @@ impl SimFileSystem {
 
     /// Returns the total and the free number of pages.
     pub fn total_and_free_pages(&self) -> (u64, u64) {
-        (self.max_pages, if self.faults.full { 0 } else { self.max_pages.saturating_sub(self.used_pages()) })
+        (
+            self.max_pages,
+            if self.faults.full {
+                0
+            } else {
+                self.max_pages.saturating_sub(self.used_pages())
+            },
+        )
     }
 
     /// Returns the number of pages of all reachable files.
     fn used_pages(&self) -> u64 {
-        self.inodes.values().filter(|node| node.is_reachable()).map(Inode::page_count).sum()
+        self.inodes
+            .values()
+            .filter(|node| node.is_reachable())
+            .map(Inode::page_count)
+            .sum()
     }
 
     fn is_out_of_space(&self) -> bool {
@@ -207,9 +229,21 @@ impl SimFileSystem {
     fn add_inode(&mut self, kind: InodeKind, meta: FileAttributes) -> InodeId {
         let (id, now) = (self.next_inode, self.now);
         self.next_inode += 1;
-        let meta = FileAttributes { accessed: now, modified: now, changed: now, ..meta };
-        let node =
-            Inode { kind, meta, link_count: 0, subdir_count: 0, undo_count: 0, lookup_count: 0, last_change: now };
+        let meta = FileAttributes {
+            accessed: now,
+            modified: now,
+            changed: now,
+            ..meta
+        };
+        let node = Inode {
+            kind,
+            meta,
+            link_count: 0,
+            subdir_count: 0,
+            undo_count: 0,
+            lookup_count: 0,
+            last_change: now,
+        };
         self.inodes.insert(id, node);
         id
     }
@@ -238,14 +272,26 @@ impl SimFileSystem {
     /// # Errors
     /// Returns `ENOENT` if the inode does not exist.
     pub fn stat(&mut self, id: InodeId) -> Result<FileStat, Errno> {
-        let Inode { kind, meta, link_count, subdir_count, .. } = self.inode(id)?;
+        let Inode {
+            kind,
+            meta,
+            link_count,
+            subdir_count,
+            ..
+        } = self.inode(id)?;
         let (length, pages, links) = match kind {
             InodeKind::File(file) => (file.length(), file.page_count(), *link_count),
             InodeKind::Directory(_) => (PAGE_SIZE, 1, *link_count * 2 + *subdir_count),
             InodeKind::Symlink(to) => (to.len() as u64, 0, *link_count),
             InodeKind::Special => (0, 0, *link_count),
         };
-        Ok(FileStat { id, meta: *meta, length, pages, links })
+        Ok(FileStat {
+            id,
+            meta: *meta,
+            length,
+            pages,
+            links,
+        })
     }
 
     /// Returns the inode that `name` refers to in a directory.
@@ -265,11 +311,18 @@ impl SimFileSystem {
     /// Returns an error if the inode does not exist or is not a directory.
     pub fn read_dir(&mut self, dir: InodeId) -> Result<Vec<(FileName, InodeId, u32)>, Errno> {
         let parent = self.directory(dir)?.parent;
-        let names: Vec<(FileName, InodeId)> =
-            self.directory(dir)?.entries().map(|(name, id)| (name.clone(), id)).collect();
+        let names: Vec<(FileName, InodeId)> = self
+            .directory(dir)?
+            .entries()
+            .map(|(name, id)| (name.clone(), id))
+            .collect();
         let dot_entries = [(b".".to_vec(), dir), (b"..".to_vec(), parent)];
         let mode = |id: &InodeId| self.inodes.get(id).map_or(S_IFREG, |node| node.meta.mode);
-        Ok(dot_entries.into_iter().chain(names).map(|(name, id)| (name, id, mode(&id))).collect())
+        Ok(dot_entries
+            .into_iter()
+            .chain(names)
+            .map(|(name, id)| (name, id, mode(&id)))
+            .collect())
     }
 
     /// Creates an inode whose type is given by `meta.mode`. If `link` is set, creates a symbolic link that points to
@@ -335,14 +388,25 @@ impl SimFileSystem {
         directory.set_entry(name, to, now, journal_time);
         self.dirty_dirs.insert(dir);
         for (id, is_new) in before.map(|id| (id, false)).into_iter().chain(to.map(|id| (id, true))) {
-            let node = self.inodes.get_mut(&id).expect("directory entries refer to existing inodes");
-            node.link_count = if is_new { node.link_count + 1 } else { node.link_count - 1 };
+            let node = self
+                .inodes
+                .get_mut(&id)
+                .expect("directory entries refer to existing inodes");
+            node.link_count = if is_new {
+                node.link_count + 1
+            } else {
+                node.link_count - 1
+            };
             node.undo_count += u64::from(!is_new);
             (node.last_change, node.meta.changed) = (now, now);
             if let InodeKind::Directory(inner) = &mut node.kind {
                 inner.parent = if is_new { dir } else { inner.parent };
                 let parent = self.inodes.get_mut(&dir).expect("the directory exists");
-                parent.subdir_count = if is_new { parent.subdir_count + 1 } else { parent.subdir_count - 1 };
+                parent.subdir_count = if is_new {
+                    parent.subdir_count + 1
+                } else {
+                    parent.subdir_count - 1
+                };
             }
         }
         let parent = self.inodes.get_mut(&dir).expect("the directory exists");
@@ -505,7 +569,9 @@ impl SimFileSystem {
     /// Returns the errors of write(2), including injected ones.
     pub fn write(&mut self, id: InodeId, offset: u64, bytes: &[u8]) -> Result<(), Errno> {
         let end = offset.checked_add(bytes.len() as u64).ok_or(Errno::EFBIG)?;
-        self.modify_file(id, end, Some(offset..end), |file, _, now| file.write(offset, bytes, now))
+        self.modify_file(id, end, Some(offset..end), |file, _, now| {
+            file.write(offset, bytes, now)
+        })
     }
 
     /// Truncates a file or extends it with zeros.
@@ -513,7 +579,9 @@ impl SimFileSystem {
     /// # Errors
     /// Returns the errors of ftruncate(2), including injected ones.
     pub fn set_length(&mut self, id: InodeId, length: u64) -> Result<(), Errno> {
-        self.modify_file(id, length, None, |file, crash_model, now| file.set_length(length, crash_model, now))
+        self.modify_file(id, length, None, |file, crash_model, now| {
+            file.set_length(length, crash_model, now)
+        })
     }
 
     /// Zeroes a range of a file. The file grows to `end` unless `keeps_length` is set.
@@ -521,12 +589,17 @@ impl SimFileSystem {
     /// # Errors
     /// Returns the errors of fallocate(2), including injected ones.
     pub fn zero_range(&mut self, id: InodeId, start: u64, end: u64, keeps_length: bool) -> Result<(), Errno> {
-        self.modify_file(id, if keeps_length { 0 } else { end }, None, |file, crash_model, now| {
-            file.clear(start, end, crash_model, now);
-            if !keeps_length && end > file.length() {
-                file.set_length(end, crash_model, now);
-            }
-        })
+        self.modify_file(
+            id,
+            if keeps_length { 0 } else { end },
+            None,
+            |file, crash_model, now| {
+                file.clear(start, end, crash_model, now);
+                if !keeps_length && end > file.length() {
+                    file.set_length(end, crash_model, now);
+                }
+            },
+        )
     }
 
     /// Returns the offset of the first byte of data at or after `from`, like `SEEK_DATA`. If `data` is `false`, looks
@@ -574,7 +647,9 @@ impl SimFileSystem {
     /// Frees an inode if it has no links and no references.
     fn free_if_unused(&mut self, id: InodeId) {
         let is_unused = |node: &&Inode| !node.is_reachable() && node.lookup_count == 0;
-        let Some(node) = self.inodes.get(&id).filter(is_unused) else { return };
+        let Some(node) = self.inodes.get(&id).filter(is_unused) else {
+            return;
+        };
         self.pages -= node.page_count();
         self.inodes.remove(&id);
         self.dirty_dirs.remove(&id);

@@ -29,7 +29,10 @@ struct EntryChange {
 impl SimDirectory {
     /// Creates an empty directory with the given parent.
     pub fn new(parent: InodeId) -> SimDirectory {
-        SimDirectory { parent, ..SimDirectory::default() }
+        SimDirectory {
+            parent,
+            ..SimDirectory::default()
+        }
     }
 
     /// Returns the inode that `name` refers to.
@@ -49,13 +52,20 @@ impl SimDirectory {
 
     /// Returns `true` if a power loss now would lose changes.
     pub fn is_dirty(&self, durable_up_to: &DurableHorizon) -> bool {
-        self.unsynced.iter().any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
+        self.unsynced
+            .iter()
+            .any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
     }
 
     /// Sets the entry `name` to the inode `to`, or removes the entry if `to` is `None`. Records the change as unsynced.
     pub fn set_entry(&mut self, name: &[u8], to: Option<InodeId>, time: u64, journal_time: u64) {
         let before = self.replace_entry(name, to);
-        self.unsynced.push_back(EntryChange { name: name.to_vec(), before, time, journal_time });
+        self.unsynced.push_back(EntryChange {
+            name: name.to_vec(),
+            before,
+            time,
+            journal_time,
+        });
     }
 
     fn replace_entry(&mut self, name: &[u8], to: Option<InodeId>) -> Option<InodeId> {
@@ -77,7 +87,10 @@ impl SimDirectory {
             .iter()
             .take_while(|change| durable_up_to.is_durable(change.time, change.journal_time))
             .count();
-        self.unsynced.drain(..durable).filter_map(|change| change.before).collect()
+        self.unsynced
+            .drain(..durable)
+            .filter_map(|change| change.before)
+            .collect()
     }
 
     /// Makes all changes durable. Returns the inodes that those changes unlinked.
@@ -90,7 +103,13 @@ impl SimDirectory {
     pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
         let mut surviving = Vec::new();
         let mut lost = 0;
-        while let Some(EntryChange { name, before, time, journal_time }) = self.unsynced.pop_back() {
+        while let Some(EntryChange {
+            name,
+            before,
+            time,
+            journal_time,
+        }) = self.unsynced.pop_back()
+        {
             let current = self.replace_entry(&name, before);
             // Derive the random choice from the timestamp. The two halves of a rename share a timestamp, so they
             // survive or are lost together.

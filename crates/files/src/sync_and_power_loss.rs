@@ -98,7 +98,11 @@ impl SimFileSystem {
             IoOutcome::Done => {}
         }
         let commits_journal = needs_journal && self.crash_model == CrashModel::Ext4;
-        self.started_syncs.push(StartedSync { inode, time: self.now, commits_journal });
+        self.started_syncs.push(StartedSync {
+            inode,
+            time: self.now,
+            commits_journal,
+        });
         if !self.defers_syncs {
             self.finish_syncs(self.now);
         }
@@ -115,14 +119,27 @@ impl SimFileSystem {
     /// Finishes the syncs that started no later than `until`. Each makes durable what was changed before it started.
     pub fn finish_syncs(&mut self, until: u64) {
         let count = self.started_syncs.partition_point(|sync| sync.time <= until);
-        for StartedSync { inode, time, commits_journal } in Vec::from_iter(self.started_syncs.drain(..count)) {
-            let covered = DurableHorizon { journal_time: 0, writeback_time: time, is_ordered: false };
+        for StartedSync {
+            inode,
+            time,
+            commits_journal,
+        } in Vec::from_iter(self.started_syncs.drain(..count))
+        {
+            let covered = DurableHorizon {
+                journal_time: 0,
+                writeback_time: time,
+                is_ordered: false,
+            };
             for id in self.covered_inodes(inode) {
-                self.synced_changes += self.change_file(id, |file| file.discard_durable_undo(&covered)).unwrap_or(0);
+                self.synced_changes += self
+                    .change_file(id, |file| file.discard_durable_undo(&covered))
+                    .unwrap_or(0);
                 if self.crash_model == CrashModel::Posix
                     && let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind)
                 {
-                    dir.discard_durable_undo(&covered).into_iter().for_each(|id| self.release_inode(id));
+                    dir.discard_durable_undo(&covered)
+                        .into_iter()
+                        .for_each(|id| self.release_inode(id));
                 }
             }
             if commits_journal {
@@ -149,7 +166,9 @@ impl SimFileSystem {
 
     /// Calls `change` if the inode is a file, and accounts for its pages.
     fn change_file<T>(&mut self, id: InodeId, change: impl FnOnce(&mut SimFile) -> T) -> Option<T> {
-        let InodeKind::File(file) = &mut self.inodes.get_mut(&id)?.kind else { return None };
+        let InodeKind::File(file) = &mut self.inodes.get_mut(&id)?.kind else {
+            return None;
+        };
         let (before, result) = (file.page_count(), change(file));
         self.pages = self.pages + file.page_count() - before;
         Some(result)
@@ -158,10 +177,14 @@ impl SimFileSystem {
     /// Damages the largest file whose path contains `pattern`, as [`SimFile::damage`] describes. Returns `false` if no such
     /// file has any data.
     pub fn damage_file(&mut self, pattern: &str, random: u64, truncates: bool) -> bool {
-        let matching = self.regular_files().filter(|(path, ..)| format!("/{path}").contains(pattern));
+        let matching = self
+            .regular_files()
+            .filter(|(path, ..)| format!("/{path}").contains(pattern));
         let mut files: Vec<_> = matching.map(|(_, id, file)| (Reverse(file.length()), id)).collect();
         files.sort_unstable();
-        files.into_iter().any(|(_, id)| self.change_file(id, |file| file.damage(random, truncates)) == Some(true))
+        files
+            .into_iter()
+            .any(|(_, id)| self.change_file(id, |file| file.damage(random, truncates)) == Some(true))
     }
 
     /// Returns the contents of each regular file as a program would read them now, by its path relative to the root.
@@ -175,16 +198,20 @@ impl SimFileSystem {
 
     /// Returns the regular files, each with its path relative to the root.
     fn regular_files(&self) -> impl Iterator<Item = (String, InodeId, &SimFile)> {
-        self.paths().into_iter().filter_map(|(path, id)| match &self.inodes[&id].kind {
-            InodeKind::File(file) => Some((path, id, file)),
-            _ => None,
-        })
+        self.paths()
+            .into_iter()
+            .filter_map(|(path, id)| match &self.inodes[&id].kind {
+                InodeKind::File(file) => Some((path, id, file)),
+                _ => None,
+            })
     }
 
     fn paths(&self) -> Paths {
         let (mut paths, mut pending) = (Paths::new(), vec![(String::new(), ROOT_INODE)]);
         while let Some((prefix, id)) = pending.pop() {
-            let InodeKind::Directory(dir) = &self.inodes[&id].kind else { continue };
+            let InodeKind::Directory(dir) = &self.inodes[&id].kind else {
+                continue;
+            };
             for (name, id) in dir.entries() {
                 let path = format!("{prefix}{}", String::from_utf8_lossy(name));
                 pending.push((format!("{path}/"), id));
@@ -196,7 +223,11 @@ impl SimFileSystem {
 
     /// Makes everything durable, regardless of active faults.
     pub fn sync_all(&mut self) {
-        self.started_syncs.push(StartedSync { inode: None, time: self.now, commits_journal: true });
+        self.started_syncs.push(StartedSync {
+            inode: None,
+            time: self.now,
+            commits_journal: true,
+        });
         self.finish_syncs(self.now);
     }
 
@@ -215,7 +246,9 @@ impl SimFileSystem {
     fn discard_durable_undo(&mut self) {
         let durable_up_to = self.durable_horizon();
         for id in std::mem::take(&mut self.dirty_dirs) {
-            let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind) else { continue };
+            let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind) else {
+                continue;
+            };
             let released = dir.discard_durable_undo(&durable_up_to);
             if dir.is_dirty(&durable_up_to) {
                 self.dirty_dirs.insert(id);
@@ -286,7 +319,10 @@ impl SimFileSystem {
         self.is_off = false;
         self.counter.reset_write_position();
         self.journal_committed = self.now;
-        LostChanges { descriptions: describe_losses(lost_data, &old_paths, &self.paths()), ..lost }
+        LostChanges {
+            descriptions: describe_losses(lost_data, &old_paths, &self.paths()),
+            ..lost
+        }
     }
 
     /// Erases all files and directories, including durable ones. A mounted disk must be remounted afterwards.
@@ -300,13 +336,21 @@ impl SimFileSystem {
     /// Walks the tree from the root, like fsck: recounts the links and removes unreachable inodes.
     fn rebuild_link_counts(&mut self) {
         let (mut visited, mut pending) = (BTreeSet::from([ROOT_INODE]), vec![ROOT_INODE]);
-        self.inodes.get_mut(&ROOT_INODE).expect("the root always exists").link_count = 1;
+        self.inodes
+            .get_mut(&ROOT_INODE)
+            .expect("the root always exists")
+            .link_count = 1;
         while let Some(parent) = pending.pop() {
-            let Some(InodeKind::Directory(dir)) = self.inodes.get(&parent).map(|node| &node.kind) else { continue };
+            let Some(InodeKind::Directory(dir)) = self.inodes.get(&parent).map(|node| &node.kind) else {
+                continue;
+            };
             let names: Vec<_> = dir.entries().map(|(name, id)| (name.clone(), id)).collect();
             for (name, id) in names {
                 let is_new = visited.insert(id);
-                let node = self.inodes.get_mut(&id).expect("directory entries refer to existing inodes");
+                let node = self
+                    .inodes
+                    .get_mut(&id)
+                    .expect("directory entries refer to existing inodes");
                 let is_dir = if let InodeKind::Directory(inner) = &mut node.kind {
                     inner.parent = if is_new { parent } else { inner.parent };
                     true

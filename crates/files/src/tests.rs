@@ -11,8 +11,15 @@ use schism_disk::faults::{DiskFaults, PowerLossPoint};
 use std::collections::BTreeMap;
 
 const SECOND: u64 = 1_000_000_000;
-const FILE: FileAttributes =
-    FileAttributes { mode: S_IFREG | 0o644, user: 0, group: 0, device: 0, accessed: 0, modified: 0, changed: 0 };
+const FILE: FileAttributes = FileAttributes {
+    mode: S_IFREG | 0o644,
+    user: 0,
+    group: 0,
+    device: 0,
+    accessed: 0,
+    modified: 0,
+    changed: 0,
+};
 
 /// The path of a directory entry, as `(directory, name)`. The directory is an index that selects either the root or its
 /// only subdirectory.
@@ -76,7 +83,12 @@ struct ReferenceFs {
 
 impl ReferenceFs {
     fn new(crash_model: CrashModel) -> ReferenceFs {
-        ReferenceFs { crash_model, now: 10, committed: 1, ..ReferenceFs::default() }
+        ReferenceFs {
+            crash_model,
+            now: 10,
+            committed: 1,
+            ..ReferenceFs::default()
+        }
     }
 
     fn apply(bytes: &mut Vec<u8>, step: &Step) {
@@ -125,8 +137,10 @@ impl ReferenceFs {
         for (at, _, step) in self.content_changes.iter().filter(|(_, file, _)| *file == id) {
             let is_synced = self.synced.iter().any(|(when, file)| when > at && *file == id);
             let is_data = matches!(step, Step::Write(..));
-            let is_flushed_by_rename =
-                self.replaced.iter().any(|(when, file)| when > at && *file == id && *when <= journal);
+            let is_flushed_by_rename = self
+                .replaced
+                .iter()
+                .any(|(when, file)| when > at && *file == id && *when <= journal);
             let is_written_back = self.crash_model == CrashModel::Ext4
                 && (*at <= writeback_time || is_flushed_by_rename || !is_data && *at <= journal);
             if is_synced || is_written_back || !after_power_loss {
@@ -139,8 +153,13 @@ impl ReferenceFs {
     fn lose_power(&mut self) {
         let names = self.names(true);
         let contents = names.values().map(|id| (*id, self.content(*id, true))).collect();
-        *self =
-            ReferenceFs { now: self.now, committed: self.now, names, contents, ..ReferenceFs::new(self.crash_model) };
+        *self = ReferenceFs {
+            now: self.now,
+            committed: self.now,
+            names,
+            contents,
+            ..ReferenceFs::new(self.crash_model)
+        };
     }
 
     fn touch(&mut self, id: InodeId) {
@@ -162,15 +181,25 @@ fn name(path: EntryPath) -> [u8; 1] {
 impl Lockstep {
     fn new(crash_model: CrashModel) -> Lockstep {
         let mut files = SimFileSystem::new(crash_model, 1 << 30);
-        let meta = FileAttributes { mode: S_IFDIR | 0o755, ..FILE };
-        let inner = files.create(ROOT_INODE, b"inner", meta, None).expect("the disk should be empty");
+        let meta = FileAttributes {
+            mode: S_IFDIR | 0o755,
+            ..FILE
+        };
+        let inner = files
+            .create(ROOT_INODE, b"inner", meta, None)
+            .expect("the disk should be empty");
         files.sync_all();
-        Lockstep { files, reference: ReferenceFs::new(crash_model), dirs: [ROOT_INODE, inner] }
+        Lockstep {
+            files,
+            reference: ReferenceFs::new(crash_model),
+            dirs: [ROOT_INODE, inner],
+        }
     }
 
     fn rename(&mut self, from: EntryPath, to: EntryPath) -> Result<(), Errno> {
         let paths = ((self.dirs[from.0], name(from)), (self.dirs[to.0], name(to)));
-        self.files.rename((paths.0.0, &paths.0.1), (paths.1.0, &paths.1.1), false)?;
+        self.files
+            .rename((paths.0.0, &paths.0.1), (paths.1.0, &paths.1.1), false)?;
         let names = self.reference.names(false);
         let (id, replaced) = (names[&from], names.get(&to));
         if replaced == Some(&id) {
@@ -192,14 +221,23 @@ impl Lockstep {
     }
 
     fn commit(&mut self, id: InodeId) {
-        if self.reference.touched.get(&id).is_some_and(|at| *at > self.reference.committed) {
+        if self
+            .reference
+            .touched
+            .get(&id)
+            .is_some_and(|at| *at > self.reference.committed)
+        {
             self.reference.committed = self.reference.now;
         }
     }
 
     /// Applies a step to both implementations.
     fn step(&mut self, step: &Step) -> Result<(), Errno> {
-        self.reference.now += if let Step::Wait(seconds) = step { seconds * SECOND } else { 1 };
+        self.reference.now += if let Step::Wait(seconds) = step {
+            seconds * SECOND
+        } else {
+            1
+        };
         let now = self.reference.now;
         self.files.set_time(now);
         let path = |path: &EntryPath| (self.dirs[path.0], name(*path));
@@ -267,12 +305,20 @@ impl Lockstep {
         for path in (0..2).flat_map(|dir| (0..3).map(move |name| (dir, name))) {
             if let Ok(id) = self.files.lookup(self.dirs[path.0], &name(path)) {
                 let mut bytes = Vec::new();
-                self.files.read(id, 0, u64::MAX, &mut bytes).expect("the entry should be a file");
+                self.files
+                    .read(id, 0, u64::MAX, &mut bytes)
+                    .expect("the entry should be a file");
                 actual.insert(path, bytes);
             }
         }
         let names = self.reference.names(false);
-        (actual, names.into_iter().map(|(path, id)| (path, self.reference.content(id, false))).collect())
+        (
+            actual,
+            names
+                .into_iter()
+                .map(|(path, id)| (path, self.reference.content(id, false)))
+                .collect(),
+        )
     }
 }
 
@@ -337,7 +383,11 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
         let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 30);
         files.set_faults(DiskFaults {
             torn: true,
-            power_loss_at: Some(PowerLossPoint { fault_id: 1, nth: 2, from_seek: false }),
+            power_loss_at: Some(PowerLossPoint {
+                fault_id: 1,
+                nth: 2,
+                from_seek: false,
+            }),
             ..DiskFaults::default()
         });
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
@@ -351,7 +401,10 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
         files.read(id, 0, 1024, &mut bytes).unwrap();
         *outcomes.entry((bytes[0], bytes[1023])).or_insert(0) += 1;
     }
-    assert!(outcomes.len() == 4 && outcomes.values().all(|count| *count > 20), "{outcomes:?}");
+    assert!(
+        outcomes.len() == 4 && outcomes.values().all(|count| *count > 20),
+        "{outcomes:?}"
+    );
 }
 
 #[test]
@@ -366,7 +419,10 @@ fn deleted_file_has_no_effect_whether_or_not_the_kernel_has_forgotten_it() {
         files.forget_inode(id, is_forgotten.into());
         (files.total_and_free_pages(), files.is_dirty(), files.lose_power(0))
     };
-    assert_eq!([true, false].map(observe), [(); 2].map(|()| ((256, 256), false, LostChanges::default())));
+    assert_eq!(
+        [true, false].map(observe),
+        [(); 2].map(|()| ((256, 256), false, LostChanges::default()))
+    );
 }
 
 #[test]
@@ -386,7 +442,10 @@ fn ext4_replace_by_rename_never_leaves_an_empty_file() {
         files.read(id, 0, 9, &mut bytes).unwrap();
         bytes
     };
-    assert_eq!((replace(CrashModel::Ext4, 1), replace(CrashModel::Ext4, 6)), (b"old".to_vec(), b"new".to_vec()));
+    assert_eq!(
+        (replace(CrashModel::Ext4, 1), replace(CrashModel::Ext4, 6)),
+        (b"old".to_vec(), b"new".to_vec())
+    );
     assert_eq!(replace(CrashModel::Posix, 6), b"old");
 }
 
@@ -395,25 +454,63 @@ fn disk_faults_affect_file_operations() {
     let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 20);
     let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
     files.write(id, 0, &[7; 4096]).unwrap();
-    files.set_faults(DiskFaults { fails_at: BTreeMap::from([(3, 2)]), ..DiskFaults::default() });
+    files.set_faults(DiskFaults {
+        fails_at: BTreeMap::from([(3, 2)]),
+        ..DiskFaults::default()
+    });
     let write = |files: &mut SimFileSystem| files.write(id, 0, b"x");
-    assert_eq!([write(&mut files), write(&mut files), write(&mut files)], [Ok(()), Err(Errno::EIO), Ok(())]);
-    files.set_faults(DiskFaults { full: true, ..DiskFaults::default() });
-    assert_eq!((write(&mut files), files.write(id, 4096, b"x")), (Ok(()), Err(Errno::ENOSPC)));
-    files.set_faults(DiskFaults { fails: true, ..DiskFaults::default() });
-    assert_eq!((write(&mut files), files.sync(id, true)), (Err(Errno::EIO), Err(Errno::EIO)));
-    files.set_faults(DiskFaults { loses_syncs: true, ..DiskFaults::default() });
+    assert_eq!(
+        [write(&mut files), write(&mut files), write(&mut files)],
+        [Ok(()), Err(Errno::EIO), Ok(())]
+    );
+    files.set_faults(DiskFaults {
+        full: true,
+        ..DiskFaults::default()
+    });
+    assert_eq!(
+        (write(&mut files), files.write(id, 4096, b"x")),
+        (Ok(()), Err(Errno::ENOSPC))
+    );
+    files.set_faults(DiskFaults {
+        fails: true,
+        ..DiskFaults::default()
+    });
+    assert_eq!(
+        (write(&mut files), files.sync(id, true)),
+        (Err(Errno::EIO), Err(Errno::EIO))
+    );
+    files.set_faults(DiskFaults {
+        loses_syncs: true,
+        ..DiskFaults::default()
+    });
     assert_eq!(files.sync(id, false), Ok(()));
-    files.set_faults(DiskFaults { corrupt_ppm: 1_000_000, ..DiskFaults::default() });
+    files.set_faults(DiskFaults {
+        corrupt_ppm: 1_000_000,
+        ..DiskFaults::default()
+    });
     let mut bytes = Vec::new();
     files.read(id, 1, 4095, &mut bytes).unwrap();
     assert_eq!(bytes.iter().map(|byte| (byte ^ 7).count_ones()).sum::<u32>(), 1);
-    assert_eq!(files.counts()[2], 5, "every failed or corrupted operation should be counted");
+    assert_eq!(
+        files.counts()[2],
+        5,
+        "every failed or corrupted operation should be counted"
+    );
     files.set_faults(DiskFaults::default());
     // The failed sync has lost the only page. The length and the name are also lost, because the second sync was dropped.
-    let descriptions = ["`f` lost bytes 0..4096 (length 0 instead of 4096)", "the creation of `f` was lost"];
+    let descriptions = [
+        "`f` lost bytes 0..4096 (length 0 instead of 4096)",
+        "the creation of `f` was lost",
+    ];
     let descriptions = descriptions.map(String::from).into();
-    assert_eq!(files.lose_power(0), LostChanges { writes: 2, dir_entries: 1, descriptions });
+    assert_eq!(
+        files.lose_power(0),
+        LostChanges {
+            writes: 2,
+            dir_entries: 1,
+            descriptions
+        }
+    );
     assert_eq!(files.lookup(ROOT_INODE, b"f"), Err(Errno::ENOENT));
     let id = files.create(ROOT_INODE, b"g", FILE, None).unwrap();
     let page_count = (0..).find(|at| files.write(id, at * 4096, &[1; 4096]).is_err());
@@ -431,7 +528,10 @@ fn started_sync_is_undone_by_a_power_loss_but_not_by_a_later_failure() {
         files.write(id, 0, b"x").unwrap();
         files.defer_syncs(true);
         files.sync(id, false).unwrap();
-        files.set_faults(DiskFaults { fails: later_sync_fails, ..DiskFaults::default() });
+        files.set_faults(DiskFaults {
+            fails: later_sync_fails,
+            ..DiskFaults::default()
+        });
         assert_eq!(files.sync(id, false).is_err(), later_sync_fails);
         files.lose_power(0);
         assert_eq!(files.export().any(|(_, bytes)| bytes == b"x"), later_sync_fails);
@@ -444,11 +544,16 @@ fn description_of_a_power_loss_is_bounded() {
     let [id, ..] = [b"a", b"b", b"c"].map(|name| files.create(ROOT_INODE, name, FILE, None).unwrap());
     files.set_length(id, 99).unwrap();
     files.sync_all();
-    [50, 2, 0, 1, 10, 20, 30, 40].into_iter().for_each(|offset| files.write(id, offset, b"xx").unwrap());
+    [50, 2, 0, 1, 10, 20, 30, 40]
+        .into_iter()
+        .for_each(|offset| files.write(id, offset, b"xx").unwrap());
     files.rename((ROOT_INODE, b"b"), (ROOT_INODE, b"c"), false).unwrap();
     (b'd'..=b'z').for_each(|name| files.link(id, ROOT_INODE, &[name]).unwrap());
     let lines = files.lose_power(0).descriptions;
     assert_eq!(lines[0], "`a` lost bytes 0..4, 10..12, 20..22, 30..32 and 2 more");
-    assert_eq!(lines[1..3], ["the removal of `b` was lost", "the replacement of `c` was lost"]);
+    assert_eq!(
+        lines[1..3],
+        ["the removal of `b` was lost", "the replacement of `c` was lost"]
+    );
     assert_eq!(lines[10..], ["and 16 more"]);
 }

@@ -10,7 +10,12 @@
 //! that are already bound to libc. It works only on Linux with glibc, and with the `overrides` feature. Otherwise,
 //! [`start_interposition`] returns `None`.
 
-#[cfg(all(feature = "overrides", target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+#[cfg(all(
+    feature = "overrides",
+    target_os = "linux",
+    target_env = "gnu",
+    not(target_feature = "crt-static")
+))]
 mod libc_overrides;
 
 use std::cell::Cell;
@@ -79,7 +84,12 @@ pub fn start_interposition(seed: u64) -> Option<InterposeGuard> {
     if !cfg!(all(feature = "overrides", target_os = "linux")) {
         return None;
     }
-    #[cfg(all(feature = "overrides", target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+    #[cfg(all(
+        feature = "overrides",
+        target_os = "linux",
+        target_env = "gnu",
+        not(target_feature = "crt-static")
+    ))]
     libc_overrides::force_link();
     let mut state = ThreadState {
         entropy: seed,
@@ -124,7 +134,12 @@ pub fn without_interposition<T>(f: impl FnOnce() -> T) -> T {
 /// tokio reads that clock for its metrics whenever a runtime starts or stops polling, even if its own clock is paused.
 /// The coarse clock is cheaper, and does not execute `rdtsc`, which faults on a thread that traces processes.
 pub fn with_coarse_clock<T>(f: impl FnOnce() -> T) -> T {
-    #[cfg(all(feature = "overrides", target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+    #[cfg(all(
+        feature = "overrides",
+        target_os = "linux",
+        target_env = "gnu",
+        not(target_feature = "crt-static")
+    ))]
     libc_overrides::force_link();
     struct Restore(bool);
     impl Drop for Restore {
@@ -162,7 +177,12 @@ pub fn rejected_lookup() -> Option<&'static str> {
 ///
 /// Has no effect if a container forbids disabling ASLR.
 pub fn disable_aslr_for_children() {
-    #[cfg(all(feature = "overrides", target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+    #[cfg(all(
+        feature = "overrides",
+        target_os = "linux",
+        target_env = "gnu",
+        not(target_feature = "crt-static")
+    ))]
     libc_overrides::disable_aslr_for_children();
 }
 
@@ -228,7 +248,11 @@ impl ThreadState {
             Clock::Realtime => {
                 let skew = Duration::from_nanos(self.skew_ns.unsigned_abs());
                 let wall = BASE_DATE + self.seed_offset + now;
-                if self.skew_ns < 0 { wall.saturating_sub(skew) } else { wall + skew }
+                if self.skew_ns < 0 {
+                    wall.saturating_sub(skew)
+                } else {
+                    wall + skew
+                }
             }
         }
     }

@@ -21,7 +21,10 @@ struct LibcFunction {
 
 impl LibcFunction {
     const fn new(name: &'static CStr) -> LibcFunction {
-        LibcFunction { name, resolved: AtomicPtr::new(null_mut()) }
+        LibcFunction {
+            name,
+            resolved: AtomicPtr::new(null_mut()),
+        }
     }
 
     /// Returns the address of libc's implementation.
@@ -113,7 +116,12 @@ unsafe extern "C" fn clock_gettime(id: clockid_t, to: *mut timespec) -> c_int {
     };
     if let Some(now) = simulated {
         // SAFETY: as above.
-        unsafe { to.write(timespec { tv_sec: now.as_secs() as _, tv_nsec: now.subsec_nanos().into() }) };
+        unsafe {
+            to.write(timespec {
+                tv_sec: now.as_secs() as _,
+                tv_nsec: now.subsec_nanos().into(),
+            })
+        };
         return 0;
     }
     let is_coarse = id == libc::CLOCK_MONOTONIC && super::HAS_COARSE_CLOCK.get();
@@ -127,7 +135,12 @@ unsafe extern "C" fn clock_gettime(id: clockid_t, to: *mut timespec) -> c_int {
 unsafe extern "C" fn gettimeofday(to: *mut timeval, zone: *mut c_void) -> c_int {
     if let Some(now) = read_clock(Clock::Realtime) {
         // SAFETY: as above.
-        unsafe { to.write(timeval { tv_sec: now.as_secs() as _, tv_usec: now.subsec_micros().into() }) };
+        unsafe {
+            to.write(timeval {
+                tv_sec: now.as_secs() as _,
+                tv_usec: now.subsec_micros().into(),
+            })
+        };
         return 0;
     }
     type Function = unsafe extern "C" fn(*mut timeval, *mut c_void) -> c_int;

@@ -12,7 +12,11 @@ fn readings(seed: u64) -> (Vec<u32>, u64, SystemTime) {
         let mut bytes = [0; 8];
         // SAFETY: the buffer has eight bytes.
         assert_eq!(unsafe { libc::getentropy(bytes.as_mut_ptr().cast(), 8) }, 0);
-        (order.into_keys().collect(), u64::from_ne_bytes(bytes), SystemTime::now())
+        (
+            order.into_keys().collect(),
+            u64::from_ne_bytes(bytes),
+            SystemTime::now(),
+        )
     });
     thread.join().unwrap()
 }
@@ -22,7 +26,10 @@ fn seed_determines_entropy_and_start_time() {
     let first = readings(1);
     assert_eq!(first, readings(1));
     let other = readings(2);
-    assert!(first.0 != other.0 && first.1 != other.1 && first.2 != other.2, "{first:?} {other:?}");
+    assert!(
+        first.0 != other.0 && first.1 != other.1 && first.2 != other.2,
+        "{first:?} {other:?}"
+    );
 }
 
 #[test]
@@ -30,23 +37,46 @@ fn clocks_follow_runtime_or_set_time() {
     let simulation = start_interposition(7).unwrap();
     let (start, date) = (Instant::now(), SystemTime::now());
     std::thread::sleep(Duration::from_millis(5));
-    assert_eq!(start.elapsed(), Duration::ZERO, "real time should not advance the clock");
+    assert_eq!(
+        start.elapsed(),
+        Duration::ZERO,
+        "real time should not advance the clock"
+    );
     set_simulated_time(Duration::from_secs(5), 0);
     assert_eq!(start.elapsed(), Duration::from_secs(5));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
     runtime.block_on(async {
-        assert_eq!(start.elapsed(), Duration::from_secs(5), "a runtime should start at the time of its creation");
+        assert_eq!(
+            start.elapsed(),
+            Duration::from_secs(5),
+            "a runtime should start at the time of its creation"
+        );
         tokio::time::sleep(Duration::from_secs(3600)).await;
         assert_eq!(start.elapsed(), Duration::from_secs(3605));
         assert_eq!(tokio::time::Instant::now().into_std(), Instant::now());
         set_simulated_time(Duration::from_secs(5), -2_000_000_000);
-        assert_eq!(date.elapsed().unwrap(), Duration::from_secs(3603), "the skew should affect the wall clock");
-        assert_eq!(start.elapsed(), Duration::from_secs(3605), "the skew should not affect the monotonic clock");
+        assert_eq!(
+            date.elapsed().unwrap(),
+            Duration::from_secs(3603),
+            "the skew should affect the wall clock"
+        );
+        assert_eq!(
+            start.elapsed(),
+            Duration::from_secs(3605),
+            "the skew should not affect the monotonic clock"
+        );
     });
     drop(simulation);
     let real = Instant::now();
     std::thread::sleep(Duration::from_millis(2));
-    assert!(real.elapsed() >= Duration::from_millis(2), "real time should resume after the simulation");
+    assert!(
+        real.elapsed() >= Duration::from_millis(2),
+        "real time should resume after the simulation"
+    );
 }
 
 #[test]
@@ -61,7 +91,14 @@ fn spawned_threads_are_counted_and_use_real_time() {
     let _simulation = start_interposition(7).unwrap();
     let real_time = std::thread::spawn(SystemTime::now).join().unwrap();
     without_interposition(|| std::thread::spawn(|| ()).join()).unwrap();
-    assert_eq!(spawned_thread_count(), 1, "threads spawned without interposition should not be counted");
+    assert_eq!(
+        spawned_thread_count(),
+        1,
+        "threads spawned without interposition should not be counted"
+    );
     assert_eq!(SystemTime::now(), SystemTime::UNIX_EPOCH + simulated_start_time());
-    assert!(real_time > SystemTime::now(), "the simulated date should be in the past");
+    assert!(
+        real_time > SystemTime::now(),
+        "the simulated date should be in the past"
+    );
 }

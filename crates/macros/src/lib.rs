@@ -33,7 +33,9 @@ use syn::{Error, Expr, FnArg, ItemFn, Lit, LitInt, MetaNameValue, ReturnType, To
 pub fn test(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let arguments = parse_macro_input!(arguments as Arguments);
     let function = parse_macro_input!(item as ItemFn);
-    expand(&arguments, &function).unwrap_or_else(Error::into_compile_error).into()
+    expand(&arguments, &function)
+        .unwrap_or_else(Error::into_compile_error)
+        .into()
 }
 
 struct Arguments {
@@ -92,7 +94,12 @@ impl Parse for Arguments {
             let budget = quote!(::schism::check::linearizability::SearchBudget::default());
             settings.push(quote!(budget: { let mut budget = #budget; #steps #memory budget }));
         }
-        Ok(Arguments { scenario, nodes, service, settings })
+        Ok(Arguments {
+            scenario,
+            nodes,
+            service,
+            settings,
+        })
     }
 }
 
@@ -145,21 +152,34 @@ fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
 /// arguments, as `--cfg feature="name"`, and a procedural macro runs in the compiler's process.
 fn enabled_features() -> Vec<String> {
     let arguments = std::env::args_os().filter_map(|argument| argument.into_string().ok());
-    arguments.filter_map(|argument| Some(argument.strip_prefix("feature=\"")?.strip_suffix('"')?.to_owned())).collect()
+    arguments
+        .filter_map(|argument| Some(argument.strip_prefix("feature=\"")?.strip_suffix('"')?.to_owned()))
+        .collect()
 }
 
 /// Expands a scripted (async) test.
 fn expand_scripted(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
-    let Arguments { scenario, nodes, service, settings } = arguments;
+    let Arguments {
+        scenario,
+        nodes,
+        service,
+        settings,
+    } = arguments;
     let signature = &function.sig;
     let (Some(FnArg::Typed(cluster)), 1) = (signature.inputs.first(), signature.inputs.len()) else {
         let help = "an async test must take exactly one argument: async fn name(cluster: Cluster<MyService>)";
         return Err(Error::new_spanned(signature, help));
     };
     if let (Some(_), Some(nodes)) = (scenario, nodes) {
-        return Err(Error::new_spanned(nodes, "`nodes` cannot be combined with `scenario`, which defines the nodes"));
+        return Err(Error::new_spanned(
+            nodes,
+            "`nodes` cannot be combined with `scenario`, which defines the nodes",
+        ));
     }
-    let code = ItemFn { attrs: Vec::new(), ..function.clone() };
+    let code = ItemFn {
+        attrs: Vec::new(),
+        ..function.clone()
+    };
     let factory = match service {
         Some(service) => quote!(|| #service),
         // Report a missing `Default` implementation at the type of the argument.
@@ -178,7 +198,12 @@ fn expand_scripted(arguments: &Arguments, function: &ItemFn) -> syn::Result<Toke
 
 /// Expands a test whose function returns the system under test.
 fn expand_generated(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
-    let Arguments { scenario, nodes, service, settings } = arguments;
+    let Arguments {
+        scenario,
+        nodes,
+        service,
+        settings,
+    } = arguments;
     let signature = &function.sig;
     if let Some(input) = signature.inputs.first() {
         return Err(Error::new_spanned(
@@ -192,7 +217,10 @@ fn expand_generated(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tok
     }
     let scenario = scenario.as_deref().unwrap_or("service");
     let ReturnType::Type(_, service) = &signature.output else {
-        return Err(Error::new_spanned(signature, "the function must return the service under test"));
+        return Err(Error::new_spanned(
+            signature,
+            "the function must return the service under test",
+        ));
     };
     let body = &function.block;
     Ok(quote! {

@@ -70,7 +70,12 @@ pub fn from_command(command: &str, service: NodeService, protocol: NodeProtocol)
         NodeService::LinKv => String::new(),
         other => format!("/{}", other.name()),
     };
-    Ok(intern(NodeProgram { name: format!("{prefix}{service_suffix}:{command}"), argv, service, protocol }))
+    Ok(intern(NodeProgram {
+        name: format!("{prefix}{service_suffix}:{command}"),
+        argv,
+        service,
+        protocol,
+    }))
 }
 
 /// Returns the system with the given name, such as `nodes/echo:python3 echo.py`.
@@ -79,7 +84,9 @@ pub fn from_command(command: &str, service: NodeService, protocol: NodeProtocol)
 /// Returns an error if the prefix or service is unknown, or if the command line is invalid.
 pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
     let (kind, command) = name.split_once(':').ok_or(ParseProgramError::MissingPrefix)?;
-    let (prefix, service) = kind.split_once('/').map_or((kind, None), |(prefix, service)| (prefix, Some(service)));
+    let (prefix, service) = kind
+        .split_once('/')
+        .map_or((kind, None), |(prefix, service)| (prefix, Some(service)));
     let protocol = match prefix {
         LOCKSTEP_PREFIX => NodeProtocol::Lockstep,
         MAELSTROM_PREFIX => NodeProtocol::Maelstrom,
@@ -89,7 +96,9 @@ pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
         "kafka" | "txn-list-append" | "txn-rw-register" => ParseProgramError::UnsupportedWorkload(service.to_owned()),
         _ => ParseProgramError::UnknownService(service.to_owned()),
     };
-    let service = service.map(|name| name.parse().map_err(|_| unknown(name))).transpose()?;
+    let service = service
+        .map(|name| name.parse().map_err(|_| unknown(name)))
+        .transpose()?;
     from_command(command, service.unwrap_or_default(), protocol)
 }
 
@@ -126,7 +135,13 @@ fn source_files(argv: &[String]) -> Vec<PathBuf> {
     let mut files = BTreeSet::new();
     for named in argv.iter().map(Path::new).filter(|path| path.is_file()) {
         files.insert(named.to_owned());
-        let entries = Path::new(".").join(named).with_file_name("").read_dir().into_iter().flatten().flatten();
+        let entries = Path::new(".")
+            .join(named)
+            .with_file_name("")
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten();
         let siblings = entries.map(|entry| named.with_file_name(entry.file_name()));
         files.extend(siblings.filter(|path| named.extension().is_some() && path.extension() == named.extension()));
     }
@@ -139,8 +154,14 @@ fn instantiate(program: &'static NodeProgram, deployment: &Deployment) -> System
         return NodesCluster::new(program, Arc::new(LinKvWorkload), deployment).into();
     };
     let cluster = NodesCluster::new(program, workload.clone(), deployment);
-    let checker = WorkloadChecker { cluster: cluster.clone(), workload };
-    SystemInstance { checker: Some(Arc::new(checker)), ..cluster.into() }
+    let checker = WorkloadChecker {
+        cluster: cluster.clone(),
+        workload,
+    };
+    SystemInstance {
+        checker: Some(Arc::new(checker)),
+        ..cluster.into()
+    }
 }
 
 #[cfg(test)]
@@ -153,7 +174,12 @@ mod tests {
             let program = from_command(" python3 'my raft.py' -v ", service, NodeProtocol::Lockstep).unwrap();
             assert_eq!(from_name(program.name()), Ok(program));
         }
-        assert_eq!(from_command("echo", NodeService::Echo, NodeProtocol::Lockstep).unwrap().name(), "nodes/echo:echo");
+        assert_eq!(
+            from_command("echo", NodeService::Echo, NodeProtocol::Lockstep)
+                .unwrap()
+                .name(),
+            "nodes/echo:echo"
+        );
         assert_eq!(from_name("nodes/lin-kv:echo").unwrap().name(), "nodes:echo");
         let maelstrom = from_command("./node", NodeService::Echo, NodeProtocol::Maelstrom).unwrap();
         assert_eq!(maelstrom.name(), "maelstrom/echo:./node");

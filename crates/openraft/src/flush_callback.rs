@@ -28,7 +28,9 @@ impl<R: Future<Output = Result<io::Result<()>, E>> + Unpin + Send + 'static, E> 
         // Bypass the running task's cooperative budget. If the budget were exhausted, tokio would invoke this waker
         // again in an endless loop.
         let mut receiver = tokio::task::unconstrained(receiver);
-        let Poll::Ready(result) = Pin::new(&mut receiver).poll(&mut Context::from_waker(&waker)) else { return };
+        let Poll::Ready(result) = Pin::new(&mut receiver).poll(&mut Context::from_waker(&waker)) else {
+            return;
+        };
         let done = waiting.take();
         drop(waiting);
         // If the storage drops the callback, there is no result to report.

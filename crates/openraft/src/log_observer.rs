@@ -40,14 +40,27 @@ impl LogObserver {
     pub(crate) fn new(host: Host) -> LogObserver {
         let contract = ContractChecker::new(&host);
         contract.expected().record_restart();
-        LogObserver { host, role: Arc::default(), unflushed: Arc::default(), contract }
+        LogObserver {
+            host,
+            role: Arc::default(),
+            unflushed: Arc::default(),
+            contract,
+        }
     }
 
     /// Records that a vote is durable.
     pub(crate) fn on_vote_saved(&self, vote: ObservedVote) {
         self.contract.expected().record_vote(vote);
-        let ObservedVote { term, candidate, committed } = vote;
-        self.host.record(EventKind::Vote { term, candidate, committed });
+        let ObservedVote {
+            term,
+            candidate,
+            committed,
+        } = vote;
+        self.host.record(EventKind::Vote {
+            term,
+            candidate,
+            committed,
+        });
         // A node becomes the leader by saving a committed vote for itself.
         let role = match (candidate == self.host.id(), committed) {
             (true, true) => Role::Leader,
@@ -107,7 +120,14 @@ impl LogObserver {
     ) {
         let set = |nodes: &BTreeSet<N>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
         let learners = learners.map(host_id).collect();
-        let record = |voters, joint| self.host.record(EventKind::Members { at, voters, joint, learners });
+        let record = |voters, joint| {
+            self.host.record(EventKind::Members {
+                at,
+                voters,
+                joint,
+                learners,
+            })
+        };
         match configs {
             [] | [_] => record(configs.first().map_or(HostSet::EMPTY, set), HostSet::EMPTY),
             _ => configs.windows(2).for_each(|pair| record(set(&pair[1]), set(&pair[0]))),
@@ -125,6 +145,8 @@ impl LogObserver {
     pub(crate) fn on_purged(&self, upto: LogPosition) {
         self.host.record(EventKind::Purge { upto });
         self.contract.expected().record_purge(upto.index);
-        lock(&self.unflushed).entries.retain(|(_, entry)| entry.at.index > upto.index);
+        lock(&self.unflushed)
+            .entries
+            .retain(|(_, entry)| entry.at.index > upto.index);
     }
 }

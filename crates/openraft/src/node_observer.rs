@@ -24,7 +24,11 @@ where
 {
     let mut server_metrics = raft.server_metrics();
     let data_metrics = raft.data_metrics();
-    let mut observer = NodeObserver { contract: ContractChecker::new(&host), host, recorded: None };
+    let mut observer = NodeObserver {
+        contract: ContractChecker::new(&host),
+        host,
+        recorded: None,
+    };
 
     async move {
         loop {
@@ -55,10 +59,15 @@ struct ConfigurationState<C: SupportedTypeConfig> {
 
 impl<C: SupportedTypeConfig> NodeObserver<C> {
     fn record_configuration(&mut self, server: &RaftServerMetrics<C>, data: &RaftDataMetrics<C>) {
-        let Some(last) = data.last_log.as_ref().map(log_position) else { return };
+        let Some(last) = data.last_log.as_ref().map(log_position) else {
+            return;
+        };
         let effective = &server.membership_config;
-        let state =
-            ConfigurationState { effective: effective.clone(), last_log_term: last.term, snapshot: data.snapshot };
+        let state = ConfigurationState {
+            effective: effective.clone(),
+            last_log_term: last.term,
+            snapshot: data.snapshot,
+        };
         if self.recorded.as_ref() == Some(&state) {
             return;
         }

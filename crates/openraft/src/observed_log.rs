@@ -70,7 +70,11 @@ impl<C: SupportedTypeConfig, L> ObservedLog<C, L> {
 
 pub(crate) fn convert_vote<C: SupportedTypeConfig>(vote: &VoteOf<C>) -> ObservedVote {
     let leader = vote.leader_id();
-    ObservedVote { term: leader.term, candidate: host_id(leader.node_id), committed: vote.is_committed() }
+    ObservedVote {
+        term: leader.term,
+        candidate: host_id(leader.node_id),
+        committed: vote.is_committed(),
+    }
 }
 
 impl<C: SupportedTypeConfig, L: RaftLogReader<C>> RaftLogReader<C> for ObservedLog<C, L> {
@@ -78,11 +82,17 @@ impl<C: SupportedTypeConfig, L: RaftLogReader<C>> RaftLogReader<C> for ObservedL
         &mut self,
         range: RB,
     ) -> io::Result<Vec<C::Entry>> {
-        self.observer.contract.observe_read(entry_position::<C>, self.inner.try_get_log_entries(range)).await
+        self.observer
+            .contract
+            .observe_read(entry_position::<C>, self.inner.try_get_log_entries(range))
+            .await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<C::Entry>> {
-        self.observer.contract.observe_read(entry_position::<C>, self.inner.limited_get_log_entries(start, end)).await
+        self.observer
+            .contract
+            .observe_read(entry_position::<C>, self.inner.limited_get_log_entries(start, end))
+            .await
     }
 
     /// These entries are checked when the state machine receives them.
@@ -116,7 +126,9 @@ where
         let state = self.inner.get_log_state().await?;
         // openraft calls this twice during startup.
         if !std::mem::replace(&mut self.has_started, true) {
-            self.observer.host.record(EventKind::FoundLog { last: optional_position::<C>(&state.last_log_id) });
+            self.observer.host.record(EventKind::FoundLog {
+                last: optional_position::<C>(&state.last_log_id),
+            });
         }
         Ok(state)
     }
@@ -174,7 +186,8 @@ where
             // A membership takes effect when it is appended, not when it becomes durable.
             if let Some(members) = entry.get_membership() {
                 let (voters, learners) = (members.get_joint_config(), members.non_write_voter_ids());
-                self.observer.on_membership_appended(entry_position::<C>(entry), voters, learners);
+                self.observer
+                    .on_membership_appended(entry_position::<C>(entry), voters, learners);
             }
         }
 

@@ -65,7 +65,8 @@ impl<C: SupportedTypeConfig, M, S> ObservedStateMachine<C, M, S> {
     /// Checks the membership that the storage returned with a snapshot, and returns the position of the snapshot.
     fn check_snapshot(&self, meta: &SnapshotMetaOf<C>) -> Option<LogPosition> {
         let upto = optional_position::<C>(&meta.last_log_id);
-        self.contract.check(|expected| expected.check_snapshot(upto, membership_id::<C>(&meta.last_membership)));
+        self.contract
+            .check(|expected| expected.check_snapshot(upto, membership_id::<C>(&meta.last_membership)));
         upto
     }
 }
@@ -81,7 +82,10 @@ where
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<C, S>> {
         let snapshot = self.inner.build_snapshot().await?;
         let upto = self.check_snapshot(&snapshot.meta);
-        self.host.record(EventKind::SnapshotBuilt { upto, payload: (self.hash_snapshot)(&snapshot.snapshot) });
+        self.host.record(EventKind::SnapshotBuilt {
+            upto,
+            payload: (self.hash_snapshot)(&snapshot.snapshot),
+        });
         Ok(snapshot)
     }
 }
@@ -98,7 +102,8 @@ where
     async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> {
         let state = self.inner.applied_state().await?;
         let upto = optional_position::<C>(&state.0);
-        self.contract.check(|expected| expected.check_membership(upto, membership_id::<C>(&state.1)));
+        self.contract
+            .check(|expected| expected.check_membership(upto, membership_id::<C>(&state.1)));
         // openraft calls this several times during startup.
         if !std::mem::replace(&mut self.has_started, true) {
             self.host.record(EventKind::Restored { upto });
@@ -114,7 +119,11 @@ where
         // Record each entry when the state machine receives it, before the response is sent to the client.
         let entries = entries.inspect_ok(move |(entry, _)| {
             let at = entry_position::<C>(entry);
-            host.record(EventKind::ApplyEntry { at, payload: hash(entry), command: request_id_of(entry) });
+            host.record(EventKind::ApplyEntry {
+                at,
+                payload: hash(entry),
+                command: request_id_of(entry),
+            });
             if let Some(members) = entry.get_membership() {
                 contract.expected().record_membership((at, hash(&members)));
             }

@@ -74,7 +74,10 @@ pub(crate) struct ContractChecker {
 impl ContractChecker {
     /// Returns the checker for the node on `host`. Its state survives restarts.
     pub(crate) fn new(host: &Host) -> ContractChecker {
-        ContractChecker { host: host.clone(), expected: host.observer_state() }
+        ContractChecker {
+            host: host.clone(),
+            expected: host.observer_state(),
+        }
     }
 
     /// Locks the expected state.
@@ -103,7 +106,9 @@ impl ContractChecker {
     /// Records the mismatch that `compare` finds, unless one of the same kind has already been reported.
     pub(crate) fn check(&self, compare: impl FnOnce(&ExpectedStorage) -> Option<StorageMismatch>) {
         let mut state = self.expected();
-        let Some(StorageMismatch { item, found, expected }) = compare(&state) else { return };
+        let Some(StorageMismatch { item, found, expected }) = compare(&state) else {
+            return;
+        };
         if !state.reported.contains(&item) {
             state.reported.push(item);
             self.host.record(EventKind::Misread { item, found, expected });
@@ -113,7 +118,11 @@ impl ContractChecker {
 
 /// Encodes a vote's term and candidate as a log position.
 fn vote_position(vote: ObservedVote) -> LogPosition {
-    LogPosition { term: vote.term, leader: vote.candidate, index: 0 }
+    LogPosition {
+        term: vote.term,
+        leader: vote.candidate,
+        index: 0,
+    }
 }
 
 impl ExpectedStorage {
@@ -151,7 +160,14 @@ impl ExpectedStorage {
     }
 
     pub(crate) fn record_append(&mut self, at: LogPosition, payload: u64) {
-        self.entries.insert(at.index, ExpectedEntry { at, payload, incarnation: self.incarnation });
+        self.entries.insert(
+            at.index,
+            ExpectedEntry {
+                at,
+                payload,
+                incarnation: self.incarnation,
+            },
+        );
     }
 
     /// Forgets the entries up to and including `upto`.
@@ -162,9 +178,16 @@ impl ExpectedStorage {
     /// Checks an entry that the storage returned.
     pub(crate) fn check_entry(&self, found: LogPosition, payload: u64) -> Option<StorageMismatch> {
         let expected = *self.entries.get(&found.index)?;
-        let is_wrong =
-            if found == expected.at { payload != expected.payload } else { expected.incarnation == self.incarnation };
-        is_wrong.then_some(StorageMismatch { item: StorageItem::Entry, found: Some(found), expected: expected.at })
+        let is_wrong = if found == expected.at {
+            payload != expected.payload
+        } else {
+            expected.incarnation == self.incarnation
+        };
+        is_wrong.then_some(StorageMismatch {
+            item: StorageItem::Entry,
+            found: Some(found),
+            expected: expected.at,
+        })
     }
 
     /// Records a membership that was applied or installed from a snapshot.
@@ -200,8 +223,16 @@ impl ExpectedStorage {
         if found.is_none_or(|found| found.0.index <= last.index) {
             return self.check_membership(upto, found);
         }
-        let expected = self.members.range(..=last.index).next_back().map_or(last, |(_, (expected, _))| *expected);
-        Some(StorageMismatch { item: StorageItem::Members, found: found.map(|found| found.0), expected })
+        let expected = self
+            .members
+            .range(..=last.index)
+            .next_back()
+            .map_or(last, |(_, (expected, _))| *expected);
+        Some(StorageMismatch {
+            item: StorageItem::Members,
+            found: found.map(|found| found.0),
+            expected,
+        })
     }
 }
 
@@ -210,25 +241,46 @@ mod tests {
     use super::*;
 
     fn at(term: u64, index: u64) -> LogPosition {
-        LogPosition { term, leader: HostId(1), index }
+        LogPosition {
+            term,
+            leader: HostId(1),
+            index,
+        }
     }
 
     #[test]
     fn vote_may_be_newer_than_the_last_saved_but_not_older() {
         let mut expected = ExpectedStorage::default();
         assert_eq!(expected.check_vote(None), None, "nothing was saved");
-        let vote = |term, candidate| ObservedVote { term, candidate: HostId(candidate), committed: false };
+        let vote = |term, candidate| ObservedVote {
+            term,
+            candidate: HostId(candidate),
+            committed: false,
+        };
         expected.record_vote(vote(3, 2));
         let reads = |expected: &ExpectedStorage, vote: Option<ObservedVote>| {
-            expected.check_vote(vote).map(|mismatch| mismatch.found.map(|found| found.term))
+            expected
+                .check_vote(vote)
+                .map(|mismatch| mismatch.found.map(|found| found.term))
         };
         assert_eq!(reads(&expected, Some(vote(3, 2))), None);
-        assert_eq!(reads(&expected, Some(vote(4, 1))), None, "the process may have crashed while saving this vote");
+        assert_eq!(
+            reads(&expected, Some(vote(4, 1))),
+            None,
+            "the process may have crashed while saving this vote"
+        );
         assert_eq!(reads(&expected, Some(vote(3, 1))), Some(Some(3)));
         assert_eq!(reads(&expected, Some(vote(2, 3))), Some(Some(2)));
         assert_eq!(reads(&expected, None), Some(None));
-        expected.record_vote(ObservedVote { committed: true, ..vote(3, 2) });
-        assert_eq!(reads(&expected, Some(vote(3, 1))), None, "only the term of a committed vote matters");
+        expected.record_vote(ObservedVote {
+            committed: true,
+            ..vote(3, 2)
+        });
+        assert_eq!(
+            reads(&expected, Some(vote(3, 1))),
+            None,
+            "only the term of a committed vote matters"
+        );
     }
 
     #[test]
@@ -246,10 +298,19 @@ mod tests {
             "the old entry may not have been removed yet"
         );
         expected.record_append(at(2, 3), 9);
-        assert!(is_wrong(&expected, 1, 3, 3), "a stale cache must not survive the truncation");
+        assert!(
+            is_wrong(&expected, 1, 3, 3),
+            "a stale cache must not survive the truncation"
+        );
         expected.record_restart();
-        assert!(!is_wrong(&expected, 1, 3, 3), "the process may have crashed before the truncation was durable");
-        assert!(is_wrong(&expected, 2, 3, 3), "the position matches but the payload differs");
+        assert!(
+            !is_wrong(&expected, 1, 3, 3),
+            "the process may have crashed before the truncation was durable"
+        );
+        assert!(
+            is_wrong(&expected, 2, 3, 3),
+            "the position matches but the payload differs"
+        );
         expected.record_purge(3);
         assert!(!is_wrong(&expected, 2, 3, 3));
     }
@@ -263,10 +324,16 @@ mod tests {
         let is_wrong =
             |expected: &ExpectedStorage, upto, found| expected.check_membership(Some(at(1, upto)), found).is_some();
         assert!(!is_wrong(&expected, 6, Some(old)) && !is_wrong(&expected, 7, Some(new)));
-        assert!(is_wrong(&expected, 7, Some(old)), "the membership was not saved with the state");
+        assert!(
+            is_wrong(&expected, 7, Some(old)),
+            "the membership was not saved with the state"
+        );
         assert!(is_wrong(&expected, 7, Some((at(1, 7), 13))));
         assert!(is_wrong(&expected, 7, None));
-        assert!(!is_wrong(&expected, 6, Some(new)), "a state may have a newer membership");
+        assert!(
+            !is_wrong(&expected, 6, Some(new)),
+            "a state may have a newer membership"
+        );
         assert!(
             expected.check_snapshot(Some(at(1, 6)), Some(new)).is_some(),
             "a snapshot must not have a newer membership"

@@ -53,7 +53,11 @@ pub fn node_id(host: HostId) -> u64 {
 
 /// Converts an openraft log ID to a trace position.
 pub fn log_position(log_id: &LogId<LeaderId<u64, impl HostedNodeId>>) -> LogPosition {
-    LogPosition { term: log_id.leader_id.term, leader: host_id(log_id.leader_id.node_id), index: log_id.index }
+    LogPosition {
+        term: log_id.leader_id.term,
+        leader: host_id(log_id.leader_id.node_id),
+        index: log_id.index,
+    }
 }
 
 /// Returns the position of an entry in the log.
@@ -66,5 +70,8 @@ pub(crate) fn optional_position<C: SupportedTypeConfig>(log_id: &Option<LogIdOf<
 }
 
 pub(crate) fn membership_id<C: SupportedTypeConfig>(stored: &StoredMembershipOf<C>) -> Option<MembershipId> {
-    stored.log_id().as_ref().map(|log_id| (log_position(log_id), hash(stored.membership())))
+    stored
+        .log_id()
+        .as_ref()
+        .map(|log_id| (log_position(log_id), hash(stored.membership())))
 }

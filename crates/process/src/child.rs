@@ -39,14 +39,35 @@ impl Child {
         let ((stdin_reader, stdin_writer), (stdout_reader, stdout_writer)) = (pipe(), pipe());
         let (output, (sender, status)) = (Rc::new(Output::new(host, program)), watch::channel(None));
         let stdout = is_piped.then_some(stdout_writer);
-        let ends = ChildEnds { stdin: stdin_reader, stdout, output: output.clone(), status: sender };
+        let ends = ChildEnds {
+            stdin: stdin_reader,
+            stdout,
+            output: output.clone(),
+            status: sender,
+        };
         let (stdin, stdout) = (is_piped.then_some(stdin_writer), is_piped.then_some(stdout_reader));
-        (Child { stdin, stdout, host: host.clone(), output, status, send_signal: Box::new(|_, _| {}) }, ends)
+        (
+            Child {
+                stdin,
+                stdout,
+                host: host.clone(),
+                output,
+                status,
+                send_signal: Box::new(|_, _| {}),
+            },
+            ends,
+        )
     }
 
     /// Waits for the program to exit. This never completes if the program could not be simulated.
     pub async fn wait(&self) -> ExitStatus {
-        let status = self.status.clone().wait_for(Option::is_some).await.ok().and_then(|status| *status);
+        let status = self
+            .status
+            .clone()
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|status| *status);
         match status {
             Some(status) => status,
             None => std::future::pending().await,
@@ -116,7 +137,9 @@ impl Child {
         if is_orderly_exit(status) || is_expected(&status) {
             self.host.end_process(reason, is_expected(&status))
         }
-        self.host.sim_state().report_program_panic(self.host.id(), reason.to_string());
+        self.host
+            .sim_state()
+            .report_program_panic(self.host.id(), reason.to_string());
         std::future::pending().await
     }
 

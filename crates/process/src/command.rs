@@ -91,7 +91,10 @@ impl Command {
 
     /// Makes `HOME` a fixed path that leads to the user's home directory, in which packages may be installed.
     pub fn with_user_home(self) -> Command {
-        Command { home_dir: std::env::var_os("HOME").map(PathBuf::from), ..self }
+        Command {
+            home_dir: std::env::var_os("HOME").map(PathBuf::from),
+            ..self
+        }
     }
 
     /// Creates a durable file before the program starts, unless it exists. `name` is relative to [`DATA_DIR`], or a path
@@ -111,12 +114,25 @@ impl Command {
 
     /// Completes the command, given the absolute path of its program and its number among the host's programs.
     pub(crate) fn resolve(&self, program: &Path, index: usize) -> ResolvedCommand<'_> {
-        let mut paths = FixedPaths { project_dir: self.project_dir.clone(), links: Vec::new() };
-        let args = self.args.iter().map(|arg| real_path(&self.current_dir.join(arg), self.project_dir.as_deref()));
-        let named = args.chain(is_script(program).then(|| program.to_owned())).filter(|path| path.is_file());
+        let mut paths = FixedPaths {
+            project_dir: self.project_dir.clone(),
+            links: Vec::new(),
+        };
+        let args = self
+            .args
+            .iter()
+            .map(|arg| real_path(&self.current_dir.join(arg), self.project_dir.as_deref()));
+        let named = args
+            .chain(is_script(program).then(|| program.to_owned()))
+            .filter(|path| path.is_file());
         let named_files = named.filter_map(|path| path.canonicalize().ok()).collect();
         let (program, path) = paths.locate(program, &self.args, index);
-        let home = self.home_dir.as_ref().map_or(DATA_DIR.into(), |dir| paths.link("home", dir)).display().to_string();
+        let home = self
+            .home_dir
+            .as_ref()
+            .map_or(DATA_DIR.into(), |dir| paths.link("home", dir))
+            .display()
+            .to_string();
         let translate = |arg: &String| match paths.in_project(Path::new(arg)).filter(|_| Path::new(arg).is_file()) {
             Some(fixed) => fixed.display().to_string(),
             None => arg.clone(),
@@ -131,10 +147,15 @@ impl Command {
         ]);
         env.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         ResolvedCommand {
-            args: [program.display().to_string()].into_iter().chain(self.args.iter().map(translate)).collect(),
+            args: [program.display().to_string()]
+                .into_iter()
+                .chain(self.args.iter().map(translate))
+                .collect(),
             env: env.iter().map(|(name, value)| format!("{name}={value}")).collect(),
-            current_dir: (paths.in_project(&self.current_dir).filter(|_| self.current_dir != Path::new(DATA_DIR)))
-                .unwrap_or_else(|| self.current_dir.clone()),
+            current_dir: (paths
+                .in_project(&self.current_dir)
+                .filter(|_| self.current_dir != Path::new(DATA_DIR)))
+            .unwrap_or_else(|| self.current_dir.clone()),
             paths,
             named_files,
             files: &self.files,

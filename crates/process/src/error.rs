@@ -44,7 +44,10 @@ pub enum ProcessError {
 
 /// Returns a function that converts an error of the operating system that occurred during `action`.
 pub(crate) fn cannot<E: Into<io::Error>>(action: &'static str) -> impl FnOnce(E) -> ProcessError {
-    move |source| ProcessError::Os { action, source: source.into() }
+    move |source| ProcessError::Os {
+        action,
+        source: source.into(),
+    }
 }
 
 /// Ends the run because `program` cannot be simulated.
@@ -56,5 +59,8 @@ pub(crate) fn abort_run(host: &Host, program: &str, error: &ProcessError) {
         }
         _ => AbortCause::SimulatorLimit,
     };
-    host.sim_state().abort(cause, format!("cannot simulate `{program}` on {name} at {seconds:.3} s: {error}"));
+    host.sim_state().abort(
+        cause,
+        format!("cannot simulate `{program}` on {name} at {seconds:.3} s: {error}"),
+    );
 }

@@ -11,13 +11,24 @@ const PANIC_EXIT_CODE: i32 = 101;
 const REPORTED_LINES: usize = 8;
 /// Lower-case text that marks the line with the cause of an exit, for programs that print a stack trace, their usage or
 /// shutdown messages after it: Go, MongoDB, PostgreSQL and others.
-const ERROR_MARKERS: [&str; 5] = ["panic: ", "flag provided but not defined", r#""s":"e""#, r#""s":"f""#, "fatal"];
+const ERROR_MARKERS: [&str; 5] = [
+    "panic: ",
+    "flag provided but not defined",
+    r#""s":"e""#,
+    r#""s":"f""#,
+    "fatal",
+];
 /// The starts of the lines with which Go, Java and Python begin to report an error that nothing has handled.
 const STACK_TRACE_MARKERS: [&str; 4] = ["panic: ", "fatal error: ", "Exception in thread ", PYTHON_TRACEBACK];
 const PYTHON_TRACEBACK: &str = "Traceback (most recent call last):";
 
 pub(crate) fn file_name(program: impl AsRef<Path>) -> String {
-    program.as_ref().file_name().unwrap_or_default().to_string_lossy().into_owned()
+    program
+        .as_ref()
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned()
 }
 
 /// Returns `true` if `line` is the first of a stack trace.
@@ -29,7 +40,10 @@ pub(crate) fn has_stack_trace(line: &str) -> bool {
 pub(crate) fn is_crash(status: ExitStatus) -> bool {
     // SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV and SIGSYS.
     #[cfg(unix)]
-    return matches!(std::os::unix::process::ExitStatusExt::signal(&status), Some(4..=8 | 11 | 31));
+    return matches!(
+        std::os::unix::process::ExitStatusExt::signal(&status),
+        Some(4..=8 | 11 | 31)
+    );
     #[cfg(not(unix))]
     return status.code().is_none();
 }
@@ -51,7 +65,10 @@ pub(crate) fn exit_reason(program: &str, status: ExitStatus, output: &str) -> Ex
 pub(crate) fn describe_event(program: &str, event: impl Display, output: &str) -> ExitReason {
     match last_lines(output).as_str() {
         "" => format!("`{program}` {event}, without any output").into(),
-        lines => ExitReason { summary: format!("`{program}` {event}"), output: Some(lines.to_owned()) },
+        lines => ExitReason {
+            summary: format!("`{program}` {event}"),
+            output: Some(lines.to_owned()),
+        },
     }
 }
 
@@ -70,7 +87,11 @@ pub fn last_lines(output: &str) -> String {
     let traceback = lines.iter().rposition(|line| *line == PYTHON_TRACEBACK);
     let frames = traceback.map(|start| lines[start + 1..].iter().skip_while(|line| line.starts_with(' ')));
     let is_final_traceback = frames.is_some_and(|after_frames| after_frames.count() == 1);
-    let cause = if is_final_traceback { Some(PYTHON_TRACEBACK) } else { error_line(output) };
+    let cause = if is_final_traceback {
+        Some(PYTHON_TRACEBACK)
+    } else {
+        error_line(output)
+    };
     match cause.filter(|error| !last.contains(error)) {
         Some(error) => format!("{error}\n...\n{}", last.join("\n")),
         None => last.join("\n"),
@@ -80,8 +101,14 @@ pub fn last_lines(output: &str) -> String {
 /// Returns the line of a program's output that most likely explains its failure. Ignores indented lines, which belong to
 /// stack traces and usage text.
 pub fn error_line(output: &str) -> Option<&str> {
-    let lines = || output.lines().filter(|line| line.starts_with(|first: char| !first.is_whitespace()));
-    let marked = ERROR_MARKERS.iter().find_map(|marker| lines().rfind(|line| line.to_lowercase().contains(marker)));
+    let lines = || {
+        output
+            .lines()
+            .filter(|line| line.starts_with(|first: char| !first.is_whitespace()))
+    };
+    let marked = ERROR_MARKERS
+        .iter()
+        .find_map(|marker| lines().rfind(|line| line.to_lowercase().contains(marker)));
     marked.or_else(|| lines().next_back())
 }
 
@@ -94,7 +121,10 @@ mod tests {
         let go = "starting\npanic: log is corrupt\n\ngoroutine 1 [running]:\nlog.Fatal()\n\t/main.go:7\n";
         assert_eq!(error_line(go), Some("panic: log is corrupt"));
         assert_eq!(error_line("FATAL: no space\nLOG: shut down\n"), Some("FATAL: no space"));
-        assert_eq!(error_line("starting\nIOException: no space\n\tat Log.open\n"), Some("IOException: no space"));
+        assert_eq!(
+            error_line("starting\nIOException: no space\n\tat Log.open\n"),
+            Some("IOException: no space")
+        );
         assert_eq!(error_line(""), None);
     }
 

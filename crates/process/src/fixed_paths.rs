@@ -28,7 +28,12 @@ impl FixedPaths {
     pub(crate) fn in_project(&self, real: &Path) -> Option<PathBuf> {
         let relative = real.strip_prefix(self.project_dir.as_ref()?).ok()?;
         let is_inside = !relative.components().any(|part| part == Component::ParentDir);
-        is_inside.then(|| Path::new(PROJECT_DIR).components().chain(relative.components()).collect())
+        is_inside.then(|| {
+            Path::new(PROJECT_DIR)
+                .components()
+                .chain(relative.components())
+                .collect()
+        })
     }
 
     /// Adds a link to `target`, and returns its path.
@@ -40,7 +45,10 @@ impl FixedPaths {
 
     /// Returns the path by which to start `program`, which is the host's program number `index`, and its `$PATH`.
     pub(crate) fn locate(&mut self, program: &Path, args: &[String], index: usize) -> (PathBuf, String) {
-        let (dir, name) = (program.parent().unwrap_or(program), program.file_name().unwrap_or_default());
+        let (dir, name) = (
+            program.parent().unwrap_or(program),
+            program.file_name().unwrap_or_default(),
+        );
         let with_path = |program: PathBuf, dir: &Path| (program, format!("{}:{SYSTEM_PATH}", dir.display()));
         let in_own_dir = |program: PathBuf| with_path(program.clone(), program.parent().unwrap_or(&program));
         if let Some(program) = self.in_project(program) {
@@ -52,15 +60,23 @@ impl FixedPaths {
         }
         let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
         // Python finds its library and its virtual environment by removing components from its path.
-        if let Some(prefix) =
-            dir.parent().filter(|_| dir.ends_with("bin") && name.to_string_lossy().starts_with("python"))
+        if let Some(prefix) = dir
+            .parent()
+            .filter(|_| dir.ends_with("bin") && name.to_string_lossy().starts_with("python"))
         {
             return in_own_dir(self.link(&format!("{index}/prefix"), prefix).join("bin").join(name));
         }
         // The scripts in a system directory must keep their real paths too, so its link in `$PATH` leads elsewhere.
         let is_system_dir = SYSTEM_PATH.split(':').any(|system| dir == Path::new(system));
-        let first_in_path = if is_system_dir { wrapped_program_dir(args) } else { Some(dir.clone()) };
-        let link = self.link(&format!("{index}/path"), first_in_path.as_deref().unwrap_or(Path::new("/dev/null")));
+        let first_in_path = if is_system_dir {
+            wrapped_program_dir(args)
+        } else {
+            Some(dir.clone())
+        };
+        let link = self.link(
+            &format!("{index}/path"),
+            first_in_path.as_deref().unwrap_or(Path::new("/dev/null")),
+        );
         with_path(self.link(&format!("{index}/bin"), &dir).join(name), &link)
     }
 }
@@ -68,7 +84,10 @@ impl FixedPaths {
 /// Returns the directory of the first program that the `args` of a wrapper such as `env` or `sh` name, and that only the
 /// caller's `$PATH` contains.
 fn wrapped_program_dir(args: &[String]) -> Option<PathBuf> {
-    let words = args.iter().flat_map(|arg| arg.split([' ', '\n', '(', ';'])).filter(|word| !word.contains('/'));
+    let words = args
+        .iter()
+        .flat_map(|arg| arg.split([' ', '\n', '(', ';']))
+        .filter(|word| !word.contains('/'));
     let mut found =
         words.filter(|word| which::which_in_global(word, Some(SYSTEM_PATH)).is_ok_and(|mut all| all.next().is_none()));
     found.find_map(|word| Some(std::path::absolute(which::which(word).ok()?).ok()?.parent()?.to_owned()))
@@ -76,10 +95,15 @@ fn wrapped_program_dir(args: &[String]) -> Option<PathBuf> {
 
 pub(crate) fn is_script(program: &Path) -> bool {
     let mut magic = [0; 2];
-    std::fs::File::open(program).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"#!"
+    std::fs::File::open(program)
+        .and_then(|mut file| file.read_exact(&mut magic))
+        .is_ok()
+        && magic == *b"#!"
 }
 
 /// Returns the real path of a file that a program sees at `path`, given the real project directory.
 pub(crate) fn real_path(path: &Path, project_dir: Option<&Path>) -> PathBuf {
-    project_dir.zip(path.strip_prefix(PROJECT_DIR).ok()).map_or_else(|| path.to_owned(), |(dir, file)| dir.join(file))
+    project_dir
+        .zip(path.strip_prefix(PROJECT_DIR).ok())
+        .map_or_else(|| path.to_owned(), |(dir, file)| dir.join(file))
 }

@@ -68,7 +68,16 @@ impl Output {
     pub(crate) fn new(host: &Host, program: String) -> Output {
         let (tail, partial_line, stack_traces, panicked, failed_descendants) = Default::default();
         let (start_ns, host, program) = (host.now_ns(), host.clone(), program.into());
-        Output { host, program, tail, partial_line, start_ns, stack_traces, panicked, failed_descendants }
+        Output {
+            host,
+            program,
+            tail,
+            partial_line,
+            start_ns,
+            stack_traces,
+            panicked,
+            failed_descendants,
+        }
     }
 
     /// Records the end of a descendant, if it crashed or printed a stack trace first. An exit code alone is not a failure,
@@ -78,7 +87,8 @@ impl Output {
             .is_some_and(|ns| ns >= self.start_ns + STARTUP_NS && self.host.now_ns() < ns + STACK_TRACE_NS);
         if is_crash(status) || follows_trace && status.code().is_some_and(|code| code != 0) {
             let description = exit_reason(program, status, &self.tail.to_string());
-            self.failed_descendants.send_modify(|failures| failures.push((status, description)));
+            self.failed_descendants
+                .send_modify(|failures| failures.push((status, description)));
         }
     }
 
@@ -89,7 +99,9 @@ impl Output {
         tail.drain(..excess);
         let mut pending = self.partial_line.borrow_mut();
         pending.extend(bytes);
-        let Some(newline) = bytes.iter().rposition(|byte| *byte == b'\n') else { return };
+        let Some(newline) = bytes.iter().rposition(|byte| *byte == b'\n') else {
+            return;
+        };
         let end = pending.len() - bytes.len() + newline + 1;
         for line in String::from_utf8_lossy(&pending[..end]).lines() {
             if line.starts_with("thread '") && line.contains(" panicked at ") {
@@ -98,7 +110,9 @@ impl Output {
             if has_stack_trace(line) {
                 self.stack_traces.update(|count| count + 1);
             }
-            self.host.sim_state().record_output(self.host.id(), None, line.to_owned());
+            self.host
+                .sim_state()
+                .record_output(self.host.id(), None, line.to_owned());
             if LOG_LEVEL.is_some() || output_attribution::is_enabled() {
                 log(&self.host, line);
             }

@@ -74,7 +74,9 @@ impl Pipe {
         if self.is_full() {
             return Err(ErrorKind::WouldBlock);
         }
-        let length = bytes.len().min((CAPACITY_BYTES - self.unread_bytes()).max(ATOMIC_WRITE_BYTES));
+        let length = bytes
+            .len()
+            .min((CAPACITY_BYTES - self.unread_bytes()).max(ATOMIC_WRITE_BYTES));
         self.bytes.borrow_mut().extend(&bytes[..length]);
         self.readers.notify();
         Ok(length)

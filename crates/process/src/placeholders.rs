@@ -60,8 +60,10 @@ impl Placeholders {
                 rest = after.strip_prefix('{').unwrap_or(after);
                 continue;
             };
-            let unknown =
-                || PlaceholderError::Unknown { name: name.to_owned(), known: self.0.keys().cloned().collect() };
+            let unknown = || PlaceholderError::Unknown {
+                name: name.to_owned(),
+                known: self.0.keys().cloned().collect(),
+            };
             expanded.extend([before, self.0.get(name).ok_or_else(unknown)?]);
             rest = after;
         }

@@ -18,12 +18,22 @@ const NAMES: [&str; 3] = ["python3", "python", "py"];
 /// are tried.
 pub fn resolve_interpreter(program: PathBuf) -> PathBuf {
     static KNOWN: Mutex<BTreeMap<PathBuf, PathBuf>> = Mutex::new(BTreeMap::new());
-    if !program.file_name().is_some_and(|name| NAMES.iter().any(|known| name == *known)) {
+    if !program
+        .file_name()
+        .is_some_and(|name| NAMES.iter().any(|known| name == *known))
+    {
         return program;
     }
     let resolve = |python: &PathBuf| {
-        let others = NAMES.iter().map(Path::new).filter(|name| python.components().count() == 1 && name != python);
-        [python.as_path()].into_iter().chain(others).find_map(query).unwrap_or_else(|| python.clone())
+        let others = NAMES
+            .iter()
+            .map(Path::new)
+            .filter(|name| python.components().count() == 1 && name != python);
+        [python.as_path()]
+            .into_iter()
+            .chain(others)
+            .find_map(query)
+            .unwrap_or_else(|| python.clone())
     };
     lock(&KNOWN).entry(program).or_insert_with_key(resolve).clone()
 }
@@ -31,7 +41,10 @@ pub fn resolve_interpreter(program: PathBuf) -> PathBuf {
 fn query(python: &Path) -> Option<PathBuf> {
     linux::remove_traps();
     // Python 2 rejects `-X`. Without this option, Windows would print the path in a legacy encoding.
-    let output = Command::new(python).args(["-Xutf8", "-c", "import sys; print(sys.executable)"]).output().ok()?;
+    let output = Command::new(python)
+        .args(["-Xutf8", "-c", "import sys; print(sys.executable)"])
+        .output()
+        .ok()?;
     let path = PathBuf::from(String::from_utf8(output.stdout).ok()?.trim_end());
     path.is_file().then_some(path)
 }

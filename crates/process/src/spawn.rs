@@ -48,9 +48,15 @@ impl Command {
     /// Panics if called outside a task of `host`.
     pub fn spawn(&self, host: &Host) -> Child {
         let (mut child, ends) = Child::new(host, file_name(&self.program), self.is_piped);
-        let index = |path: &PathBuf| host.run_local::<StartedPrograms>().index_of(&(path.clone(), self.args.clone()));
+        let index = |path: &PathBuf| {
+            host.run_local::<StartedPrograms>()
+                .index_of(&(path.clone(), self.args.clone()))
+        };
         let resolve = |path: PathBuf| self.resolve(&path, index(&path));
-        match self.find_program().and_then(|path| linux::spawn(host, &resolve(path), ends)) {
+        match self
+            .find_program()
+            .and_then(|path| linux::spawn(host, &resolve(path), ends))
+        {
             Ok(sender) => child.send_signal = sender,
             Err(error) => abort_run(host, &self.program.to_string_lossy(), &error),
         }

@@ -43,7 +43,10 @@ impl Builder {
     pub fn generate(&self) {
         let out_dir = Path::new(&env::var_os("OUT_DIR").expect("cargo should set OUT_DIR")).join("protos");
         fs::create_dir_all(&out_dir).expect("the output directory should be writable");
-        let options = Customize { gen_mod_rs: Some(true), ..Customize::default() };
+        let options = Customize {
+            gen_mod_rs: Some(true),
+            ..Customize::default()
+        };
         Codegen::new()
             .include(&self.proto_dir)
             .input(self.proto_dir.join("eraftpb.proto"))

@@ -51,7 +51,14 @@ pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_
         let at_us = from_us + rng::scale_below(stream.next_u64(), to_us - from_us);
         let id = index + 1;
         let op = choose_operation(workload, key, u64::from(id), stream.next_u64());
-        script.push(ScriptedOp { id, client, at_us, op, fixed_expectation: false, node: None });
+        script.push(ScriptedOp {
+            id,
+            client,
+            at_us,
+            op,
+            fixed_expectation: false,
+            node: None,
+        });
     }
     script
 }
@@ -63,9 +70,19 @@ pub(super) fn apply_behaviour(
     [nodes, clients]: [u32; 2],
     seed: u64,
 ) {
-    let ClientBehaviour { read_only, pinned, burst, spread_bursts, quiet_ms, chained_cas, cold_keys } =
-        workload.clients;
-    let latest_start_us = script.last().map_or(0, |last| last.at_us).saturating_sub(quiet_ms * 1000);
+    let ClientBehaviour {
+        read_only,
+        pinned,
+        burst,
+        spread_bursts,
+        quiet_ms,
+        chained_cas,
+        cold_keys,
+    } = workload.clients;
+    let latest_start_us = script
+        .last()
+        .map_or(0, |last| last.at_us)
+        .saturating_sub(quiet_ms * 1000);
     let is_quiet = |op: &ScriptedOp| {
         let from_us = rng::scale_below(rng::hash(seed, &[op.client.into()]), latest_start_us + 1);
         (from_us..from_us + quiet_ms * 1000).contains(&op.at_us)
@@ -84,7 +101,9 @@ pub(super) fn apply_behaviour(
         }
         let compression = BURST_COMPRESSIONS[(number - 1) as usize % BURST_COMPRESSIONS.len()];
         let start_us = burst[0].at_us;
-        let keys = burst.iter().map(|op| if spread_bursts { op.op.key() } else { burst[0].op.key() });
+        let keys = burst
+            .iter()
+            .map(|op| if spread_bursts { op.op.key() } else { burst[0].op.key() });
         let before = Vec::from_iter(keys.map(|key| (key, values.get(&key).copied().flatten())));
         for (op, (key, expected)) in burst.iter_mut().zip(before) {
             let value = values.entry(key).or_default();
@@ -92,7 +111,11 @@ pub(super) fn apply_behaviour(
             op.node = (op.client < pinned).then_some(HostId((op.client % nodes) as u16 + 1));
             op.op = match op.op {
                 _ if op.client >= clients.saturating_sub(read_only) => Op::Get { key },
-                Op::Cas { new, .. } => Op::Cas { key, expected: expected.filter(|_| chained_cas), new },
+                Op::Cas { new, .. } => Op::Cas {
+                    key,
+                    expected: expected.filter(|_| chained_cas),
+                    new,
+                },
                 other => other.with_key(key),
             };
             op.fixed_expectation |= chained_cas && matches!(op.op, Op::Cas { .. });
@@ -110,7 +133,10 @@ fn cold_operation(workload: &WorkloadConfig, turn: u32, value: u64, seed: u64) -
     let count = workload.clients.cold_keys;
     let (key, round) = (Key(workload.keys - count + turn % count), u64::from(turn / count));
     let rounds = u64::from(workload.operations / COLD_INTERVAL / count);
-    let second = 1 + rng::scale_below(rng::hash(seed, &[key.0.into(), rounds]), rounds.saturating_sub(2).max(1));
+    let second = 1 + rng::scale_below(
+        rng::hash(seed, &[key.0.into(), rounds]),
+        rounds.saturating_sub(2).max(1),
+    );
     match round {
         _ if round == second && workload.delete > 0 => Op::Delete { key },
         _ if round == second || round == 0 => Op::Put { key, value },
@@ -122,9 +148,20 @@ impl TimedOp {
     /// Converts the operation at `index` in its list. Returns the name of the field that is invalid, if one is.
     pub(super) fn to_scripted(&self, index: usize) -> Result<ScriptedOp, &'static str> {
         let (op, fixed_expectation) = parse_operation(&self.op).ok_or("op")?;
-        let node = self.node.as_deref().map(|name| parse_node(name).ok_or("node")).transpose()?;
+        let node = self
+            .node
+            .as_deref()
+            .map(|name| parse_node(name).ok_or("node"))
+            .transpose()?;
         let (id, at_us) = (index as u32 + 1, self.at_ms.saturating_mul(1000));
-        Ok(ScriptedOp { id, client: self.client, at_us, op, fixed_expectation, node })
+        Ok(ScriptedOp {
+            id,
+            client: self.client,
+            at_us,
+            op,
+            fixed_expectation,
+            node,
+        })
     }
 }
 
@@ -137,7 +174,10 @@ fn generate_sale(
     stream: &mut impl Rng,
 ) -> Vec<ScriptedOp> {
     let mut clients_by_site: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
-    client_sites.iter().zip(0..).for_each(|(site, client)| clients_by_site.entry(*site).or_default().push(client));
+    client_sites
+        .iter()
+        .zip(0..)
+        .for_each(|(site, client)| clients_by_site.entry(*site).or_default().push(client));
     let clients_by_site: Vec<Vec<u32>> = clients_by_site.into_values().collect();
     let start_us = workload.start_ms * 1000;
     let slot_us = (until_ms * 1000).saturating_sub(start_us) / u64::from(workload.keys);
@@ -145,7 +185,10 @@ fn generate_sale(
     let turn_us = (slot_us / 2 / clients_by_site.len() as u64).max(1);
     let mut script = Vec::new();
     for seat in 0..workload.keys {
-        let from_first = clients_by_site.iter().cycle().skip(seat as usize % clients_by_site.len());
+        let from_first = clients_by_site
+            .iter()
+            .cycle()
+            .skip(seat as usize % clients_by_site.len());
         for (turn, clients) in (0..).zip(from_first.take(clients_by_site.len())) {
             let client = clients[seat as usize % clients.len()];
             let at_us =
@@ -157,7 +200,9 @@ fn generate_sale(
 }
 
 fn choose_operation(workload: &WorkloadConfig, key: Key, value: u64, random: u64) -> Op {
-    let WorkloadConfig { get, put, delete, cas, .. } = *workload;
+    let WorkloadConfig {
+        get, put, delete, cas, ..
+    } = *workload;
     let [get, put, delete, cas] = [get, put, delete, cas].map(u64::from);
     let sample = rng::scale_below(random, get + put + delete + cas);
     if sample < get {
@@ -167,7 +212,11 @@ fn choose_operation(workload: &WorkloadConfig, key: Key, value: u64, random: u64
     } else if sample < get + put + delete {
         Op::Delete { key }
     } else {
-        Op::Cas { key, expected: None, new: value }
+        Op::Cas {
+            key,
+            expected: None,
+            new: value,
+        }
     }
 }
 
@@ -202,16 +251,26 @@ mod tests {
     fn script_is_ordered_unique_and_fair() {
         let script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
         assert_eq!(script.len(), 997);
-        assert!(script.windows(2).all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us));
+        assert!(
+            script
+                .windows(2)
+                .all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us)
+        );
         assert!(script.iter().all(|op| (2_000_000..30_000_000).contains(&op.at_us)));
         let values: Vec<u64> = script.iter().filter_map(|op| op.op.written_value()).collect();
         assert_eq!(values.iter().collect::<BTreeSet<_>>().len(), values.len());
         assert!(!values.contains(&0));
         let mut by_client: BTreeMap<u32, Vec<&ScriptedOp>> = BTreeMap::new();
-        script.iter().for_each(|op| by_client.entry(op.client).or_default().push(op));
+        script
+            .iter()
+            .for_each(|op| by_client.entry(op.client).or_default().push(op));
         assert_eq!(by_client.len(), 6);
         for ops in by_client.values() {
-            assert!((166..=167).contains(&ops.len()), "round-robin is fair, got {}", ops.len());
+            assert!(
+                (166..=167).contains(&ops.len()),
+                "round-robin is fair, got {}",
+                ops.len()
+            );
             assert_eq!(
                 ops.iter().map(|op| op.op.key()).collect::<BTreeSet<_>>().len(),
                 7,
@@ -222,20 +281,46 @@ mod tests {
 
     #[test]
     fn operation_mix_follows_weights() {
-        let script = generate_script(&WorkloadConfig { operations: 10_000, ..WORKLOAD }, &[0; 6], 30_000, 11);
+        let script = generate_script(
+            &WorkloadConfig {
+                operations: 10_000,
+                ..WORKLOAD
+            },
+            &[0; 6],
+            30_000,
+            11,
+        );
         let count = |wanted: fn(&Op) -> bool| script.iter().filter(|op| wanted(&op.op)).count();
         assert!((3_800..4_200).contains(&count(|op| matches!(op, Op::Get { .. }))));
         assert!((2_800..3_200).contains(&count(|op| matches!(op, Op::Put { .. }))));
         assert!((900..1_100).contains(&count(|op| matches!(op, Op::Delete { .. }))));
         assert!((1_850..2_150).contains(&count(|op| matches!(op, Op::Cas { .. }))));
-        let only = |get, put, delete, cas| WorkloadConfig { get, put, delete, cas, ..WORKLOAD };
+        let only = |get, put, delete, cas| WorkloadConfig {
+            get,
+            put,
+            delete,
+            cas,
+            ..WORKLOAD
+        };
         let script = generate_script(&only(0, 0, 0, 1), &[0; 2], 30_000, 1);
-        assert!(script.iter().all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && !op.fixed_expectation));
+        assert!(
+            script
+                .iter()
+                .all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && !op.fixed_expectation)
+        );
     }
 
     #[test]
     fn scheduled_times_are_spread_evenly() {
-        let script = generate_script(&WorkloadConfig { operations: 1000, ..WORKLOAD }, &[0; 3], 12_000, 5);
+        let script = generate_script(
+            &WorkloadConfig {
+                operations: 1000,
+                ..WORKLOAD
+            },
+            &[0; 3],
+            12_000,
+            5,
+        );
         for (second, expected) in (2..12).map(|second| (second, 100)) {
             let scheduled = script.iter().filter(|op| op.at_us / 1_000_000 == second).count();
             assert_eq!(scheduled, expected, "second {second}");
@@ -244,13 +329,33 @@ mod tests {
 
     #[test]
     fn sale_requests_each_seat_from_every_site_in_order() {
-        let script = generate_script(&WorkloadConfig { sale: true, keys: 5, ..WORKLOAD }, &[0, 0, 2], 12_000, 1);
+        let script = generate_script(
+            &WorkloadConfig {
+                sale: true,
+                keys: 5,
+                ..WORKLOAD
+            },
+            &[0, 0, 2],
+            12_000,
+            1,
+        );
         let seats: Vec<u32> = script.iter().map(|op| op.op.key().0).collect();
         assert_eq!(seats, [0, 0, 1, 1, 2, 2, 3, 3, 4, 4]);
-        assert!(script.windows(2).all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us));
+        assert!(
+            script
+                .windows(2)
+                .all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us)
+        );
         for pair in script.chunks(2) {
-            assert_eq!(pair.iter().filter(|op| op.client == 2).count(), 1, "one buyer at each site");
-            assert!(pair.iter().all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && op.fixed_expectation));
+            assert_eq!(
+                pair.iter().filter(|op| op.client == 2).count(),
+                1,
+                "one buyer at each site"
+            );
+            assert!(
+                pair.iter()
+                    .all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && op.fixed_expectation)
+            );
         }
     }
 
@@ -283,24 +388,44 @@ mod tests {
         for client in 0..6 {
             let ops: Vec<_> = script.iter().filter(|op| op.client == client).collect();
             assert_eq!(ops.iter().any(|op| op.op.is_write()), client < 4);
-            assert!(ops.iter().all(|op| op.node == [1, 2, 3, 1].get(client as usize).map(|node| HostId(*node))));
+            assert!(
+                ops.iter()
+                    .all(|op| op.node == [1, 2, 3, 1].get(client as usize).map(|node| HostId(*node)))
+            );
             let times = Vec::from_iter([0].into_iter().chain(ops.iter().map(|op| op.at_us)).chain([30_000_000]));
-            assert!(times.windows(2).any(|pair| pair[1] - pair[0] >= 9_000_000), "client {client} is never quiet");
+            assert!(
+                times.windows(2).any(|pair| pair[1] - pair[0] >= 9_000_000),
+                "client {client} is never quiet"
+            );
         }
-        assert_eq!(script.chunk_by(|a, b| a.at_us == b.at_us).map(<[_]>::len).max(), Some(3));
+        assert_eq!(
+            script.chunk_by(|a, b| a.at_us == b.at_us).map(<[_]>::len).max(),
+            Some(3)
+        );
     }
 
     #[test]
     fn cold_keys_are_put_and_deleted_once_and_then_read() {
-        let clients = ClientBehaviour { burst: 3, cold_keys: 20, ..WORKLOAD.clients };
-        let workload = WorkloadConfig { keys: 23, clients, ..WORKLOAD };
+        let clients = ClientBehaviour {
+            burst: 3,
+            cold_keys: 20,
+            ..WORKLOAD.clients
+        };
+        let workload = WorkloadConfig {
+            keys: 23,
+            clients,
+            ..WORKLOAD
+        };
         let mut script = generate_script(&workload, &[0; 6], 30_000, 11);
         apply_behaviour(&mut script, &workload, [3, 6], 11);
         let mut deleted_at_s = BTreeSet::new();
         for key in (3..23).map(Key) {
             let ops = Vec::from_iter(script.iter().filter(|op| op.op.key() == key));
             let writes = Vec::from_iter(ops.iter().filter(|op| op.op.is_write()));
-            assert!(matches!(Vec::from_iter(writes.iter().map(|op| op.op))[..], [Op::Put { .. }, Op::Delete { .. }]));
+            assert!(matches!(
+                Vec::from_iter(writes.iter().map(|op| op.op))[..],
+                [Op::Put { .. }, Op::Delete { .. }]
+            ));
             assert_eq!(ops.last().unwrap().op, Op::Get { key });
             deleted_at_s.insert(writes[1].at_us / 1_000_000);
         }
@@ -309,7 +434,13 @@ mod tests {
 
     #[test]
     fn script_depends_only_on_seed() {
-        assert_eq!(generate_script(&WORKLOAD, &[0; 4], 9_000, 3), generate_script(&WORKLOAD, &[0; 4], 9_000, 3));
-        assert_ne!(generate_script(&WORKLOAD, &[0; 4], 9_000, 3), generate_script(&WORKLOAD, &[0; 4], 9_000, 4));
+        assert_eq!(
+            generate_script(&WORKLOAD, &[0; 4], 9_000, 3),
+            generate_script(&WORKLOAD, &[0; 4], 9_000, 3)
+        );
+        assert_ne!(
+            generate_script(&WORKLOAD, &[0; 4], 9_000, 3),
+            generate_script(&WORKLOAD, &[0; 4], 9_000, 4)
+        );
     }
 }

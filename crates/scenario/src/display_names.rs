@@ -27,9 +27,13 @@ impl DisplayNames {
             let is_word = |c: char| c.is_ascii_alphanumeric();
             let (word, after) = rest.split_at(rest.find(|c| is_word(c) != is_word(first)).unwrap_or(rest.len()));
             rest = after;
-            let key = word.strip_prefix('k').and_then(number).and_then(|key| self.keys.get(key));
-            let client =
-                number(word).filter(|_| output.ends_with("client ")).and_then(|client| self.clients.get(client));
+            let key = word
+                .strip_prefix('k')
+                .and_then(number)
+                .and_then(|key| self.keys.get(key));
+            let client = number(word)
+                .filter(|_| output.ends_with("client "))
+                .and_then(|client| self.clients.get(client));
             if client.is_some() {
                 output.truncate(output.len() - "client ".len());
             }
@@ -45,7 +49,10 @@ mod tests {
 
     #[test]
     fn substitute_replaces_client_and_key_numbers() {
-        let names = DisplayNames { clients: vec!["Ana".into()], keys: vec!["14A".into(), "14B".into()] };
+        let names = DisplayNames {
+            clients: vec!["Ana".into()],
+            keys: vec!["14A".into(), "14B".into()],
+        };
         let message = "n1 acknowledged client 0's cas k1 absent->5 at 1.000 s, client 1 and client 10 saw k12";
         assert_eq!(
             names.substitute(message),

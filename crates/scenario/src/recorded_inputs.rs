@@ -41,7 +41,13 @@ pub struct InputChanges {
 
 impl From<&ProgramInputs> for RecordedInputs {
     /// Hashes the files, and omits those that cannot be read.
-    fn from(ProgramInputs { programs, files, machine }: &ProgramInputs) -> RecordedInputs {
+    fn from(
+        ProgramInputs {
+            programs,
+            files,
+            machine,
+        }: &ProgramInputs,
+    ) -> RecordedInputs {
         let entry = |path: &PathBuf| Some((path.display().to_string(), hash_file(path)?));
         RecordedInputs {
             test_executable: None,
@@ -69,8 +75,15 @@ impl RecordedInputs {
             new.retain(|path, hash| known.insert(path.clone(), *hash) != Some(*hash));
             new
         };
-        let (programs, files) = (add(&mut self.programs, other.programs), add(&mut self.files, other.files));
-        RecordedInputs { programs, files, ..RecordedInputs::default() }
+        let (programs, files) = (
+            add(&mut self.programs, other.programs),
+            add(&mut self.files, other.files),
+        );
+        RecordedInputs {
+            programs,
+            files,
+            ..RecordedInputs::default()
+        }
     }
 
     /// Compares these inputs with those of a replay. A file is identified by its name, so it may have moved.
@@ -88,18 +101,31 @@ impl RecordedInputs {
                     continue;
                 }
             };
-            changes.descriptions.push(format!("{current} differs from the recorded file"));
+            changes
+                .descriptions
+                .push(format!("{current} differs from the recorded file"));
             changes.has_system_changed |= self.programs.contains_key(path);
         }
-        changes.descriptions.extend(self.machine.iter().filter_map(|(name, recorded)| {
-            let current = replayed.machine.get(name).filter(|current| *current != recorded)?;
-            Some(format!("{name} is {current}, but was {recorded}"))
-        }));
+        changes
+            .descriptions
+            .extend(self.machine.iter().filter_map(|(name, recorded)| {
+                let current = replayed.machine.get(name).filter(|current| *current != recorded)?;
+                Some(format!("{name} is {current}, but was {recorded}"))
+            }));
         changes.descriptions.extend(unread);
-        changes.descriptions.extend(added.iter().map(|(path, _)| format!("the recorded run did not read {path}")));
+        changes.descriptions.extend(
+            added
+                .iter()
+                .map(|(path, _)| format!("the recorded run did not read {path}")),
+        );
         if changes.descriptions.is_empty() {
-            let moved = replayed.programs.keys().filter(|path| !self.programs.contains_key(*path));
-            changes.descriptions.extend(moved.map(|path| format!("{path} was in another directory")));
+            let moved = replayed
+                .programs
+                .keys()
+                .filter(|path| !self.programs.contains_key(*path));
+            changes
+                .descriptions
+                .extend(moved.map(|path| format!("{path} was in another directory")));
         }
         changes
     }
@@ -107,7 +133,9 @@ impl RecordedInputs {
     /// Returns the files for which `other` has none with the same name and contents.
     fn files_missing_from<'a>(&'a self, other: &'a RecordedInputs) -> impl Iterator<Item = (&'a String, &'a Digest)> {
         self.all_files().filter(|(path, hash)| {
-            !other.all_files().any(|(other_path, other_hash)| *hash == other_hash && has_same_name(path, other_path))
+            !other
+                .all_files()
+                .any(|(other_path, other_hash)| *hash == other_hash && has_same_name(path, other_path))
         })
     }
 }
@@ -119,7 +147,14 @@ fn has_same_name(a: &str, b: &str) -> bool {
 /// Returns the hash of a regular file, unless it cannot be read. A file is read again only if it has been modified.
 pub fn hash_file(path: &Path) -> Option<Digest> {
     static CACHE: Mutex<BTreeMap<(PathBuf, SystemTime), Digest>> = Mutex::new(BTreeMap::new());
-    let key = (path.to_owned(), path.metadata().ok().filter(|metadata| metadata.is_file())?.modified().ok()?);
+    let key = (
+        path.to_owned(),
+        path.metadata()
+            .ok()
+            .filter(|metadata| metadata.is_file())?
+            .modified()
+            .ok()?,
+    );
     let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     if !cache.contains_key(&key) {
         cache.insert(key.clone(), digest::compute_file(path).ok()?);
@@ -137,25 +172,52 @@ mod tests {
     use super::*;
 
     fn inputs(programs: &[(&str, u128)], files: &[(&str, u128)], kernel: &str) -> RecordedInputs {
-        let hashes =
-            |files: &[(&str, u128)]| files.iter().map(|(path, hash)| (path.to_string(), Digest(*hash))).collect();
+        let hashes = |files: &[(&str, u128)]| {
+            files
+                .iter()
+                .map(|(path, hash)| (path.to_string(), Digest(*hash)))
+                .collect()
+        };
         let machine = BTreeMap::from([("kernel".to_owned(), kernel.to_owned())]);
-        RecordedInputs { test_executable: None, programs: hashes(programs), files: hashes(files), machine }
+        RecordedInputs {
+            test_executable: None,
+            programs: hashes(programs),
+            files: hashes(files),
+            machine,
+        }
     }
 
     #[test]
     fn only_other_contents_of_a_program_are_a_change_of_the_system() {
-        let recorded = inputs(&[("/alice/server", 1), ("/alice/recovery", 2)], &[("/old/libc.so", 3)], "6.1");
+        let recorded = inputs(
+            &[("/alice/server", 1), ("/alice/recovery", 2)],
+            &[("/old/libc.so", 3)],
+            "6.1",
+        );
         let compare = |replayed| {
-            let InputChanges { descriptions, has_system_changed } = recorded.compare(&replayed);
+            let InputChanges {
+                descriptions,
+                has_system_changed,
+            } = recorded.compare(&replayed);
             (descriptions.join("; "), has_system_changed)
         };
         assert_eq!(compare(recorded.clone()), (String::new(), false));
-        let elsewhere = inputs(&[("/bob/server", 1)], &[("/new/libc.so", 4), ("/new/extra.pth", 5)], "6.8");
+        let elsewhere = inputs(
+            &[("/bob/server", 1)],
+            &[("/new/libc.so", 4), ("/new/extra.pth", 5)],
+            "6.8",
+        );
         let expected = "/new/libc.so differs from the recorded file; kernel is 6.8, but was 6.1; the replay did not read \
             /alice/recovery; the recorded run did not read /new/extra.pth";
         assert_eq!(compare(elsewhere), (expected.to_owned(), false));
-        let fixed = inputs(&[("/bob/server", 1), ("/bob/recovery", 6)], &[("/old/libc.so", 3)], "6.1");
-        assert_eq!(compare(fixed), ("/bob/recovery differs from the recorded file".to_owned(), true));
+        let fixed = inputs(
+            &[("/bob/server", 1), ("/bob/recovery", 6)],
+            &[("/old/libc.so", 3)],
+            "6.1",
+        );
+        assert_eq!(
+            compare(fixed),
+            ("/bob/recovery differs from the recorded file".to_owned(), true)
+        );
     }
 }

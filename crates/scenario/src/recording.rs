@@ -25,9 +25,18 @@ impl Recording {
     pub fn without_result(mut spec: RunSpec, system: &str) -> Recording {
         spec.reactions = spec.reactions.for_replay();
 
-        let verdict =
-            RecordedVerdict { verdict: Verdict::Inconclusive, checks: Vec::new(), ended_early_ms: None, digest: None };
-        Recording { spec, system: system.to_owned(), verdict, inputs: RecordedInputs::default() }
+        let verdict = RecordedVerdict {
+            verdict: Verdict::Inconclusive,
+            checks: Vec::new(),
+            ended_early_ms: None,
+            digest: None,
+        };
+        Recording {
+            spec,
+            system: system.to_owned(),
+            verdict,
+            inputs: RecordedInputs::default(),
+        }
     }
 }
 

@@ -100,7 +100,11 @@ impl Requirements {
     pub(crate) fn for_scenario(scenario: &Scenario) -> Requirements {
         let has_nemesis = scenario.nemesis.is_some();
         Requirements {
-            failover: if has_nemesis { FailoverRule::IfElected } else { FailoverRule::None },
+            failover: if has_nemesis {
+                FailoverRule::IfElected
+            } else {
+                FailoverRule::None
+            },
             needs_fault: has_nemesis,
             coverage: scenario.coverage.clone(),
             required_leader: scenario.required_leader.clone(),

@@ -216,7 +216,11 @@ impl RunSettings {
 
     /// Returns the one-way latency between two hosts, in nanoseconds.
     pub fn one_way_latency_ns(&self, topology: &Topology, a: HostId, b: HostId) -> u64 {
-        let name = |host| topology.site_index(host).map(|index| topology.sites[index].name.as_str());
+        let name = |host| {
+            topology
+                .site_index(host)
+                .map(|index| topology.sites[index].name.as_str())
+        };
         1_000_000
             * match (name(a), name(b)) {
                 (Some(a), Some(b)) => self.latency.one_way_ms(a, b),
@@ -248,7 +252,9 @@ impl RunSettings {
     /// Returns the site index of each client, ordered by client number.
     pub fn client_sites(&self) -> Vec<usize> {
         let sites = self.sites.iter().enumerate();
-        sites.flat_map(|(index, site)| std::iter::repeat_n(index, usize::from(site.clients))).collect()
+        sites
+            .flat_map(|(index, site)| std::iter::repeat_n(index, usize::from(site.clients)))
+            .collect()
     }
 }
 
@@ -277,7 +283,11 @@ impl LatencyConfig {
 
 impl Default for LatencyConfig {
     fn default() -> Self {
-        LatencyConfig { local_ms: 1, wan_ms: 10, between: Vec::new() }
+        LatencyConfig {
+            local_ms: 1,
+            wan_ms: 10,
+            between: Vec::new(),
+        }
     }
 }
 

@@ -37,9 +37,14 @@ pub(crate) const MAX_TITLE_CHARS: usize = 200;
 /// Returns an error if the file cannot be read, is not valid UTF-8, or exceeds the limit.
 pub fn read_scenario_file(path: &Path) -> io::Result<String> {
     let mut text = String::new();
-    let length = std::fs::File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)? as u64;
+    let length = std::fs::File::open(path)?
+        .take(MAX_FILE_BYTES + 1)
+        .read_to_string(&mut text)? as u64;
     if length > MAX_FILE_BYTES {
-        let message = format!("file exceeds the size limit for scenarios ({} MiB)", MAX_FILE_BYTES >> 20);
+        let message = format!(
+            "file exceeds the size limit for scenarios ({} MiB)",
+            MAX_FILE_BYTES >> 20
+        );
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
     Ok(text)
@@ -49,5 +54,7 @@ pub fn read_scenario_file(path: &Path) -> io::Result<String> {
 ///
 /// Counts the characters that can precede a value: `=`, `,`, `[` and `{`.
 pub fn estimate_value_count(text: &str) -> usize {
-    text.bytes().filter(|byte| matches!(byte, b'=' | b',' | b'[' | b'{')).count()
+    text.bytes()
+        .filter(|byte| matches!(byte, b'=' | b',' | b'[' | b'{'))
+        .count()
 }

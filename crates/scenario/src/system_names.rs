@@ -12,7 +12,9 @@ pub fn is_injected_bug(name: &str) -> bool {
 
 /// Returns `true` if `name` has the prefix that marks an external program. Any command line may follow the prefix.
 pub fn is_program(name: &str) -> bool {
-    ["nodes:", "nodes/", "maelstrom:", "maelstrom/"].iter().any(|prefix| name.starts_with(prefix))
+    ["nodes:", "nodes/", "maelstrom:", "maelstrom/"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns `true` if the system called `name` is a system file, which lists the programs to run.
@@ -23,7 +25,9 @@ pub fn is_system_file(name: &str) -> bool {
 /// Splits the name of a system file into its path and its `NAME=VALUE` assignments. A value may contain a colon, unless
 /// another `=` follows it.
 pub fn split_parameters(name: &str) -> (&str, Vec<&str>) {
-    let Some(path_len) = name.find(".toml:").map(|at| at + ".toml".len()) else { return (name, Vec::new()) };
+    let Some(path_len) = name.find(".toml:").map(|at| at + ".toml".len()) else {
+        return (name, Vec::new());
+    };
     let (path, mut rest) = (&name[..path_len], &name[path_len + 1..]);
     let mut assignments = Vec::new();
     while let Some((earlier, _)) = rest.rsplit_once('=').and_then(|(before, _)| before.rsplit_once(':')) {
@@ -45,7 +49,10 @@ mod tests {
             split_parameters("b.toml:x=1:url=http://n1:80:y="),
             ("b.toml", vec!["x=1", "url=http://n1:80", "y="])
         );
-        assert_eq!(split_parameters("b.toml:flag=--mode=fast"), ("b.toml", vec!["flag=--mode=fast"]));
+        assert_eq!(
+            split_parameters("b.toml:flag=--mode=fast"),
+            ("b.toml", vec!["flag=--mode=fast"])
+        );
         assert!(is_system_file("b.toml:x=1") && !is_system_file("nodes:python3 a.toml") && !is_system_file("etcd"));
     }
 }

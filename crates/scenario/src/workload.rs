@@ -43,7 +43,11 @@ pub struct WorkloadConfig {
 
 impl WorkloadConfig {
     pub(crate) fn to_settings(&self) -> WorkloadSettings {
-        WorkloadSettings { keys: self.keys, reads_at_leaders: self.reads_at_leaders, sale: self.sale }
+        WorkloadSettings {
+            keys: self.keys,
+            reads_at_leaders: self.reads_at_leaders,
+            sale: self.sale,
+        }
     }
 }
 
@@ -130,8 +134,19 @@ impl ScriptedOp {
     /// Creates an operation that buys the seat `key` if the seat is free. Like any write, the operation writes its own
     /// ID as the value.
     pub fn purchase(id: u32, client: u32, at_us: u64, key: Key) -> ScriptedOp {
-        let op = Op::Cas { key, expected: None, new: u64::from(id) };
-        ScriptedOp { id, client, at_us, op, fixed_expectation: true, node: None }
+        let op = Op::Cas {
+            key,
+            expected: None,
+            new: u64::from(id),
+        };
+        ScriptedOp {
+            id,
+            client,
+            at_us,
+            op,
+            fixed_expectation: true,
+            node: None,
+        }
     }
 }
 

@@ -23,7 +23,12 @@
 //! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries.
 
 // rustdoc does not receive `RUSTFLAGS`.
-#[cfg(not(any(tokio_unstable, all(feature = "interpose", target_os = "linux", target_env = "gnu"), doc, doctest)))]
+#[cfg(not(any(
+    tokio_unstable,
+    all(feature = "interpose", target_os = "linux", target_env = "gnu"),
+    doc,
+    doctest
+)))]
 compile_error!(
     "runs would not be deterministic. On Linux, enable schism's default feature `interpose`. On other platforms, \
      add to .cargo/config.toml: [build] rustflags = [\"--cfg\", \"tokio_unstable\"] (the RUSTFLAGS environment \

@@ -43,12 +43,25 @@ impl Feature {
     /// Returns the name and the requirements. The first of them is the platform.
     fn row(self) -> (&'static str, &'static [Requirement]) {
         match self {
-            Feature::Programs => {
-                ("unmodified programs", &[Platform, Namespaces, Mounts, Proc, Personality, Ptrace, PidfdGetfd, Fuse])
-            }
+            Feature::Programs => (
+                "unmodified programs",
+                &[
+                    Platform,
+                    Namespaces,
+                    Mounts,
+                    Proc,
+                    Personality,
+                    Ptrace,
+                    PidfdGetfd,
+                    Fuse,
+                ],
+            ),
             Feature::DataDir => ("`host.data_dir()`", &[Linux, UtilLinux, Namespaces, Mounts, Fuse]),
             Feature::Real => ("`real`", &[Linux, UtilLinux, Iproute2, Namespaces, Mounts, Proc, Tun]),
-            Feature::Grader => ("the grader's sandbox", &[Linux, UtilLinux, Namespaces, Mounts, Proc, SysAdmin]),
+            Feature::Grader => (
+                "the grader's sandbox",
+                &[Linux, UtilLinux, Namespaces, Mounts, Proc, SysAdmin],
+            ),
         }
     }
 }
@@ -81,7 +94,11 @@ impl Requirement {
         let (users, mounts) = ("user namespaces", "mounts in a user namespace");
         match self {
             Linux => ("Linux", &["Use a virtual machine or another computer."], &[]),
-            Platform => ("Linux 5.12 or later on x86-64", &["Use a virtual machine or another computer."], &[]),
+            Platform => (
+                "Linux 5.12 or later on x86-64",
+                &["Use a virtual machine or another computer."],
+                &[],
+            ),
             UtilLinux => ("the package util-linux", &[], &[]),
             Iproute2 => ("the package iproute2", &[], &[]),
             Namespaces if is_ubuntu => (users, &[UBUNTU], &[SECCOMP, APPARMOR, SYS_ADMIN, "--user 0"]),
@@ -91,14 +108,30 @@ impl Requirement {
             Namespaces => (users, &[FILTER], &[SECCOMP, APPARMOR]),
             Mounts if is_ubuntu => (mounts, &[UBUNTU], &[APPARMOR, SYS_ADMIN, "--user 0"]),
             Mounts => (mounts, &[FILTER], &[APPARMOR]),
-            Proc => ("a new mount of /proc", &[FILTER], &["--security-opt systempaths=unconfined"]),
+            Proc => (
+                "a new mount of /proc",
+                &[FILTER],
+                &["--security-opt systempaths=unconfined"],
+            ),
             SysAdmin => ("CAP_SYS_ADMIN for root", &["Run schism as another user."], &[SYS_ADMIN]),
             Personality => ("personality(ADDR_NO_RANDOMIZE)", &[FILTER], &[SECCOMP]),
-            Ptrace if is_yama => ("ptrace", &["sudo sysctl kernel.yama.ptrace_scope=1"], &["--cap-add SYS_PTRACE"]),
+            Ptrace if is_yama => (
+                "ptrace",
+                &["sudo sysctl kernel.yama.ptrace_scope=1"],
+                &["--cap-add SYS_PTRACE"],
+            ),
             Ptrace => ("ptrace", &[FILTER], &[SECCOMP]),
             PidfdGetfd => ("pidfd_getfd", &[FILTER], &[SECCOMP]),
-            Fuse => ("/dev/fuse (disks)", &["sudo modprobe fuse; sudo chmod 666 /dev/fuse"], &["--device /dev/fuse"]),
-            Tun => ("/dev/net/tun", &["sudo modprobe tun; sudo chmod 666 /dev/net/tun"], &["--device /dev/net/tun"]),
+            Fuse => (
+                "/dev/fuse (disks)",
+                &["sudo modprobe fuse; sudo chmod 666 /dev/fuse"],
+                &["--device /dev/fuse"],
+            ),
+            Tun => (
+                "/dev/net/tun",
+                &["sudo modprobe tun; sudo chmod 666 /dev/net/tun"],
+                &["--device /dev/net/tun"],
+            ),
         }
     }
 }
@@ -149,8 +182,11 @@ impl Diagnosis {
         let requirements = BTreeMap::from_iter(feature.row().1.iter().map(|needed| (*needed, check(*needed))));
         #[cfg(not(target_os = "linux"))]
         let requirements = BTreeMap::from([(feature.row().1[0], Status::Missing(format!("this is {OS}")))]);
-        let mut missing =
-            Vec::from_iter(requirements.keys().filter(|key| matches!(requirements[key], Status::Missing(_))));
+        let mut missing = Vec::from_iter(
+            requirements
+                .keys()
+                .filter(|key| matches!(requirements[key], Status::Missing(_))),
+        );
         let (mut environment, mut remedy) = (detect_environment(), Vec::new());
         // No setting helps on the wrong platform.
         if matches!(missing.first(), Some(Linux | Platform)) {
@@ -165,23 +201,41 @@ impl Diagnosis {
             };
             remedy.extend(Vec::from_iter(lines.iter().filter(|line| !remedy.contains(*line))));
         }
-        Diagnosis { feature, environment, requirements, remedy }
+        Diagnosis {
+            feature,
+            environment,
+            requirements,
+            remedy,
+        }
     }
 
     /// Returns whether all requirements are met, or `None` if none is missing but some could not be checked.
     pub fn is_met(&self) -> Option<bool> {
-        let is_missing = self.requirements.values().any(|status| matches!(status, Status::Missing(_)));
-        if is_missing { Some(false) } else { self.requirements.values().all(|s| *s == Status::Met).then_some(true) }
+        let is_missing = self
+            .requirements
+            .values()
+            .any(|status| matches!(status, Status::Missing(_)));
+        if is_missing {
+            Some(false)
+        } else {
+            self.requirements.values().all(|s| *s == Status::Met).then_some(true)
+        }
     }
 
     /// Returns `true` if everything but a simulated disk would work.
     pub fn is_met_without_disk(&self) -> bool {
-        self.requirements.iter().all(|(requirement, status)| *requirement == Fuse || *status == Status::Met)
+        self.requirements
+            .iter()
+            .all(|(requirement, status)| *requirement == Fuse || *status == Status::Met)
     }
 
     /// Returns the text of `error`, followed by this diagnosis unless all requirements are met.
     pub fn explain(&self, error: impl fmt::Display) -> String {
-        if self.is_met() == Some(true) { error.to_string() } else { format!("{error}\n{self}") }
+        if self.is_met() == Some(true) {
+            error.to_string()
+        } else {
+            format!("{error}\n{self}")
+        }
     }
 }
 
@@ -219,7 +273,11 @@ fn check(requirement: Requirement) -> Status {
             let release = read("/proc/sys/kernel/osrelease");
             let version: Vec<u32> = release.split(['.', '-']).map_while(|part| part.parse().ok()).collect();
             let is_met = ARCH == "x86_64" && (version.is_empty() || version >= vec![5, 12]);
-            if is_met { Status::Met } else { Status::Missing(format!("this is {OS} {} on {ARCH}", release.trim())) }
+            if is_met {
+                Status::Met
+            } else {
+                Status::Missing(format!("this is {OS} {} on {ARCH}", release.trim()))
+            }
         }
         UtilLinux => status(start("unshare").and(start("setpriv"))),
         Iproute2 => status(start("ip")),

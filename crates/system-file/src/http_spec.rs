@@ -48,7 +48,10 @@ pub(crate) struct RequestTemplate {
 
 /// A set of responses.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(untagged, expecting = r#"expected a status code, or a table such as { field = "/error" }"#)]
+#[serde(
+    untagged,
+    expecting = r#"expected a status code, or a table such as { field = "/error" }"#
+)]
 pub(crate) enum ResponseCondition {
     Status(u16),
     Body(BodyCondition),
@@ -69,16 +72,24 @@ pub(crate) struct BodyCondition {
 
 impl BodyCondition {
     fn matches(&self, response: &Response<String>, placeholders: &Placeholders) -> bool {
-        let expand = |text: &str| placeholders.expand(text).expect("the condition should have been validated");
+        let expand = |text: &str| {
+            placeholders
+                .expand(text)
+                .expect("the condition should have been validated")
+        };
         let json = serde_json::from_str::<serde_json::Value>(response.body()).ok();
-        let value = json.as_ref().and_then(|json| json.pointer(&expand(self.field.as_deref().unwrap_or_default())));
+        let value = json
+            .as_ref()
+            .and_then(|json| json.pointer(&expand(self.field.as_deref().unwrap_or_default())));
         let text = match (&self.field, value) {
             (None, _) => response.body().clone(),
             (Some(_), None | Some(serde_json::Value::Null)) => return false,
             (Some(_), Some(value)) => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
         };
-        let wanted =
-            self.equals.as_ref().map(|wanted| wanted.as_str().map_or(wanted.clone(), |text| expand(text).into()));
+        let wanted = self
+            .equals
+            .as_ref()
+            .map(|wanted| wanted.as_str().map_or(wanted.clone(), |text| expand(text).into()));
         self.status.is_none_or(|status| status == response.status())
             && wanted.is_none_or(|wanted| value == Some(&wanted))
             && self.contains.as_ref().is_none_or(|part| text.contains(&expand(part)))
@@ -126,7 +137,9 @@ pub(crate) fn with_operation(placeholders: Placeholders, op: Op) -> Placeholders
     match op {
         Op::Get { .. } | Op::Delete { .. } => placeholders,
         Op::Put { value, .. } => placeholders.with("value", value),
-        Op::Cas { expected, new, .. } => placeholders.with("value", new).with("expected", expected.unwrap_or_default()),
+        Op::Cas { expected, new, .. } => placeholders
+            .with("value", new)
+            .with("expected", expected.unwrap_or_default()),
     }
 }
 
@@ -150,8 +163,16 @@ impl HttpSpec {
             Op::Delete { .. } => ("DELETE", ""),
             Op::Cas { .. } => ("POST", "{value}"),
         };
-        let (method, body) = (template.method.as_deref().unwrap_or(method), template.body.as_deref().unwrap_or(body));
-        RequestParts { method, url: &template.url, body, headers: &self.headers }
+        let (method, body) = (
+            template.method.as_deref().unwrap_or(method),
+            template.body.as_deref().unwrap_or(body),
+        );
+        RequestParts {
+            method,
+            url: &template.url,
+            body,
+            headers: &self.headers,
+        }
     }
 
     /// Returns the meaning of the `response` to `op`. A condition on the body takes precedence over a status code.
@@ -167,7 +188,14 @@ impl HttpSpec {
             (template.mismatch.as_ref(), ResponseMeaning::Mismatch),
             (Some(&self.refused), ResponseMeaning::Refused),
             // A read has no effect, whatever the error.
-            (Some(&self.unknown), if op.is_write() { ResponseMeaning::Unknown } else { ResponseMeaning::Refused }),
+            (
+                Some(&self.unknown),
+                if op.is_write() {
+                    ResponseMeaning::Unknown
+                } else {
+                    ResponseMeaning::Refused
+                },
+            ),
             (template.ok.as_ref(), ResponseMeaning::Success),
         ];
         let find = |by_body| {
@@ -199,14 +227,21 @@ impl RequestParts<'_> {
     pub(crate) fn build(&self, placeholders: &Placeholders) -> Result<(Request<String>, Uri), (&'static str, String)> {
         let expand = |field, text: &str| placeholders.expand(text).map_err(|error| (field, error.to_string()));
         let url = expand("url", self.url)?;
-        let url: Uri = url.parse().map_err(|error| ("url", format!("`{url}` is not a URL: {error}")))?;
+        let url: Uri = url
+            .parse()
+            .map_err(|error| ("url", format!("`{url}` is not a URL: {error}")))?;
         let (Some("http"), Some(server), Some(path)) = (url.scheme_str(), url.authority(), url.path_and_query()) else {
             return Err(("url", format!("`{url}` does not start with http:// and a host")));
         };
         let method = self.method.to_uppercase();
-        let method: Method = method.parse().map_err(|_| ("method", format!("`{method}` is not an HTTP method")))?;
+        let method: Method = method
+            .parse()
+            .map_err(|_| ("method", format!("`{method}` is not an HTTP method")))?;
         let body = expand("body", self.body)?;
-        let mut request = Request::builder().method(method).uri(path.clone()).header(HOST, server.as_str());
+        let mut request = Request::builder()
+            .method(method)
+            .uri(path.clone())
+            .header(HOST, server.as_str());
         if body.trim_start().starts_with(['{', '[']) {
             request = request.header(CONTENT_TYPE, "application/json");
         }
@@ -220,5 +255,8 @@ impl RequestParts<'_> {
 }
 
 fn parse_header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), String> {
-    name.parse().ok().zip(value.parse().ok()).ok_or_else(|| format!("`{name}: {value}` is not an HTTP header"))
+    name.parse()
+        .ok()
+        .zip(value.parse().ok())
+        .ok_or_else(|| format!("`{name}: {value}` is not an HTTP header"))
 }

@@ -71,14 +71,22 @@ impl Members {
     /// Waits until `node` should run its processes.
     pub(crate) async fn wait_until_needed(&self, node: HostId) {
         let is_needed = |absent: &BTreeMap<_, _>| {
-            matches!(absent.get(&node), None | Some(Absence::Leaving | Absence::Joining { is_started: true }))
+            matches!(
+                absent.get(&node),
+                None | Some(Absence::Leaving | Absence::Joining { is_started: true })
+            )
         };
         drop(self.absent.subscribe().wait_for(is_needed).await);
     }
 
     /// Waits until `host` has been removed, and then ends its processes and replaces its disk.
     pub(crate) async fn erase_when_removed(&self, host: &Host) {
-        drop(self.absent.subscribe().wait_for(|absent| absent.get(&host.id()) == Some(&Absence::Removed)).await);
+        drop(
+            self.absent
+                .subscribe()
+                .wait_for(|absent| absent.get(&host.id()) == Some(&Absence::Removed))
+                .await,
+        );
         self.set(host.id(), Some(Absence::Spare));
         self.former.update(|former| former.union(HostSet::singleton(host.id())));
         host.replace_disk("the node was removed from the cluster, and runs nothing until it is added again")
@@ -88,18 +96,24 @@ impl Members {
     /// most one node is ever in doubt. With `adds_first`, a node starts only once it has been added.
     pub(crate) async fn reconfigure(&self, request: ReconfigureRequest<'_>, adds_first: bool) -> ReconfigureResult {
         let nodes = ClusterLayout::from_host(request.client).nodes();
-        let ReconfigureRequest { client, node, change, .. } = request;
+        let ReconfigureRequest {
+            client, node, change, ..
+        } = request;
         let voters = change.members.voters;
         let sim_state = client.sim_state();
         loop {
             let absent = self.absent.borrow().clone();
             let find = |wanted: &dyn Fn(HostId, Option<Absence>) -> bool| {
-                nodes.iter().copied().find(|node| wanted(*node, absent.get(node).copied()))
+                nodes
+                    .iter()
+                    .copied()
+                    .find(|node| wanted(*node, absent.get(node).copied()))
             };
             let in_doubt = find(&|_, state| matches!(state, Some(Absence::Leaving | Absence::Joining { .. })));
             let missing = || find(&|node, state| state.is_some() && voters.contains(node));
-            let Some(peer) =
-                in_doubt.or_else(missing).or_else(|| find(&|node, state| state.is_none() && !voters.contains(node)))
+            let Some(peer) = in_doubt
+                .or_else(missing)
+                .or_else(|| find(&|node, state| state.is_none() && !voters.contains(node)))
             else {
                 return ReconfigureResult::Done;
             };
@@ -110,14 +124,22 @@ impl Members {
                     return ReconfigureResult::Refused { hint: None };
                 }
                 None | Some(Absence::Leaving) => (REMOVE_MEMBER, Absence::Leaving, Some(Absence::Removed)),
-                Some(Absence::Spare | Absence::Joining { .. }) => {
-                    (ADD_MEMBER, Absence::Joining { is_started: !adds_first }, None)
-                }
+                Some(Absence::Spare | Absence::Joining { .. }) => (
+                    ADD_MEMBER,
+                    Absence::Joining {
+                        is_started: !adds_first,
+                    },
+                    None,
+                ),
                 Some(Absence::Removed) => return ReconfigureResult::Refused { hint: None },
             };
             self.set(peer, Some(during));
             // There is no timeout here. A command that was still waiting on a paused node could undo a later step.
-            if sim_state.start_command(FaultSubject::Reconfigurations, node, name, peer).await != Ok(true) {
+            if sim_state
+                .start_command(FaultSubject::Reconfigurations, node, name, peer)
+                .await
+                != Ok(true)
+            {
                 client.sleep(RETRY_DELAY).await;
                 return ReconfigureResult::Unknown;
             }

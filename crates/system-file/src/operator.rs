@@ -42,13 +42,27 @@ impl Operator {
     /// Creates the operator of a cluster that is not set up yet.
     pub fn new(spec: &SystemSpec, layout: &ClusterLayout, hosts: Rc<dyn ClientHosts>) -> Operator {
         let nodes = layout.nodes().into_iter().filter(|_| !spec.setup.is_empty());
-        let problems = RefCell::new(nodes.map(|node| (node, "its set-up has not ended".to_owned())).collect());
-        Operator { spec: spec.clone(), layout: layout.clone(), hosts, completed: RefCell::default(), problems }
+        let problems = RefCell::new(
+            nodes
+                .map(|node| (node, "its set-up has not ended".to_owned()))
+                .collect(),
+        );
+        Operator {
+            spec: spec.clone(),
+            layout: layout.clone(),
+            hosts,
+            completed: RefCell::default(),
+            problems,
+        }
     }
 
     /// Explains why the node with this name is not set up yet, or returns `None` if it is.
     pub fn describe_unready(&self, node: &str) -> Option<String> {
-        self.problems.borrow().iter().find(|(known, _)| known.to_string() == node).map(|(_, problem)| problem.clone())
+        self.problems
+            .borrow()
+            .iter()
+            .find(|(known, _)| known.to_string() == node)
+            .map(|(_, problem)| problem.clone())
     }
 
     /// Runs the steps of the set-up that `node` still needs before or after its processes start, each until it succeeds.
@@ -62,15 +76,21 @@ impl Operator {
         definitions: Option<&PlaceholderDefinitions>,
     ) -> bool {
         let (definitions, mut has_run) = (definitions.unwrap_or(&self.spec.definitions), false);
-        for (index, step) in self.spec.setup.iter().enumerate().filter(|(_, step)| step.before_start == is_before_start)
+        for (index, step) in self
+            .spec
+            .setup
+            .iter()
+            .enumerate()
+            .filter(|(_, step)| step.before_start == is_before_start)
         {
             let first = self.layout.initial_leader(definitions.initial_leader);
             let is_selected = |node: &HostId| definitions.selects(&step.nodes, *node, &self.layout);
             let (applies, disk) = match step.per {
                 SetupScope::Node => (is_selected(&node), disk),
-                SetupScope::Cluster => {
-                    ([first].into_iter().chain(self.layout.nodes()).find(is_selected) == Some(node), 0)
-                }
+                SetupScope::Cluster => (
+                    [first].into_iter().chain(self.layout.nodes()).find(is_selected) == Some(node),
+                    0,
+                ),
             };
             while applies && !self.completed.borrow().contains(&(node, index, disk)) {
                 has_run = true;
@@ -93,7 +113,12 @@ impl Operator {
     /// Returns the names of the commands that can run on `node`.
     pub(crate) fn command_names(&self, node: HostId) -> BTreeSet<String> {
         let is_selected = |command: &CommandSpec| self.spec.definitions.selects(&command.nodes, node, &self.layout);
-        self.spec.commands.iter().filter(|(_, command)| is_selected(command)).map(|(name, _)| name.clone()).collect()
+        self.spec
+            .commands
+            .iter()
+            .filter(|(_, command)| is_selected(command))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Runs the command `name` on `node`, in a cluster without the `removed` nodes.
@@ -104,7 +129,10 @@ impl Operator {
         peer: HostId,
         removed: HostSet,
     ) -> Result<(), String> {
-        let mut definitions = PlaceholderDefinitions { removed, ..self.spec.definitions.clone() };
+        let mut definitions = PlaceholderDefinitions {
+            removed,
+            ..self.spec.definitions.clone()
+        };
         definitions.parameters.extend(peer_parameters(peer));
         self.run(&self.spec.commands[name], node, definitions).await
     }
@@ -117,7 +145,10 @@ impl Operator {
     ) -> Result<(), String> {
         let timeout = Duration::from_millis(command.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS));
         let Some(parts) = command.request() else {
-            return self.hosts.run_program(node, &self.spec.complete(command.program(), definitions), timeout).await;
+            return self
+                .hosts
+                .run_program(node, &self.spec.complete(command.program(), definitions), timeout)
+                .await;
         };
         let response = tokio::time::timeout(timeout, self.request(command, parts, node, &definitions)).await;
         response.unwrap_or_else(|_| Err(format!("there was no response within {timeout:?}")))
@@ -141,9 +172,17 @@ impl Operator {
             http_connection::send(&mut connection, request).await
         };
         let response = response.await.map_err(|error| format!("{sent} failed: {error}"))?;
-        let text = format!("{sent} returned {} with the body `{:.500}`", response.status(), response.body().trim());
+        let text = format!(
+            "{sent} returned {} with the body `{:.500}`",
+            response.status(),
+            response.body().trim()
+        );
         self.hosts.log(node, &text);
         let matches = |list: &Vec<_>| crate::http_spec::matches_any(list, &response, &placeholders, None);
-        if command.ok.as_ref().map_or(response.status().is_success(), matches) { Ok(()) } else { Err(text) }
+        if command.ok.as_ref().map_or(response.status().is_success(), matches) {
+            Ok(())
+        } else {
+            Err(text)
+        }
     }
 }

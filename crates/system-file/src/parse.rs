@@ -119,19 +119,34 @@ impl SystemSpec {
             true => format!("declare it as `parameters = {{ {name} = \"default\" }}`, and use it as {{{name}}}"),
             false => allowed_names_help(name, parameters.keys().map(String::as_str).collect()),
         };
-        Err(SystemFileError::without_location(file, format!("unknown parameter `{name}`"), help))
+        Err(SystemFileError::without_location(
+            file,
+            format!("unknown parameter `{name}`"),
+            help,
+        ))
     }
 
     /// Parses and validates a system file. `file` is the name used in errors.
     fn parse(file: &str, text: &str, path: Option<PathBuf>) -> Checked<SystemSpec> {
         let text = &schism::scenario::normalize_line_endings(text);
-        let document = TomlDocument { file, text, format_help: FORMAT_HELP, list_help: LIST_HELP };
+        let document = TomlDocument {
+            file,
+            text,
+            format_help: FORMAT_HELP,
+            list_help: LIST_HELP,
+        };
         let root = Spanned::new(0..0, DeValue::Table(document.parse()?.into_inner()));
         let parser = Parser { document, root: &root };
         let fields: Fields = document.deserialize(&root)?;
         let directory = path.as_deref().and_then(Path::parent);
         let to_text = |value: toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let stem = || Path::new(file).file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        let stem = || {
+            Path::new(file)
+                .file_stem()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned()
+        };
         let spec = SystemSpec {
             name: fields.name.unwrap_or_else(stem),
             title: fields.title,
@@ -141,16 +156,25 @@ impl SystemSpec {
             expect: fields.expect,
             failover: fields.failover.unwrap_or(true),
             warm_up: fields.warm_up.unwrap_or(true),
-            inputs: directory.map(|directory| parser.named_files(directory)).unwrap_or_default(),
+            inputs: directory
+                .map(|directory| parser.named_files(directory))
+                .unwrap_or_default(),
             election_timeout: fields.election_ms.map(Duration::from_millis),
             assumptions: match fields.single_node {
-                true => FaultAssumptions { nodes: vec![1], ..fields.assumptions },
+                true => FaultAssumptions {
+                    nodes: vec![1],
+                    ..fields.assumptions
+                },
                 false => fields.assumptions,
             },
             known_failures: fields.known_failures,
             install: fields.install,
             definitions: PlaceholderDefinitions {
-                parameters: fields.parameters.into_iter().map(|(name, value)| (name, to_text(value))).collect(),
+                parameters: fields
+                    .parameters
+                    .into_iter()
+                    .map(|(name, value)| (name, to_text(value)))
+                    .collect(),
                 lists: parser.parse_lists()?,
                 initial_leader: fields.initial_leader,
                 // An embedded file must not depend on the working directory.
@@ -165,7 +189,9 @@ impl SystemSpec {
         };
         parser.validate(&spec)?;
         let table = root.get_ref().as_table().expect("the root is a table");
-        spec.expect.iter().try_for_each(|(name, expectation)| document.check_expectation(table, name, expectation))?;
+        spec.expect
+            .iter()
+            .try_for_each(|(name, expectation)| document.check_expectation(table, name, expectation))?;
         Ok(spec)
     }
 }
@@ -179,7 +205,9 @@ fn entries<'v, 'a>(
 
 /// Returns the elements of an array, or none.
 fn elements<'v, 'a>(array: Option<&'v Value<'a>>) -> &'v [Value<'a>] {
-    array.and_then(|array| array.get_ref().as_array()).map_or(&[], |array| &array[..])
+    array
+        .and_then(|array| array.get_ref().as_array())
+        .map_or(&[], |array| &array[..])
 }
 
 fn field<'v, 'a>(table: &'v Value<'a>, name: &str) -> Option<&'v Value<'a>> {
@@ -195,7 +223,9 @@ struct Parser<'v, 'a> {
 impl<'v, 'a> Parser<'v, 'a> {
     /// Returns an error at the field `name` of `table`, or at the table if it lacks that field.
     fn error_at<T>(&self, table: &Value<'_>, name: &str, problem: impl Into<String>, help: &str) -> Checked<T> {
-        Err(self.document.error(field(table, name).unwrap_or(table).span(), problem, help))
+        Err(self
+            .document
+            .error(field(table, name).unwrap_or(table).span(), problem, help))
     }
 
     fn protocol(&self) -> &'v Value<'a> {
@@ -207,7 +237,9 @@ impl<'v, 'a> Parser<'v, 'a> {
             Some(item) => Ok(item.to_owned().into()),
             None => self.document.deserialize(list),
         };
-        entries(field(self.root, "lists")).map(|(name, list)| Ok((name.get_ref().to_string(), parse(list)?))).collect()
+        entries(field(self.root, "lists"))
+            .map(|(name, list)| Ok((name.get_ref().to_string(), parse(list)?)))
+            .collect()
     }
 
     fn parse_protocol(&self, directory: Option<&Path>) -> Checked<ClientProtocol> {
@@ -226,10 +258,13 @@ impl<'v, 'a> Parser<'v, 'a> {
                 Ok(ClientProtocol::Adapter(AdapterConfig { directory, ..config }))
             }
             kind => {
-                let problem =
-                    kind.map_or("the protocol needs a `kind`".into(), |kind| format!("unknown protocol `{kind}`"));
-                let help =
-                    allowed_names_help(kind.unwrap_or_default(), vec!["http", "etcd", "nats", "redis", "adapter"]);
+                let problem = kind.map_or("the protocol needs a `kind`".into(), |kind| {
+                    format!("unknown protocol `{kind}`")
+                });
+                let help = allowed_names_help(
+                    kind.unwrap_or_default(),
+                    vec!["http", "etcd", "nats", "redis", "adapter"],
+                );
                 self.error_at(table, "kind", problem, &help)
             }
         }
@@ -237,26 +272,44 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     fn validate(&self, spec: &SystemSpec) -> Checked {
         if spec.name.is_empty() {
-            return self.error_at(self.root, "name", "the name is empty", "omit it to use the name of the file");
+            return self.error_at(
+                self.root,
+                "name",
+                "the name is empty",
+                "omit it to use the name of the file",
+            );
         }
         self.check_range(self.root, "election_ms", 0, MAX_DURATION_MS)?;
-        field(self.root, "assumptions").into_iter().try_for_each(|table| self.validate_assumptions(table))?;
-        elements(field(self.root, "known_failures")).iter().try_for_each(|table| self.validate_known_failure(table))?;
+        field(self.root, "assumptions")
+            .into_iter()
+            .try_for_each(|table| self.validate_assumptions(table))?;
+        elements(field(self.root, "known_failures"))
+            .iter()
+            .try_for_each(|table| self.validate_known_failure(table))?;
         let placeholders = self.validate_definitions(&spec.definitions)?;
         let processes = elements(field(self.root, "process"));
         if processes.is_empty() {
-            return self.error_at(self.root, "process", "a node needs a process", "add a [[process]] with a `command`");
+            return self.error_at(
+                self.root,
+                "process",
+                "a node needs a process",
+                "add a [[process]] with a `command`",
+            );
         }
-        processes.iter().try_for_each(|process| self.validate_process(process, &placeholders))?;
+        processes
+            .iter()
+            .try_for_each(|process| self.validate_process(process, &placeholders))?;
         self.check_nodes(self.root, "serving_nodes")?;
         self.validate_commands(spec, &placeholders)?;
         if let Some(path) = &spec.path {
-            self.programs().try_for_each(|table| self.check_program_name(table, path))?;
+            self.programs()
+                .try_for_each(|table| self.check_program_name(table, path))?;
         }
         for (_, expectation) in entries(field(self.root, "expect")) {
             let percents = ["unavailable_percent", "inconclusive_percent"];
-            for (tolerance, name) in
-                field(expectation, "tolerate").iter().flat_map(|table| percents.map(|name| (table, name)))
+            for (tolerance, name) in field(expectation, "tolerate")
+                .iter()
+                .flat_map(|table| percents.map(|name| (table, name)))
             {
                 self.check_range(tolerance, name, 0, 100)?;
             }
@@ -268,9 +321,12 @@ impl<'v, 'a> Parser<'v, 'a> {
         self.check_range(table, "lock_session_ms", 1, MAX_DURATION_MS)?;
         match &spec.protocol {
             ClientProtocol::Http(http) => self.validate_http(http, &placeholders),
-            ClientProtocol::Etcd(config) if config.lock_session_ms.is_some_and(|ms| ms % 1000 != 0) => {
-                self.error_at(table, "lock_session_ms", "an etcd lease lasts whole seconds", "use a multiple of 1000")
-            }
+            ClientProtocol::Etcd(config) if config.lock_session_ms.is_some_and(|ms| ms % 1000 != 0) => self.error_at(
+                table,
+                "lock_session_ms",
+                "an etcd lease lasts whole seconds",
+                "use a multiple of 1000",
+            ),
             ClientProtocol::Etcd(_) | ClientProtocol::Nats(_) | ClientProtocol::Redis(_) => Ok(()),
             ClientProtocol::Adapter(config) => self.validate_adapter(config),
         }
@@ -279,17 +335,25 @@ impl<'v, 'a> Parser<'v, 'a> {
     /// Returns the tables of the processes, and those of the set-up and the commands that run a program.
     fn programs(&self) -> impl Iterator<Item = &'v Value<'a>> {
         let root = self.root;
-        let tables = ["process", "setup"].into_iter().flat_map(move |name| elements(field(root, name)));
+        let tables = ["process", "setup"]
+            .into_iter()
+            .flat_map(move |name| elements(field(root, name)));
         tables
             .chain(entries(field(root, "commands")).map(|(_, table)| table))
             .filter(|table| field(table, "command").is_some())
     }
 
     fn check_nodes(&self, table: &Value<'_>, name: &str) -> Checked {
-        match field(table, name).map(|nodes| self.document.deserialize(nodes)).transpose()? {
-            Some(NodeSelection::Numbers(numbers)) if numbers.is_empty() || numbers.contains(&0) => {
-                self.error_at(table, name, format!("`{name}` selects no node"), "list numbers from 1, such as [1, 2]")
-            }
+        match field(table, name)
+            .map(|nodes| self.document.deserialize(nodes))
+            .transpose()?
+        {
+            Some(NodeSelection::Numbers(numbers)) if numbers.is_empty() || numbers.contains(&0) => self.error_at(
+                table,
+                name,
+                format!("`{name}` selects no node"),
+                "list numbers from 1, such as [1, 2]",
+            ),
             _ => Ok(()),
         }
     }
@@ -297,7 +361,12 @@ impl<'v, 'a> Parser<'v, 'a> {
     /// Returns an error for the first of `names` that `table` has. They do not apply to `subject`.
     fn reject_fields(&self, table: &Value<'_>, names: &[&str], subject: &str) -> Checked {
         match names.iter().find(|name| field(table, name).is_some()) {
-            Some(name) => self.error_at(table, name, format!("`{name}` does not apply to {subject}"), "remove it"),
+            Some(name) => self.error_at(
+                table,
+                name,
+                format!("`{name}` does not apply to {subject}"),
+                "remove it",
+            ),
             None => Ok(()),
         }
     }
@@ -311,17 +380,24 @@ impl<'v, 'a> Parser<'v, 'a> {
             .fold(placeholders.clone(), |all, (name, value)| all.with(&name, value));
         for (key, table) in entries(field(self.root, "commands")) {
             let name = key.get_ref().as_ref();
-            let unused: &[_] = if name == ADD_MEMBER { &["per"] } else { &["per", "before_start"] };
+            let unused: &[_] = if name == ADD_MEMBER {
+                &["per"]
+            } else {
+                &["per", "before_start"]
+            };
             self.reject_fields(table, unused, &format!("the command `{name}`"))?;
             self.validate_command(table, &spec.commands[name], &with_peer)?;
-            let missing = [ADD_MEMBER, REMOVE_MEMBER].into_iter().find(|other| !spec.commands.contains_key(*other));
+            let missing = [ADD_MEMBER, REMOVE_MEMBER]
+                .into_iter()
+                .find(|other| !spec.commands.contains_key(*other));
             let (problem, help) = match missing.filter(|_| [ADD_MEMBER, REMOVE_MEMBER].contains(&name)) {
                 _ if !Placeholders::is_name(name) => {
                     ("is not a valid name".to_owned(), "use letters, digits, `-` and `_`")
                 }
-                Some(other) => {
-                    (format!("needs the command `{other}`"), r#"declare both; command = ["true"] does nothing"#)
-                }
+                Some(other) => (
+                    format!("needs the command `{other}`"),
+                    r#"declare both; command = ["true"] does nothing"#,
+                ),
                 None => continue,
             };
             return Err(self.document.error(key.span(), format!("`{name}` {problem}"), help));
@@ -349,7 +425,12 @@ impl<'v, 'a> Parser<'v, 'a> {
             return self.error_at(table, "symptom", format!("unknown check `{check}`"), help);
         }
         match because.trim() {
-            "" => self.error_at(table, "because", "the reason is empty", "say why the failure is accepted"),
+            "" => self.error_at(
+                table,
+                "because",
+                "the reason is empty",
+                "say why the failure is accepted",
+            ),
             _ => Ok(()),
         }
     }
@@ -357,7 +438,12 @@ impl<'v, 'a> Parser<'v, 'a> {
     fn validate_assumptions(&self, table: &Value<'_>) -> Checked {
         let FaultAssumptions { nodes, .. } = self.document.deserialize(table)?;
         if nodes.is_empty() || nodes.iter().any(|size| !(1..=15).contains(size)) {
-            return self.error_at(table, "nodes", "`nodes` is out of range", "list sizes from 1 to 15, such as [3, 5]");
+            return self.error_at(
+                table,
+                "nodes",
+                "`nodes` is out of range",
+                "list sizes from 1 to 15, such as [3, 5]",
+            );
         }
         self.check_range(table, "max_drift_ppm", 0, 900_000)?;
         self.check_range(table, "max_offset_ms", 0, MAX_DURATION_MS)
@@ -365,10 +451,16 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     /// Checks that the integer `name`, if `table` has it, is within the bounds.
     fn check_range(&self, table: &Value<'_>, name: &str, min: u64, max: u64) -> Checked {
-        match field(table, name).map(|value| self.document.deserialize::<u64>(value)).transpose()? {
-            Some(number) if number < min || number > max => {
-                self.error_at(table, name, format!("`{name}` is out of range"), &format!("allowed: {min} to {max}"))
-            }
+        match field(table, name)
+            .map(|value| self.document.deserialize::<u64>(value))
+            .transpose()?
+        {
+            Some(number) if number < min || number > max => self.error_at(
+                table,
+                name,
+                format!("`{name}` is out of range"),
+                &format!("allowed: {min} to {max}"),
+            ),
             _ => Ok(()),
         }
     }
@@ -377,13 +469,19 @@ impl<'v, 'a> Parser<'v, 'a> {
     fn check_text(&self, text: &Value<'_>, placeholders: &Placeholders) -> Checked {
         let string = text.get_ref().as_str().unwrap_or_default();
         if string.contains('\0') {
-            return Err(self.document.error(text.span(), "the text contains a NUL character", "remove it"));
+            return Err(self
+                .document
+                .error(text.span(), "the text contains a NUL character", "remove it"));
         }
         placeholders.expand(string).map(drop).map_err(|error| {
             let (placeholder, problem, help) = match &error {
                 PlaceholderError::Unknown { name, known } => {
                     let allowed = allowed_names_help(name, known.iter().map(String::as_str).collect());
-                    (format!("{{{name}}}"), format!("unknown placeholder {{{name}}}"), allowed)
+                    (
+                        format!("{{{name}}}"),
+                        format!("unknown placeholder {{{name}}}"),
+                        allowed,
+                    )
                 }
                 PlaceholderError::Unclosed(name) => {
                     (format!("{{{name}"), error.to_string(), format!("write {{{name}}}"))
@@ -393,10 +491,13 @@ impl<'v, 'a> Parser<'v, 'a> {
             let (span, source) = (text.span(), &self.document.text[text.span()]);
             let is_intact =
                 |at: usize| source[at + placeholder.len()..].starts_with('}') && !placeholder.ends_with('}');
-            let start =
-                source.match_indices(&placeholder).find(|(at, _)| !is_intact(*at)).map(|(at, _)| span.start + at);
+            let start = source
+                .match_indices(&placeholder)
+                .find(|(at, _)| !is_intact(*at))
+                .map(|(at, _)| span.start + at);
             let span = start.map_or(span, |start| start..start + placeholder.len());
-            self.document.error(span, problem, help + "; write {{ for a literal brace")
+            self.document
+                .error(span, problem, help + "; write {{ for a literal brace")
         })
     }
 
@@ -405,7 +506,9 @@ impl<'v, 'a> Parser<'v, 'a> {
         static LAYOUT: LazyLock<ClusterLayout> =
             LazyLock::new(|| ClusterLayout::new(&find_built_in("service").expect("the scenario is embedded").settings));
         let placeholders = |definitions: &PlaceholderDefinitions| {
-            definitions.placeholders(HostId(1), &LAYOUT, |_| DATA_DIR.to_owned()).expect("the lists are valid")
+            definitions
+                .placeholders(HostId(1), &LAYOUT, |_| DATA_DIR.to_owned())
+                .expect("the lists are valid")
         };
         let built_in = placeholders(&PlaceholderDefinitions::default());
         for (key, value) in entries(field(self.root, "parameters")) {
@@ -424,9 +527,14 @@ impl<'v, 'a> Parser<'v, 'a> {
                 }
                 _ => continue,
             };
-            return Err(self.document.error(key.span(), format!("the parameter `{name}` {problem}"), help));
+            return Err(self
+                .document
+                .error(key.span(), format!("the parameter `{name}` {problem}"), help));
         }
-        let without_lists = placeholders(&PlaceholderDefinitions { lists: BTreeMap::new(), ..definitions.clone() });
+        let without_lists = placeholders(&PlaceholderDefinitions {
+            lists: BTreeMap::new(),
+            ..definitions.clone()
+        });
         for (key, item) in entries(field(self.root, "lists")) {
             if !Placeholders::is_name(key.get_ref()) {
                 return Err(self.document.error(
@@ -444,27 +552,45 @@ impl<'v, 'a> Parser<'v, 'a> {
     /// Returns the files in `directory` that a word of a command names, as a path or as a Python module.
     fn named_files(&self, directory: &Path) -> Vec<PathBuf> {
         let tables = self.programs().chain(field(self.root, "protocol"));
-        let words =
-            tables.flat_map(|table| elements(field(table, "command"))).filter_map(|word| word.get_ref().as_str());
+        let words = tables
+            .flat_map(|table| elements(field(table, "command")))
+            .filter_map(|word| word.get_ref().as_str());
         let paths = words.map(|word| directory.join(word.trim_start_matches("{dir}/")));
-        paths.flat_map(|path| [path.with_extension("py"), path]).filter(|path| path.is_file()).collect()
+        paths
+            .flat_map(|path| [path.with_extension("py"), path])
+            .filter(|path| path.is_file())
+            .collect()
     }
 
     /// Rejects the bare name of a program that is next to the system file at `path`, and not in `PATH`.
     fn check_program_name(&self, process: &Value<'_>, path: &Path) -> Checked {
-        let name = elements(field(process, "command"))[0].get_ref().as_str().unwrap_or_default();
+        let name = elements(field(process, "command"))[0]
+            .get_ref()
+            .as_str()
+            .unwrap_or_default();
         if name.contains('/') || !path.with_file_name(name).is_file() || schism_process::Command::new(name).exists() {
             return Ok(());
         }
         let help = format!("write `./{name}` to run the file next to the system file");
-        self.error_at(process, "command", format!("there is no program `{name}` in PATH"), &help)
+        self.error_at(
+            process,
+            "command",
+            format!("there is no program `{name}` in PATH"),
+            &help,
+        )
     }
 
     fn check_command(&self, table: &Value<'_>) -> Checked {
-        match elements(field(table, "command")).first().and_then(|program| program.get_ref().as_str()) {
-            None | Some("") => {
-                self.error_at(table, "command", "no program", r#"write command = ["./server", "--flag"]"#)
-            }
+        match elements(field(table, "command"))
+            .first()
+            .and_then(|program| program.get_ref().as_str())
+        {
+            None | Some("") => self.error_at(
+                table,
+                "command",
+                "no program",
+                r#"write command = ["./server", "--flag"]"#,
+            ),
             Some(_) => Ok(()),
         }
     }
@@ -474,14 +600,27 @@ impl<'v, 'a> Parser<'v, 'a> {
         self.check_range(process, "after_ms", 0, MAX_DURATION_MS)?;
         self.check_nodes(process, "nodes")?;
         if field(process, "name").is_some_and(|name| !name.get_ref().as_str().is_some_and(Placeholders::is_name)) {
-            return self.error_at(process, "name", "invalid name of a process", "use letters, digits, `-` and `_`");
+            return self.error_at(
+                process,
+                "name",
+                "invalid name of a process",
+                "use letters, digits, `-` and `_`",
+            );
         }
-        let words =
-            ["command", "follower_args", "join_args"].into_iter().flat_map(|name| elements(field(process, name)));
-        let values = ["env", "files"].into_iter().flat_map(|name| entries(field(process, name))).map(|(_, text)| text);
-        words.chain(values).try_for_each(|text| self.check_text(text, placeholders))?;
+        let words = ["command", "follower_args", "join_args"]
+            .into_iter()
+            .flat_map(|name| elements(field(process, name)));
+        let values = ["env", "files"]
+            .into_iter()
+            .flat_map(|name| entries(field(process, name)))
+            .map(|(_, text)| text);
+        words
+            .chain(values)
+            .try_for_each(|text| self.check_text(text, placeholders))?;
         let find_key = |table, is_invalid: fn(&str) -> bool| {
-            entries(field(process, table)).map(|(key, _)| key).find(|key| is_invalid(key.get_ref()))
+            entries(field(process, table))
+                .map(|(key, _)| key)
+                .find(|key| is_invalid(key.get_ref()))
         };
         if let Some(key) = find_key("env", |name| name.is_empty() || name.contains(['=', '\0'])) {
             return Err(self.document.error(
@@ -490,9 +629,13 @@ impl<'v, 'a> Parser<'v, 'a> {
                 r#"write env = { NAME = "value" }"#,
             ));
         }
-        if let Some(key) = find_key("files", |name| ["", ".", ".."].contains(&name) || name.contains(['/', '\0'])) {
+        if let Some(key) = find_key("files", |name| {
+            ["", ".", ".."].contains(&name) || name.contains(['/', '\0'])
+        }) {
             let help = "use a name without a path; the file is created in the data directory";
-            return Err(self.document.error(key.span(), format!("invalid file name `{}`", key.get_ref()), help));
+            return Err(self
+                .document
+                .error(key.span(), format!("invalid file name `{}`", key.get_ref()), help));
         }
         Ok(())
     }
@@ -501,7 +644,12 @@ impl<'v, 'a> Parser<'v, 'a> {
         let table = self.protocol();
         self.check_command(table)?;
         if config.model == DataModel::Queue && config.lock_session_ms.is_some() {
-            return self.error_at(table, "model", "a queue has no locks", "remove `model` or `lock_session_ms`");
+            return self.error_at(
+                table,
+                "model",
+                "a queue has no locks",
+                "remove `model` or `lock_session_ms`",
+            );
         }
         match config.directory.as_ref().filter(|directory| !directory.is_dir()) {
             Some(directory) => {
@@ -525,11 +673,25 @@ impl<'v, 'a> Parser<'v, 'a> {
         }
         for (name, op, unused_fields) in [
             ("get", Op::Get { key }, &["mismatch"][..]),
-            ("put", Op::Put { key, value: 1 }, &["absent", "mismatch", "value", "optional"]),
+            (
+                "put",
+                Op::Put { key, value: 1 },
+                &["absent", "mismatch", "value", "optional"],
+            ),
             ("delete", Op::Delete { key }, &["mismatch", "value", "optional"]),
-            ("cas", Op::Cas { key, expected: Some(1), new: 2 }, &["value", "optional"]),
+            (
+                "cas",
+                Op::Cas {
+                    key,
+                    expected: Some(1),
+                    new: 2,
+                },
+                &["value", "optional"],
+            ),
         ] {
-            let Some((table, template)) = field(self.protocol(), name).zip(http.template(op)) else { continue };
+            let Some((table, template)) = field(self.protocol(), name).zip(http.template(op)) else {
+                continue;
+            };
             self.reject_fields(table, unused_fields, &format!("a {name}"))?;
             let (mut seen, placeholders) = (common.clone(), with_operation(placeholders.clone(), op));
             for list in ["ok", "absent", "mismatch"] {
@@ -571,15 +733,27 @@ impl<'v, 'a> Parser<'v, 'a> {
         self.check_range(table, "status", 200, 599)?;
         let help = r#"for the body {"error": "not the leader"}, write { field = "/error", contains = "leader" }"#;
         match self.document.deserialize(table)? {
-            BodyCondition { field: None, equals: None, contains: None, .. } => {
-                self.error_at(table, "field", "the condition needs `field`, `equals` or `contains`", help)
-            }
-            BodyCondition { field: Some(pointer), .. } if !pointer.starts_with('/') => {
-                self.error_at(table, "field", "`field` is not a JSON pointer", help)
-            }
+            BodyCondition {
+                field: None,
+                equals: None,
+                contains: None,
+                ..
+            } => self.error_at(
+                table,
+                "field",
+                "the condition needs `field`, `equals` or `contains`",
+                help,
+            ),
+            BodyCondition {
+                field: Some(pointer), ..
+            } if !pointer.starts_with('/') => self.error_at(table, "field", "`field` is not a JSON pointer", help),
             _ => {
-                let values = ["field", "equals", "contains"].into_iter().filter_map(|name| field(table, name));
-                values.filter(|value| value.get_ref().is_str()).try_for_each(|text| self.check_text(text, placeholders))
+                let values = ["field", "equals", "contains"]
+                    .into_iter()
+                    .filter_map(|name| field(table, name));
+                values
+                    .filter(|value| value.get_ref().is_str())
+                    .try_for_each(|text| self.check_text(text, placeholders))
             }
         }
     }
@@ -593,8 +767,12 @@ impl<'v, 'a> Parser<'v, 'a> {
         placeholders: &Placeholders,
     ) -> Checked {
         let headers = entries(field(header_table, "headers")).map(|(_, value)| value);
-        let texts = ["url", "body", "value"].into_iter().filter_map(|name| field(table, name));
-        texts.chain(headers).try_for_each(|text| self.check_text(text, placeholders))?;
+        let texts = ["url", "body", "value"]
+            .into_iter()
+            .filter_map(|name| field(table, name));
+        texts
+            .chain(headers)
+            .try_for_each(|text| self.check_text(text, placeholders))?;
         let example = r#"write, for example, url = "http://{address}:8080/keys/{key}""#;
         let url = match parts.build(placeholders) {
             Ok((_, url)) => url,
@@ -602,7 +780,11 @@ impl<'v, 'a> Parser<'v, 'a> {
             Err(("url", problem)) => return self.error_at(table, "url", problem, example),
             Err((name, problem)) => return self.error_at(table, name, problem, FORMAT_HELP),
         };
-        let is_node = |name| placeholders.expand(name).is_ok_and(|node| Some(node.as_str()) == url.host());
+        let is_node = |name| {
+            placeholders
+                .expand(name)
+                .is_ok_and(|node| Some(node.as_str()) == url.host())
+        };
         match ["{address}", "{node}", "{first}"].into_iter().any(is_node) {
             true => Ok(()),
             false => self.error_at(table, "url", "the host of the URL is not a node", example),
@@ -619,10 +801,22 @@ impl<'v, 'a> Parser<'v, 'a> {
     ) -> Checked {
         self.check_request(table, self.protocol(), &http.request(template, op), placeholders)?;
         let sent = [template.url.as_str(), template.body.as_deref().unwrap_or("{value}")];
-        let sent = sent.into_iter().chain(http.headers.values().map(String::as_str)).collect::<String>();
+        let sent = sent
+            .into_iter()
+            .chain(http.headers.values().map(String::as_str))
+            .collect::<String>();
         let is_missing = |name: &String| placeholders.expand(name).is_ok() && !sent.contains(name);
-        if let Some(missing) = OPERATION_PLACEHOLDERS.map(|name| format!("{{{name}}}")).into_iter().find(is_missing) {
-            return self.error_at(table, "url", format!("the request lacks {missing}"), "add it to `url` or `body`");
+        if let Some(missing) = OPERATION_PLACEHOLDERS
+            .map(|name| format!("{{{name}}}"))
+            .into_iter()
+            .find(is_missing)
+        {
+            return self.error_at(
+                table,
+                "url",
+                format!("the request lacks {missing}"),
+                "add it to `url` or `body`",
+            );
         }
         if template.value.as_ref().is_some_and(|pointer| !pointer.starts_with('/')) {
             let help = r#"for the body {"data": {"value": 7}}, write value = "/data/value""#;

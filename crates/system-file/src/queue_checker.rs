@@ -20,8 +20,11 @@ impl ModelChecker for QueueChecker {
 
     fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, String> {
         let mut violations = lost_items(history);
-        let operations: Vec<&Operation> =
-            history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail).collect();
+        let operations: Vec<&Operation> = history
+            .operations
+            .iter()
+            .filter(|operation| operation.status != OperationStatus::Fail)
+            .collect();
         let to_call = |operation: &&Operation| {
             let (op, ret) = to_queue_call(operation);
             Invocation::from_operation(operation, op, ret)
@@ -30,15 +33,22 @@ impl ModelChecker for QueueChecker {
         let linearizable = match Queue.fast_check(&Vec::from_iter(calls.iter().map(Invocation::as_ref)), budget) {
             Some(ModelVerdict::Valid) => Some(true),
             Some(ModelVerdict::Invalid(evidence)) => {
-                evidence.iter().try_for_each(|item| verify_model_violation(&Queue, &calls, item))?;
+                evidence
+                    .iter()
+                    .try_for_each(|item| verify_model_violation(&Queue, &calls, item))?;
                 violations.extend(
-                    evidence.into_iter().map(|item| item.into_violation(CheckName::Linearizability, &operations)),
+                    evidence
+                        .into_iter()
+                        .map(|item| item.into_violation(CheckName::Linearizability, &operations)),
                 );
                 Some(false)
             }
             Some(ModelVerdict::Inconclusive(_)) | None => None,
         };
-        Ok(ModelCheckResult { linearizable, violations })
+        Ok(ModelCheckResult {
+            linearizable,
+            violations,
+        })
     }
 }
 
@@ -61,7 +71,11 @@ fn to_queue_call(operation: &Operation) -> (QueueOp, Option<QueueResponse>) {
 fn lost_items(history: &History) -> Vec<Violation> {
     let mut dequeued: BTreeSet<Value> = BTreeSet::new();
     let (mut indeterminate, mut empty) = (0, None::<&Operation>);
-    for operation in history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail) {
+    for operation in history
+        .operations
+        .iter()
+        .filter(|operation| operation.status != OperationStatus::Fail)
+    {
         match to_queue_call(operation) {
             (QueueOp::Dequeue, Some(QueueResponse::Item(item))) => drop(dequeued.insert(item)),
             (QueueOp::Dequeue, Some(_)) => empty = Some(operation),
@@ -70,12 +84,15 @@ fn lost_items(history: &History) -> Vec<Violation> {
         }
     }
     let Some(empty) = empty else { return Vec::new() };
-    let missing = history.operations.iter().filter_map(|operation| match to_queue_call(operation) {
-        (QueueOp::Enqueue(item), Some(_)) if operation.end_ns < empty.start_ns && !dequeued.contains(&item) => {
-            Some((operation, item))
-        }
-        _ => None,
-    });
+    let missing = history
+        .operations
+        .iter()
+        .filter_map(|operation| match to_queue_call(operation) {
+            (QueueOp::Enqueue(item), Some(_)) if operation.end_ns < empty.start_ns && !dequeued.contains(&item) => {
+                Some((operation, item))
+            }
+            _ => None,
+        });
     missing
         .skip(indeterminate)
         .map(|(enqueue, item)| lost_item_violation(enqueue, item, empty, indeterminate))
@@ -84,7 +101,9 @@ fn lost_items(history: &History) -> Vec<Violation> {
 
 fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, indeterminate: usize) -> Violation {
     let by = |operation: &Operation, preposition: &str| {
-        operation.acknowledger().map_or(String::new(), |by| format!(" {preposition} {}", by.node))
+        operation
+            .acknowledger()
+            .map_or(String::new(), |by| format!(" {preposition} {}", by.node))
     };
     let seconds = |t_ns: u64| format!("{:.3} s", t_ns as f64 / 1e9);
     let others = match indeterminate {
@@ -104,10 +123,23 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
         by(empty, "at"),
         seconds(empty.end_ns),
     );
-    let nodes = [enqueue, empty].iter().filter_map(|operation| operation.acknowledger()).map(|by| by.node).collect();
+    let nodes = [enqueue, empty]
+        .iter()
+        .filter_map(|operation| operation.acknowledger())
+        .map(|by| by.node)
+        .collect();
     let (operations, at_ns) = (vec![enqueue.id, empty.id], Some(empty.end_ns));
-    let certificate = Certificate { finding: message.into(), operations, nodes, at_ns, ..Certificate::default() };
-    Violation { check: CheckName::LostWrite, certificate }
+    let certificate = Certificate {
+        finding: message.into(),
+        operations,
+        nodes,
+        at_ns,
+        ..Certificate::default()
+    };
+    Violation {
+        check: CheckName::LostWrite,
+        certificate,
+    }
 }
 
 #[cfg(test)]
@@ -122,11 +154,17 @@ mod tests {
     fn check(operations: &[(Option<Value>, Option<Response>)]) -> ModelCheckResult {
         let operation = |(id, (item, outcome)): (u32, &(Option<Value>, Option<Response>))| {
             let (start_ns, key) = (u64::from(id) * 1_000_000_000, Key(id));
-            let by = Some(Acknowledger { node: HostId(1), term: 0 });
+            let by = Some(Acknowledger {
+                node: HostId(1),
+                term: 0,
+            });
             Operation {
                 id,
                 client: 0,
-                request_id: RequestId { session: 1, sequence: 1 },
+                request_id: RequestId {
+                    session: 1,
+                    sequence: 1,
+                },
                 op: item.map_or(Op::Get { key }, |value| Op::Put { key, value }),
                 planned_ns: start_ns,
                 start_ns,
@@ -136,7 +174,9 @@ mod tests {
             }
         };
         let operations = (0..).zip(operations).map(operation).collect();
-        QueueChecker.check(&History { operations }, SearchBudget::default()).unwrap()
+        QueueChecker
+            .check(&History { operations }, SearchBudget::default())
+            .unwrap()
     }
 
     const EMPTY: (Option<Value>, Option<Response>) = (None, Some(Response::Value(None)));
@@ -151,7 +191,10 @@ mod tests {
 
     #[test]
     fn every_item_that_is_never_dequeued_is_lost() {
-        assert_eq!(check(&[enqueued(7), enqueued(8), dequeued(7), dequeued(8), EMPTY]).linearizable, Some(true));
+        assert_eq!(
+            check(&[enqueued(7), enqueued(8), dequeued(7), dequeued(8), EMPTY]).linearizable,
+            Some(true)
+        );
         let mut lost = check(&[enqueued(7), enqueued(8), enqueued(9), dequeued(8), EMPTY]).violations;
         lost.retain(|violation| violation.check == CheckName::LostWrite);
         let messages: Vec<String> = lost.iter().map(|lost| lost.certificate.to_string()).collect();
@@ -172,7 +215,9 @@ mod tests {
             [CheckName::LostWrite, CheckName::Linearizability]
         );
         assert!(
-            check(&[enqueued(7), (Some(8), None), dequeued(7), EMPTY]).violations.is_empty(),
+            check(&[enqueued(7), (Some(8), None), dequeued(7), EMPTY])
+                .violations
+                .is_empty(),
             "item 8 was not acknowledged"
         );
     }
@@ -180,8 +225,16 @@ mod tests {
     #[test]
     fn duplicated_or_reordered_items_are_reported() {
         let twice = check(&[enqueued(7), dequeued(7), dequeued(7)]);
-        assert!(twice.violations[0].certificate.to_string().contains("was dequeued twice"));
-        assert_eq!((twice.linearizable, twice.violations[0].certificate.operations.len()), (Some(false), 3));
+        assert!(
+            twice.violations[0]
+                .certificate
+                .to_string()
+                .contains("was dequeued twice")
+        );
+        assert_eq!(
+            (twice.linearizable, twice.violations[0].certificate.operations.len()),
+            (Some(false), 3)
+        );
         assert_eq!(
             check(&[enqueued(7), enqueued(8), dequeued(8), dequeued(7)]).violations[0].check,
             CheckName::Linearizability

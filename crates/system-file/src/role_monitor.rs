@@ -31,7 +31,13 @@ impl RoleMonitor {
     /// Creates a monitor of nodes that have not responded yet.
     pub fn new(store: Rc<dyn StoreClient>, nodes: Vec<HostId>) -> RoleMonitor {
         let (statuses, problems, timeouts) = Default::default();
-        let monitor = RoleMonitor { store, nodes, statuses, problems, timeouts };
+        let monitor = RoleMonitor {
+            store,
+            nodes,
+            statuses,
+            problems,
+            timeouts,
+        };
         monitor.nodes.iter().for_each(|node| monitor.forget(*node));
         monitor
     }
@@ -48,7 +54,9 @@ impl RoleMonitor {
         }
         self.statuses.borrow_mut().remove(&node);
         self.timeouts.borrow_mut().insert(node, INITIAL_STATUS_TIMEOUT);
-        self.problems.borrow_mut().insert(node, "it has not reported its status".to_owned());
+        self.problems
+            .borrow_mut()
+            .insert(node, "it has not reported its status".to_owned());
     }
 
     fn status(&self, node: HostId) -> Option<NodeStatus> {
@@ -62,19 +70,29 @@ impl RoleMonitor {
 
     /// Queries `node` once, and records a change of its role or term. A node that does not respond keeps its status.
     pub async fn poll(&self, sim_state: &SimState, node: HostId) {
-        let Some(timeout) = self.timeouts.borrow().get(&node).copied() else { return };
-        let result = tokio::time::timeout(timeout, self.store.status(node)).await.unwrap_or_else(|_| {
-            self.timeouts.borrow_mut().insert(node, 2 * timeout);
-            Err(std::io::ErrorKind::TimedOut.into())
-        });
+        let Some(timeout) = self.timeouts.borrow().get(&node).copied() else {
+            return;
+        };
+        let result = tokio::time::timeout(timeout, self.store.status(node))
+            .await
+            .unwrap_or_else(|_| {
+                self.timeouts.borrow_mut().insert(node, 2 * timeout);
+                Err(std::io::ErrorKind::TimedOut.into())
+            });
         let previous = self.status(node);
         if sim_state.with_active_faults(|active| active.process_state(node)) != ProcessState::Running {
             return;
         }
         match &result {
             Ok(NodeStatus { is_ready: true, .. }) => self.problems.borrow_mut().remove(&node),
-            Ok(_) => self.problems.borrow_mut().insert(node, "it reports that it is not ready".to_owned()),
-            Err(error) => self.problems.borrow_mut().insert(node, format!("it does not report its status ({error})")),
+            Ok(_) => self
+                .problems
+                .borrow_mut()
+                .insert(node, "it reports that it is not ready".to_owned()),
+            Err(error) => self
+                .problems
+                .borrow_mut()
+                .insert(node, format!("it does not report its status ({error})")),
         };
         self.statuses.borrow_mut().extend(result.map(|status| (node, status)));
         let role_and_term = |status: NodeStatus| (status.role, status.term, status.scope);
@@ -82,7 +100,14 @@ impl RoleMonitor {
         if let Some(NodeStatus { scope, term, .. }) =
             previous.filter(|old| self.status(node).is_some_and(|new| new.scope != old.scope))
         {
-            sim_state.recorder().record(node, EventKind::Role { role: Role::Follower, scope, term });
+            sim_state.recorder().record(
+                node,
+                EventKind::Role {
+                    role: Role::Follower,
+                    scope,
+                    term,
+                },
+            );
         }
         if previous.map(role_and_term) != self.status(node).map(role_and_term) {
             self.record_role(sim_state, node);
@@ -91,13 +116,23 @@ impl RoleMonitor {
 
     /// Records the role of `node`, if it is known.
     pub fn record_role(&self, sim_state: &SimState, node: HostId) {
-        if let Some(NodeStatus { role: Some(role), term, scope, .. }) = self.status(node) {
+        if let Some(NodeStatus {
+            role: Some(role),
+            term,
+            scope,
+            ..
+        }) = self.status(node)
+        {
             sim_state.recorder().record(node, EventKind::Role { role, scope, term });
         }
     }
 
     /// Explains why the node with this name was not ready when it was last queried, or returns `None` if it was.
     pub fn describe_unready(&self, node: &str) -> Option<String> {
-        self.problems.borrow().iter().find(|(known, _)| known.to_string() == node).map(|(_, problem)| problem.clone())
+        self.problems
+            .borrow()
+            .iter()
+            .find(|(known, _)| known.to_string() == node)
+            .map(|(_, problem)| problem.clone())
     }
 }

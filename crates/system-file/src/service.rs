@@ -46,7 +46,11 @@ const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);
 /// # Panics
 /// Panics if an embedded file is invalid, which the test suite rules out.
 pub fn register_systems() {
-    System::register(SYSTEM_FILES.iter().map(|(name, _)| load_system(name).expect("embedded systems are valid")));
+    System::register(
+        SYSTEM_FILES
+            .iter()
+            .map(|(name, _)| load_system(name).expect("embedded systems are valid")),
+    );
     System::register_program_resolver(|name| is_system_file(name).then(|| load_system(name)));
 }
 
@@ -55,7 +59,10 @@ fn load_system(name: &str) -> Result<System, SystemError> {
     let spec = SystemSpec::load(name).map_err(|error| SystemError::InvalidFile(error.to_plain_text()))?;
     let (title, expectations, inputs) = (spec.title.clone().leak(), spec.expect.clone(), spec.inputs.clone());
     let factory = move |settings: &RunSettings, _: &Deployment| {
-        let service = SystemFile { spec: spec.clone(), run: OnceCell::new() };
+        let service = SystemFile {
+            spec: spec.clone(),
+            run: OnceCell::new(),
+        };
         let RunTarget { cluster, checker, .. } = run_target_for_service(&spec.name, service, settings);
         SystemInstance { cluster, checker }
     };
@@ -66,7 +73,11 @@ fn load_system(name: &str) -> Result<System, SystemError> {
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
         // Only a run shows whether the programs start, and it reports the error itself.
-        program: Some(ExternalProgram { check_starts: &|| Ok(()), expectations, inputs }),
+        program: Some(ExternalProgram {
+            check_starts: &|| Ok(()),
+            expectations,
+            inputs,
+        }),
     }))))
 }
 
@@ -94,7 +105,10 @@ impl SystemFile {
     /// # Errors
     /// Returns an error with the line and a remedy if the file is unreadable or invalid.
     pub fn load(path: &str) -> Result<SystemFile, SystemFileError> {
-        Ok(SystemFile { spec: SystemSpec::load(path)?, run: OnceCell::new() })
+        Ok(SystemFile {
+            spec: SystemSpec::load(path)?,
+            run: OnceCell::new(),
+        })
     }
 
     /// Replaces the default value of a parameter, as `--set NAME=VALUE` does.
@@ -127,8 +141,16 @@ impl SystemFile {
         let (RunState { operator, members, .. }, node, disk) =
             (self.run_state(host), host.id(), host.disk_wipe_count());
         let is_joining = members.has_left(node) || disk > 0 && self.spec.assumptions.tolerates_disk_loss;
-        let removed = if is_joining { members.removed() } else { Default::default() };
-        let definitions = PlaceholderDefinitions { removed, is_joining, ..self.spec.definitions.clone() };
+        let removed = if is_joining {
+            members.removed()
+        } else {
+            Default::default()
+        };
+        let definitions = PlaceholderDefinitions {
+            removed,
+            is_joining,
+            ..self.spec.definitions.clone()
+        };
         // A step is not repeated, so its files must survive a power loss.
         if operator.set_up(node, disk, true, Some(&definitions)).await {
             host.make_disk_durable();
@@ -140,7 +162,12 @@ impl SystemFile {
         if !self.spec.setup.is_empty() {
             let (system, host) = (self.clone(), host.clone());
             host.clone().spawn(async move {
-                if system.run_state(&host).operator.set_up(node, disk, false, Some(&definitions)).await {
+                if system
+                    .run_state(&host)
+                    .operator
+                    .set_up(node, disk, false, Some(&definitions))
+                    .await
+                {
                     host.make_disk_durable();
                 }
             });
@@ -180,7 +207,8 @@ impl Service for SystemFile {
             host.spawn(async move { system.run_state(&node).members.erase_when_removed(&node).await });
             members.wait_until_needed(host.id()).await;
         }
-        host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS))).await;
+        host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS)))
+            .await;
         self.start_node(&host).await;
         if !self.spec.protocol.reports_roles() || !monitor.monitors(host.id()) {
             return;
@@ -200,7 +228,11 @@ impl Service for SystemFile {
     async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
         let clients = &self.run_state(client).clients;
         let start = client.run_local::<ClientStart>();
-        let new_start = || Mutex::new(Some(Box::pin(start_and_watch(clients.store.clone(), client.clone())) as _));
+        let new_start = || {
+            Mutex::new(Some(
+                Box::pin(start_and_watch(clients.store.clone(), client.clone())) as _
+            ))
+        };
         let mut pending = start.0.get_or_init(new_start).lock().await;
         if let Some(future) = &mut *pending {
             future.await;
@@ -235,16 +267,29 @@ impl SystemUnderTest for SystemFile {
     }
 
     fn describe_unready(&self, node: &str) -> Option<String> {
-        let Some(RunState { monitor, operator, members, .. }) = self.run.get() else {
+        let Some(RunState {
+            monitor,
+            operator,
+            members,
+            ..
+        }) = self.run.get()
+        else {
             return Some("it has not started".to_owned());
         };
         let absence = members.is_absent(node).then(|| "it is not a member".to_owned());
-        let status = || monitor.describe_unready(node).filter(|_| self.spec.protocol.reports_roles());
+        let status = || {
+            monitor
+                .describe_unready(node)
+                .filter(|_| self.spec.protocol.reports_roles())
+        };
         absence.or_else(|| operator.describe_unready(node)).or_else(status)
     }
 
     fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
-        self.run.get().map(|run| run.clients.warm_up_exchanges.borrow().clone()).unwrap_or_default()
+        self.run
+            .get()
+            .map(|run| run.clients.warm_up_exchanges.borrow().clone())
+            .unwrap_or_default()
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
@@ -254,7 +299,9 @@ impl SystemUnderTest for SystemFile {
         }
 
         let adds_first = self.spec.commands.get(ADD_MEMBER)?.before_start;
-        Some(Box::pin(self.run_state(request.client).members.reconfigure(request, adds_first)))
+        Some(Box::pin(
+            self.run_state(request.client).members.reconfigure(request, adds_first),
+        ))
     }
 
     fn describe_unserved(&self) -> Option<String> {
@@ -264,7 +311,9 @@ impl SystemUnderTest for SystemFile {
 
 /// Ends the run without a verdict if the client itself has failed, so that the store is not blamed.
 fn check_health(store: &dyn StoreClient, host: &Host) {
-    store.check_health().unwrap_or_else(|error| host.sim_state().abort(AbortCause::UnusableSystem, error.to_string()));
+    store
+        .check_health()
+        .unwrap_or_else(|error| host.sim_state().abort(AbortCause::UnusableSystem, error.to_string()));
 }
 
 /// Starts the store client on `host`. If that fails, this waits for the end of the run.

@@ -42,7 +42,9 @@ impl ClientHosts for SimulatedHosts {
         for (name, source) in PYTHON_MODULES {
             command = command.file(format!("{TEMP_DIR}/{name}.py"), *source);
         }
-        let command = command.with_user_home().env("PYTHONPATH", python_path(Path::new(TEMP_DIR)));
+        let command = command
+            .with_user_home()
+            .env("PYTHONPATH", python_path(Path::new(TEMP_DIR)));
         let mut child = command.spawn(&current_host());
         Ok(AdapterPipes {
             input: Box::new(child.stdin.take().expect("stdin is piped")),

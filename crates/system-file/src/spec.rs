@@ -84,13 +84,20 @@ impl CommandSpec {
     pub(crate) fn program(&self) -> Program {
         self.env
             .iter()
-            .fold(Program::from_command(self.command.clone()), |program, (name, value)| program.env(name, value))
+            .fold(Program::from_command(self.command.clone()), |program, (name, value)| {
+                program.env(name, value)
+            })
     }
 
     /// Returns the request, unless this is a program.
     pub(crate) fn request(&self) -> Option<RequestParts<'_>> {
         let method = self.method.as_deref().unwrap_or("POST");
-        Some(RequestParts { method, url: self.url.as_ref()?, body: &self.body, headers: &self.headers })
+        Some(RequestParts {
+            method,
+            url: self.url.as_ref()?,
+            body: &self.body,
+            headers: &self.headers,
+        })
     }
 }
 
@@ -200,8 +207,12 @@ impl ClientProtocol {
 impl SystemSpec {
     /// Returns the programs of `node`, in start order.
     pub fn programs(&self, node: HostId, layout: &ClusterLayout, definitions: &PlaceholderDefinitions) -> Vec<Program> {
-        let own = self.programs.iter().filter(|program| definitions.selects(&program.nodes, node, layout));
-        own.map(|program| self.complete(program.clone(), definitions.clone())).collect()
+        let own = self
+            .programs
+            .iter()
+            .filter(|program| definitions.selects(&program.nodes, node, layout));
+        own.map(|program| self.complete(program.clone(), definitions.clone()))
+            .collect()
     }
 
     /// Adds what all programs of the system share. Any of them may use any file.
@@ -213,7 +224,11 @@ impl SystemSpec {
 
     /// Returns the nodes to which clients send requests.
     pub fn serving_nodes(&self, layout: &ClusterLayout) -> Vec<HostId> {
-        layout.nodes().into_iter().filter(|node| self.definitions.selects(&self.serving_nodes, *node, layout)).collect()
+        layout
+            .nodes()
+            .into_iter()
+            .filter(|node| self.definitions.selects(&self.serving_nodes, *node, layout))
+            .collect()
     }
 
     /// Returns the properties of the system.
@@ -240,7 +255,9 @@ impl SystemSpec {
             observability: Observability::Events,
             executor: ExecutorRequirement::Fast,
             // A lock becomes available only when the session of its last holder has expired.
-            election_timeout: self.election_timeout.max(self.protocol.lock_session().map(|session| session / 4)),
+            election_timeout: self
+                .election_timeout
+                .max(self.protocol.lock_session().map(|session| session / 4)),
             max_round_trip: None,
         }
     }

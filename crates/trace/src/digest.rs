@@ -55,7 +55,10 @@ const CHUNK_BYTES: usize = 4096;
 
 impl Default for DigestHasher {
     fn default() -> Self {
-        DigestHasher { hash: Xxh3::new(), pending: Vec::with_capacity(2 * CHUNK_BYTES) }
+        DigestHasher {
+            hash: Xxh3::new(),
+            pending: Vec::with_capacity(2 * CHUNK_BYTES),
+        }
     }
 }
 

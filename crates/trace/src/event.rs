@@ -188,7 +188,10 @@ pub struct Event {
 impl Event {
     /// Returns the event's ID, which is unique in its run.
     pub fn id(&self) -> EventId {
-        EventId { host: self.host, seq: self.seq }
+        EventId {
+            host: self.host,
+            seq: self.seq,
+        }
     }
 }
 

@@ -31,6 +31,8 @@ impl EventLabels {
 
     /// Returns the label of `event`, if it has one.
     pub fn get(&self, event: &Event) -> Option<&str> {
-        self.by_event.get(&(event.host, event.seq)).map(|index| self.labels[usize::from(*index)].as_str())
+        self.by_event
+            .get(&(event.host, event.seq))
+            .map(|index| self.labels[usize::from(*index)].as_str())
     }
 }

@@ -71,7 +71,9 @@ impl HostSet {
 
 impl FromIterator<HostId> for HostSet {
     fn from_iter<I: IntoIterator<Item = HostId>>(hosts: I) -> Self {
-        hosts.into_iter().fold(HostSet::EMPTY, |set, host| set.union(HostSet::singleton(host)))
+        hosts
+            .into_iter()
+            .fold(HostSet::EMPTY, |set, host| set.union(HostSet::singleton(host)))
     }
 }
 

@@ -104,8 +104,16 @@ impl fmt::Display for Op {
             Op::Get { key } => write!(f, "get {key}"),
             Op::Put { key, value } => write!(f, "put {key}={value}"),
             Op::Delete { key } => write!(f, "delete {key}"),
-            Op::Cas { key, expected: Some(expected), new } => write!(f, "cas {key} {expected}->{new}"),
-            Op::Cas { key, expected: None, new } => write!(f, "cas {key} absent->{new}"),
+            Op::Cas {
+                key,
+                expected: Some(expected),
+                new,
+            } => write!(f, "cas {key} {expected}->{new}"),
+            Op::Cas {
+                key,
+                expected: None,
+                new,
+            } => write!(f, "cas {key} absent->{new}"),
         }
     }
 }

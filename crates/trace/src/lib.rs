@@ -53,7 +53,11 @@ impl HostId {
 impl fmt::Display for HostId {
     /// Formats host 3 as `n3`. The names of client hosts are in [`Trace::names`].
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == HostId::WORLD { f.write_str("world") } else { write!(f, "n{}", self.0) }
+        if *self == HostId::WORLD {
+            f.write_str("world")
+        } else {
+            write!(f, "n{}", self.0)
+        }
     }
 }
 

@@ -55,7 +55,11 @@ impl ColumnTable {
             Value::Null => return,
             Value::Object(fields) => {
                 for (name, value) in fields {
-                    let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
+                    let path = if path.is_empty() {
+                        name.clone()
+                    } else {
+                        format!("{path}.{name}")
+                    };
                     self.flatten(&path, value);
                 }
                 return;
@@ -76,8 +80,11 @@ impl ColumnTable {
 
     /// Encodes the table as JSON, with the row count and the columns keyed by name.
     pub fn encode(&self, hashes: &mut HashInterner) -> Value {
-        let columns: BTreeMap<_, _> =
-            self.columns.iter().map(|(name, cells)| (name, encode_column(name, cells, hashes))).collect();
+        let columns: BTreeMap<_, _> = self
+            .columns
+            .iter()
+            .map(|(name, cells)| (name, encode_column(name, cells, hashes)))
+            .collect();
         json!({ "rows": self.rows, "columns": columns })
     }
 }
@@ -157,7 +164,11 @@ mod tests {
 
     #[test]
     fn numbers_are_delta_encoded_and_absent_cells_are_null() {
-        let rows = [json!({ "a": 5, "b": { "c": 1 } }), json!({ "a": 7, "b": null }), json!({ "a": 4, "d": true })];
+        let rows = [
+            json!({ "a": 5, "b": { "c": 1 } }),
+            json!({ "a": 7, "b": null }),
+            json!({ "a": 4, "d": true }),
+        ];
         assert_eq!(
             encoded(&rows),
             json!({ "rows": 3, "columns": {
@@ -188,8 +199,16 @@ mod tests {
     #[test]
     fn events_split_into_variant_name_and_fields() {
         assert_eq!(split_variant(&EventKind::Crash), ("crash".into(), Value::Null));
-        let at = LogPosition { term: 2, leader: HostId(1), index: 9 };
-        let (name, fields) = split_variant(&EventKind::Append { at, payload: 1, command: None });
+        let at = LogPosition {
+            term: 2,
+            leader: HostId(1),
+            index: 9,
+        };
+        let (name, fields) = split_variant(&EventKind::Append {
+            at,
+            payload: 1,
+            command: None,
+        });
         assert_eq!((name.as_str(), &fields["at"]["index"]), ("append", &json!(9)));
     }
 }

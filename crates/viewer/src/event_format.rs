@@ -11,7 +11,11 @@ use serde_json::Value;
 /// Formats an event as time, host and description: `4.210123 s n2 sends append_entries m2.17 to n3`.
 pub fn format_event(trace: &Trace, event: &Event) -> String {
     let (s, us) = (event.t_ns / 1_000_000_000, event.t_ns / 1000 % 1_000_000);
-    format!("{s}.{us:06} s {} {}", trace.name(event.host), describe_event(trace, event))
+    format!(
+        "{s}.{us:06} s {} {}",
+        trace.name(event.host),
+        describe_event(trace, event)
+    )
 }
 
 /// Describes an event without its time and host.
@@ -29,7 +33,9 @@ type NameRequest<'a> = dyn Fn(RequestId, Option<Key>) -> String + 'a;
 pub fn describe_event_with(trace: &Trace, event: &Event, name_request: &NameRequest) -> String {
     let (_, fields) = split_variant(&event.kind);
     let segments = parse_template(event_template(&event.kind));
-    segments.map(|segment| format_segment(segment, &fields, trace, name_request)).collect()
+    segments
+        .map(|segment| format_segment(segment, &fields, trace, name_request))
+        .collect()
 }
 
 /// Formats one segment of an event template.
@@ -43,7 +49,9 @@ fn format_segment(segment: TemplateSegment, fields: &Value, trace: &Trace, name_
     let text = match format {
         None => field(path).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned)),
         Some("host") => number(path).map(|host| trace.name(HostId(host as u16)).to_owned()),
-        Some("nodes") => field(path).and_then(|set| HostSet::deserialize(set).ok()).map(|set| set.to_string()),
+        Some("nodes") => field(path)
+            .and_then(|set| HostSet::deserialize(set).ok())
+            .map(|set| set.to_string()),
         Some("seconds") => number(path).map(format_seconds),
         Some("hash") => number(path).map(|hash| format!("{hash:016x}")),
         Some("operation") => number(path).map(|operation| format!("#{operation}")),
@@ -67,8 +75,12 @@ pub fn first_difference(left: &Trace, right: &Trace) -> Option<usize> {
 /// Describes the first event at which two traces differ. Returns `None` if they are equal.
 pub fn describe_divergence(recorded: &Trace, current: &Trace) -> Option<String> {
     let index = first_difference(recorded, current)?;
-    let text =
-        |trace: &Trace| trace.events.get(index).map_or("end of trace".into(), |found| format_event(trace, found));
+    let text = |trace: &Trace| {
+        trace
+            .events
+            .get(index)
+            .map_or("end of trace".into(), |found| format_event(trace, found))
+    };
     Some(match (text(recorded), text(current)) {
         (expected, found) if expected == found => {
             format!("event {index} differs in a detail, such as the contents of a message: `{found}`")

@@ -17,7 +17,15 @@ use schism_trace::{EventKind, HostId, KeyScope, StorageItem};
 
 macro_rules! entry {
     ($field:literal) => {
-        concat!("entry {", $field, ".index} of term {", $field, ".term} by {", $field, ".leader:host}")
+        concat!(
+            "entry {",
+            $field,
+            ".index} of term {",
+            $field,
+            ".term} by {",
+            $field,
+            ".leader:host}"
+        )
     };
 }
 
@@ -38,7 +46,11 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Delay { .. } => concat!("delays ", message!(), " to {to:host} by {by_ns:seconds}"),
         EventKind::Hold { .. } => concat!("holds back ", message!(), " to {to:host}"),
         EventKind::Duplicate { .. } => {
-            concat!("duplicates ", message!(), " to {to:host}, the copy {by_ns:seconds} later")
+            concat!(
+                "duplicates ",
+                message!(),
+                " to {to:host}, the copy {by_ns:seconds} later"
+            )
         }
         EventKind::FaultStart { resolved: None, .. } => "starts {fault:fault}",
         EventKind::FaultStart { resolved: Some(_), .. } => "starts {fault:fault} on {resolved:host}",
@@ -61,8 +73,13 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::SnapshotInstalled { upto: None, .. } => "installs an empty snapshot",
         EventKind::SnapshotInstalled { upto: Some(_), .. } => concat!("installs a snapshot up to ", entry!("upto")),
         EventKind::Sync { .. } => "syncs {writes} writes to disk",
-        EventKind::Role { scope: KeyScope::All, .. } => "becomes {role} in term {term}",
-        EventKind::Role { scope: KeyScope::Shard(_), .. } => "becomes {role} of shard {scope.shard} in term {term}",
+        EventKind::Role {
+            scope: KeyScope::All, ..
+        } => "becomes {role} in term {term}",
+        EventKind::Role {
+            scope: KeyScope::Shard(_),
+            ..
+        } => "becomes {role} of shard {scope.shard} in term {term}",
         EventKind::Crash => "crashes",
         EventKind::Start => "starts",
         EventKind::Pause => "is paused",
@@ -98,7 +115,11 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::FoundLog { last: Some(_) } => concat!("finds its log on disk, up to ", entry!("last")),
         EventKind::SurvivingLog { last: None, .. } => "would keep term {term} and an empty log after a power loss",
         EventKind::SurvivingLog { last: Some(_), .. } => {
-            concat!("would keep term {term} and its log up to ", entry!("last"), " after a power loss")
+            concat!(
+                "would keep term {term} and its log up to ",
+                entry!("last"),
+                " after a power loss"
+            )
         }
         EventKind::SurvivingState { .. } => "would keep state {state:hash} up to entry {applied} after a power loss",
         EventKind::State { .. } => concat!("holds state {state:hash} after ", entry!("at")),
@@ -115,9 +136,15 @@ pub fn event_template(kind: &EventKind) -> &'static str {
 fn members_template(is_joint: bool, has_learners: bool) -> &'static str {
     match (is_joint, has_learners) {
         (false, false) => concat!("has voters {voters:nodes} as of ", entry!("at")),
-        (false, true) => concat!("has voters {voters:nodes}; learners {learners:nodes} as of ", entry!("at")),
+        (false, true) => concat!(
+            "has voters {voters:nodes}; learners {learners:nodes} as of ",
+            entry!("at")
+        ),
         (true, false) => {
-            concat!("has voters {voters:nodes}, in joint consensus with {joint:nodes} as of ", entry!("at"))
+            concat!(
+                "has voters {voters:nodes}, in joint consensus with {joint:nodes} as of ",
+                entry!("at")
+            )
         }
         (true, true) => {
             concat!(
@@ -154,7 +181,12 @@ fn misread_template(item: StorageItem, has_found: bool) -> &'static str {
             "reads a vote of term {found.term} from storage, but had saved one of term {expected.term}"
         }
         (StorageItem::Entry, true) => {
-            concat!("reads ", entry!("found"), " from storage, but had stored ", entry!("expected"))
+            concat!(
+                "reads ",
+                entry!("found"),
+                " from storage, but had stored ",
+                entry!("expected")
+            )
         }
         (StorageItem::Members, true) => {
             concat!(
@@ -183,10 +215,19 @@ pub(crate) enum TemplateSegment<'a> {
 
 /// Splits a template into segments.
 pub(crate) fn parse_template(template: &str) -> impl Iterator<Item = TemplateSegment<'_>> {
-    template.split(['{', '}']).enumerate().map(|(index, segment)| match segment.split_once(':') {
-        // Literal text and placeholders alternate.
-        _ if index % 2 == 0 => TemplateSegment::Text(segment),
-        Some((path, format)) => TemplateSegment::Field { path, format: Some(format) },
-        None => TemplateSegment::Field { path: segment, format: None },
-    })
+    template
+        .split(['{', '}'])
+        .enumerate()
+        .map(|(index, segment)| match segment.split_once(':') {
+            // Literal text and placeholders alternate.
+            _ if index % 2 == 0 => TemplateSegment::Text(segment),
+            Some((path, format)) => TemplateSegment::Field {
+                path,
+                format: Some(format),
+            },
+            None => TemplateSegment::Field {
+                path: segment,
+                format: None,
+            },
+        })
 }

@@ -115,12 +115,18 @@ pub fn csp_style_source() -> String {
 /// 2.3.1).
 pub fn csp_hash_source(text: &str) -> String {
     // A browser normalizes line endings before it hashes the text (HTML Standard, section 13.2.3.5).
-    format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text.replace("\r\n", "\n"))))
+    format!(
+        "'sha256-{}'",
+        STANDARD.encode(Sha256::digest(text.replace("\r\n", "\n")))
+    )
 }
 
 /// Concatenates all modules into one classic script.
 fn script() -> String {
-    let modules: String = SCRIPT_MODULES.iter().map(|(_, module)| to_classic_script(module)).collect();
+    let modules: String = SCRIPT_MODULES
+        .iter()
+        .map(|(_, module)| to_classic_script(module))
+        .collect();
     format!("\"use strict\";\n{modules}")
 }
 
@@ -128,7 +134,9 @@ fn script() -> String {
 /// must be appended after the module's dependencies.
 pub fn to_classic_script(module: &str) -> String {
     let lines = module.lines().filter(|line| !line.starts_with("import "));
-    lines.map(|line| format!("{}\n", line.strip_prefix("export ").unwrap_or(line))).collect()
+    lines
+        .map(|line| format!("{}\n", line.strip_prefix("export ").unwrap_or(line)))
+        .collect()
 }
 
 /// Escapes text for use in HTML content or a double-quoted attribute.
@@ -163,13 +171,18 @@ mod tests {
     #[test]
     fn top_level_names_are_unique_across_modules() {
         let mut names = std::collections::BTreeMap::new();
-        for (module, line) in
-            SCRIPT_MODULES.iter().flat_map(|(module, text)| text.lines().map(move |line| (module, line)))
+        for (module, line) in SCRIPT_MODULES
+            .iter()
+            .flat_map(|(module, text)| text.lines().map(move |line| (module, line)))
         {
             let line = line.trim_start_matches("export ").trim_start_matches("async ");
-            let declaration = ["function ", "class ", "const ", "let "].iter().find_map(|word| line.strip_prefix(word));
+            let declaration = ["function ", "class ", "const ", "let "]
+                .iter()
+                .find_map(|word| line.strip_prefix(word));
             let name = declaration.and_then(|declaration| {
-                declaration.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next()
+                declaration
+                    .split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+                    .next()
             });
             if let Some(name) = name.filter(|name| !name.is_empty()) {
                 let other = names.insert(name, module);

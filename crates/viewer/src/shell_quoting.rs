@@ -12,7 +12,9 @@ pub fn shell_quote(word: &str) -> String {
         };
     }
     // Only a NUL cannot be quoted, and no argument can contain one.
-    shlex::try_quote(&word.replace('\0', "")).unwrap_or_default().into_owned()
+    shlex::try_quote(&word.replace('\0', ""))
+        .unwrap_or_default()
+        .into_owned()
 }
 
 /// Splits `command` into words as a POSIX shell does, or returns `None` if its quotes are unbalanced.

@@ -45,7 +45,10 @@ impl Highlight {
 
 impl TerminalStyle {
     /// ASCII without colour, for files, pipes and basic terminals.
-    pub const PLAIN: TerminalStyle = TerminalStyle { colour: false, unicode: false };
+    pub const PLAIN: TerminalStyle = TerminalStyle {
+        colour: false,
+        unicode: false,
+    };
 
     /// Applies `highlight` to `text` if colour is enabled.
     pub fn paint(&self, highlight: Highlight, text: &str) -> String {
@@ -82,7 +85,9 @@ impl TerminalStyle {
         if self.unicode {
             return text.to_string();
         }
-        text.chars().map(|character| if character.is_ascii() { character } else { '?' }).collect()
+        text.chars()
+            .map(|character| if character.is_ascii() { character } else { '?' })
+            .collect()
     }
 }
 
@@ -111,14 +116,19 @@ fn fill(prefix: &str, text: &str, width: usize, indent: usize) -> String {
 
 /// Wraps a name at hyphens and spaces to `width` columns. Segments longer than a line are not split.
 pub fn wrap_name(name: &str, width: usize) -> Vec<String> {
-    textwrap::wrap(name, options(width)).into_iter().map(Cow::into_owned).collect()
+    textwrap::wrap(name, options(width))
+        .into_iter()
+        .map(Cow::into_owned)
+        .collect()
 }
 
 /// Returns the options for wrapping text. The algorithms are set explicitly, because their defaults depend on cargo
 /// features that another crate may enable.
 fn options<'a>(width: usize) -> Options<'a> {
     let options = Options::new(width).break_words(false);
-    options.word_separator(WordSeparator::AsciiSpace).wrap_algorithm(WrapAlgorithm::FirstFit)
+    options
+        .word_separator(WordSeparator::AsciiSpace)
+        .wrap_algorithm(WrapAlgorithm::FirstFit)
 }
 
 /// Formats a count with a singular or plural noun: `1 fault`, `2 faults`.
@@ -142,11 +152,20 @@ mod tests {
 
     #[test]
     fn sanitize_keeps_own_colours_and_escapes_other_sequences() {
-        let colour = TerminalStyle { colour: true, unicode: true };
+        let colour = TerminalStyle {
+            colour: true,
+            unicode: true,
+        };
         let painted = colour.paint(Highlight::Bad, "k\x1b[2J");
         assert_eq!(colour.sanitize(&painted), "\x1b[31mk\\u001b[2J\x1b[0m");
         assert_eq!(TerminalStyle::PLAIN.sanitize("k\x1b[31m"), "k\\u001b[31m");
-        for highlight in [Highlight::Strong, Highlight::Good, Highlight::Bad, Highlight::Warn, Highlight::Dim] {
+        for highlight in [
+            Highlight::Strong,
+            Highlight::Good,
+            Highlight::Bad,
+            Highlight::Warn,
+            Highlight::Dim,
+        ] {
             let painted = colour.paint(highlight, "text");
             assert_eq!(colour.sanitize(&painted), painted);
         }
@@ -177,7 +196,11 @@ mod tests {
         let (last, full) = lines.split_last().unwrap();
         // The longest word has five letters. A line that is more than five columns short of the limit was therefore
         // wrapped too early.
-        assert!(full.iter().all(|line| (LINE_WIDTH - 5..=LINE_WIDTH).contains(&line.len())), "{wrapped}");
+        assert!(
+            full.iter()
+                .all(|line| (LINE_WIDTH - 5..=LINE_WIDTH).contains(&line.len())),
+            "{wrapped}"
+        );
         assert!(
             last.len() <= LINE_WIDTH && lines[1..].iter().all(|line| line.starts_with(&" ".repeat(30))),
             "{wrapped}"
@@ -190,20 +213,32 @@ mod tests {
     fn prefix_is_kept_for_empty_text_and_long_words() {
         assert_eq!(wrap_with_prefix("name  ", " ", 6), "name  ");
         let word = "x-".repeat(LINE_WIDTH);
-        assert_eq!(wrap_with_prefix("name  ", &format!("{word}\n  end"), 6), format!("name  {word}\n      end"));
+        assert_eq!(
+            wrap_with_prefix("name  ", &format!("{word}\n  end"), 6),
+            format!("name  {word}\n      end")
+        );
     }
 
     #[test]
     fn pluralize_uses_singular_only_for_one() {
-        assert_eq!([0, 1, 2].map(|number| pluralize(number, "run")), ["0 runs", "1 run", "2 runs"]);
-        assert_eq!([pluralize(2, "crash"), pluralize(2, "power loss")], ["2 crashes", "2 power losses"]);
+        assert_eq!(
+            [0, 1, 2].map(|number| pluralize(number, "run")),
+            ["0 runs", "1 run", "2 runs"]
+        );
+        assert_eq!(
+            [pluralize(2, "crash"), pluralize(2, "power loss")],
+            ["2 crashes", "2 power losses"]
+        );
     }
 
     #[test]
     fn plain_style_is_ascii_without_escapes() {
         assert_eq!(TerminalStyle::PLAIN.paint(Highlight::Bad, "x"), "x");
         assert_eq!(TerminalStyle::PLAIN.replace_unsupported_chars("Zürich"), "Z?rich");
-        let coloured = TerminalStyle { colour: true, unicode: true };
+        let coloured = TerminalStyle {
+            colour: true,
+            unicode: true,
+        };
         assert_eq!(coloured.paint(Highlight::Bad, "x"), "\x1b[31mx\x1b[0m");
     }
 }

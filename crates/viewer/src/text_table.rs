@@ -27,7 +27,10 @@ pub struct TextCell {
 
 impl From<String> for TextCell {
     fn from(line: String) -> TextCell {
-        TextCell { lines: vec![line], highlight: None }
+        TextCell {
+            lines: vec![line],
+            highlight: None,
+        }
     }
 }
 
@@ -40,9 +43,15 @@ pub fn format_rows(
     rows: impl IntoIterator<Item = impl IntoIterator<Item = impl Into<TextCell>>>,
     style: TerminalStyle,
 ) -> Vec<String> {
-    let rows: Vec<Vec<TextCell>> = rows.into_iter().map(|row| row.into_iter().map(Into::into).collect()).collect();
+    let rows: Vec<Vec<TextCell>> = rows
+        .into_iter()
+        .map(|row| row.into_iter().map(Into::into).collect())
+        .collect();
     let width = |index: usize| {
-        let lines = rows.iter().filter_map(|row| row.get(index)).flat_map(|cell| &cell.lines);
+        let lines = rows
+            .iter()
+            .filter_map(|row| row.get(index))
+            .flat_map(|cell| &cell.lines);
         lines.map(|line| line.chars().count()).max().unwrap_or(0)
     };
     let widths: Vec<usize> = (0..rows.iter().map(Vec::len).max().unwrap_or(0)).map(width).collect();
@@ -81,10 +90,23 @@ mod tests {
 
     #[test]
     fn cells_have_several_lines_and_colour_takes_no_space() {
-        let cell =
-            |lines: &[&str], highlight| TextCell { lines: lines.iter().map(|&line| line.into()).collect(), highlight };
-        let row = [cell(&["no"], Some(Highlight::Bad)), cell(&["a", "too long"], None), cell(&["b", "c"], None)];
-        let lines = format_rows(&[Column::Fixed(4)], [row], TerminalStyle { colour: true, unicode: true });
+        let cell = |lines: &[&str], highlight| TextCell {
+            lines: lines.iter().map(|&line| line.into()).collect(),
+            highlight,
+        };
+        let row = [
+            cell(&["no"], Some(Highlight::Bad)),
+            cell(&["a", "too long"], None),
+            cell(&["b", "c"], None),
+        ];
+        let lines = format_rows(
+            &[Column::Fixed(4)],
+            [row],
+            TerminalStyle {
+                colour: true,
+                unicode: true,
+            },
+        );
         assert_eq!(lines, ["\x1b[31mno\x1b[0m  a   b", "    too long c"]);
     }
 }

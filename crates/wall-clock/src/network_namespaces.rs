@@ -33,12 +33,16 @@ impl NetworkNamespaces {
     /// # Panics
     /// Panics if the thread that creates a namespace panics.
     pub(crate) fn new(hosts: usize) -> io::Result<(NetworkNamespaces, Vec<SyncDevice>)> {
-        let mut networks = NetworkNamespaces { original: File::open("/proc/self/ns/net")?, hosts: Vec::new() };
+        let mut networks = NetworkNamespaces {
+            original: File::open("/proc/self/ns/net")?,
+            hosts: Vec::new(),
+        };
         let mut devices = Vec::new();
         for id in (1..=hosts as u16).map(HostId) {
             // Use a separate thread so that a partial failure leaves no thread in the wrong namespace.
-            let result =
-                std::thread::spawn(move || create_namespace(id)).join().expect("creating a namespace does not panic");
+            let result = std::thread::spawn(move || create_namespace(id))
+                .join()
+                .expect("creating a namespace does not panic");
             let (namespace, device) = result?;
             networks.hosts.push(namespace);
             devices.push(device);
@@ -74,8 +78,10 @@ impl NetworkNamespaces {
 /// Moves the calling thread into a new namespace with a TUN device and an address.
 fn create_namespace(id: HostId) -> io::Result<(File, SyncDevice)> {
     unshare(CloneFlags::CLONE_NEWNET).map_err(|error| with_context("cannot create a network namespace", &error))?;
-    let device =
-        DeviceBuilder::new().name(DEVICE_NAME).build_sync().map_err(|error| with_context("/dev/net/tun", &error))?;
+    let device = DeviceBuilder::new()
+        .name(DEVICE_NAME)
+        .build_sync()
+        .map_err(|error| with_context("/dev/net/tun", &error))?;
     device.set_nonblocking(true)?;
     let address = host_address(id);
     run_ip(&format!(
@@ -98,7 +104,11 @@ fn run_ip(commands: &str) -> io::Result<()> {
         .stderr(Stdio::piped())
         .spawn()
         .map_err(|error| with_context("cannot run `ip`", &error))?;
-    child.stdin.take().expect("stdin is piped").write_all(commands.as_bytes())?;
+    child
+        .stdin
+        .take()
+        .expect("stdin is piped")
+        .write_all(commands.as_bytes())?;
     let output = child.wait_with_output()?;
     match output.status.success() {
         true => Ok(()),

@@ -34,13 +34,24 @@ impl NodeProcesses {
         for (name, text) in specs.iter().flat_map(|spec| &spec.files) {
             fs::write(data_dir.join(name), text)?;
         }
-        Ok(NodeProcesses { host, data_dir, specs, running: Vec::new(), waiting: Vec::new() })
+        Ok(NodeProcesses {
+            host,
+            data_dir,
+            specs,
+            running: Vec::new(),
+            waiting: Vec::new(),
+        })
     }
 
     /// Schedules all processes to start. [`Self::poll`] starts each one when it is due.
     pub(crate) fn start(&mut self) {
         let now = Instant::now();
-        self.waiting = self.specs.iter().enumerate().map(|(index, spec)| (now + spec.delay, index)).collect();
+        self.waiting = self
+            .specs
+            .iter()
+            .enumerate()
+            .map(|(index, spec)| (now + spec.delay, index))
+            .collect();
     }
 
     /// Starts the processes that are due and checks the running ones.
@@ -50,7 +61,11 @@ impl NodeProcesses {
     /// process's last output.
     pub(crate) fn poll(&mut self, networks: &NetworkNamespaces) -> Result<(), String> {
         let now = Instant::now();
-        let due: Vec<usize> = self.waiting.extract_if(.., |(at, _)| *at <= now).map(|(_, index)| index).collect();
+        let due: Vec<usize> = self
+            .waiting
+            .extract_if(.., |(at, _)| *at <= now)
+            .map(|(_, index)| index)
+            .collect();
         for index in due {
             let spec = &self.specs[index];
             let program = &spec.command[0];
@@ -60,8 +75,10 @@ impl NodeProcesses {
             };
             let output = File::create(log_path(&self.data_dir, index)).map_err(describe_error)?;
             let spawn = || spawn(spec, &self.data_dir, output);
-            let child =
-                networks.run_in_namespace(self.host, spawn).and_then(|spawned| spawned).map_err(describe_error)?;
+            let child = networks
+                .run_in_namespace(self.host, spawn)
+                .and_then(|spawned| spawned)
+                .map_err(describe_error)?;
             self.running.push((index, child));
         }
         for (index, child) in &mut self.running {
@@ -117,8 +134,16 @@ fn log_path(dir: &Path, index: usize) -> PathBuf {
 pub(crate) fn spawn(spec: &ExpandedProgram, dir: &Path, output: File) -> io::Result<Child> {
     use std::os::unix::process::CommandExt;
     let mut command = Command::new(&spec.command[0]);
-    command.args(&spec.command[1..]).envs(&spec.env).current_dir(dir).process_group(0);
-    command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).spawn()
+    command
+        .args(&spec.command[1..])
+        .envs(&spec.env)
+        .current_dir(dir)
+        .process_group(0);
+    command
+        .stdin(Stdio::null())
+        .stdout(output.try_clone()?)
+        .stderr(output)
+        .spawn()
 }
 
 /// Returns the text of a file, or an empty string if it cannot be read.

@@ -21,7 +21,9 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
         let overload = explain_violation(violation, delay, recovery_ns, lease_ns);
         let result = format!("{} failed ({})", violation.check.name(), violation.certificate);
         messages.extend(
-            overload.as_ref().map(|overload| (violation.check, format!("{overload}, which may be why {result}"))),
+            overload
+                .as_ref()
+                .map(|overload| (violation.check, format!("{overload}, which may be why {result}"))),
         );
         overload.is_none()
     });
@@ -30,7 +32,10 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
         && let Some(unmet) = unmet_expectations(&run.spec.settings, &run.outcome).first()
         && let Some(overload) = describe_overload(delay, &(0..u64::MAX), u64::MAX)
     {
-        messages.push((CheckName::FaultCoverage, format!("{overload}, which may be why {unmet}")));
+        messages.push((
+            CheckName::FaultCoverage,
+            format!("{overload}, which may be why {unmet}"),
+        ));
     }
     for (check, message) in messages {
         run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::Evidence(check), message));
@@ -50,10 +55,18 @@ fn explain_violation(
         // Any delay while the lease is valid can extend it by as much.
         CheckName::LeaseExclusivity => {
             let period_ns = since_ns.unwrap_or(at_ns).saturating_sub(lease_ns)..at_ns;
-            describe_overload(delay, &period_ns, since_ns.map_or(u64::MAX, |since_ns| at_ns - since_ns))
+            describe_overload(
+                delay,
+                &period_ns,
+                since_ns.map_or(u64::MAX, |since_ns| at_ns - since_ns),
+            )
         }
         check if check.is_safety() => None,
-        _ => describe_overload(delay, &(since_ns.unwrap_or(at_ns.saturating_sub(recovery_ns))..at_ns), u64::MAX),
+        _ => describe_overload(
+            delay,
+            &(since_ns.unwrap_or(at_ns.saturating_sub(recovery_ns))..at_ns),
+            u64::MAX,
+        ),
     }
 }
 
@@ -95,8 +108,15 @@ workload = { operations = 20, keys = 1 }
 
     /// Returns 30 samples of one second, with a delay of `percent` in the given seconds and none in the others.
     fn delay(seconds: Range<u64>, percent: u64) -> SchedulingDelay {
-        let sample = |s| (s * SECOND..(s + 1) * SECOND, u64::from(seconds.contains(&s)) * percent * SECOND / 100);
-        SchedulingDelay { samples: (0..30).map(sample).collect() }
+        let sample = |s| {
+            (
+                s * SECOND..(s + 1) * SECOND,
+                u64::from(seconds.contains(&s)) * percent * SECOND / 100,
+            )
+        };
+        SchedulingDelay {
+            samples: (0..30).map(sample).collect(),
+        }
     }
 
     #[test]
@@ -107,16 +127,35 @@ workload = { operations = 20, keys = 1 }
             (CheckName::Liveness, None, delay(20..30, 20), Verdict::Violation),
             (CheckName::Liveness, None, delay(0..20, 100), Verdict::Violation),
             (CheckName::CatchUp, None, delay(20..23, 100), Verdict::Inconclusive),
-            (CheckName::ConnectedMajority, Some(10_000), delay(10..15, 100), Verdict::Inconclusive),
-            (CheckName::LeaseExclusivity, Some(29_900), delay(26..27, 10), Verdict::Inconclusive),
-            (CheckName::LeaseExclusivity, Some(25_000), delay(0..30, 10), Verdict::Violation),
+            (
+                CheckName::ConnectedMajority,
+                Some(10_000),
+                delay(10..15, 100),
+                Verdict::Inconclusive,
+            ),
+            (
+                CheckName::LeaseExclusivity,
+                Some(29_900),
+                delay(26..27, 10),
+                Verdict::Inconclusive,
+            ),
+            (
+                CheckName::LeaseExclusivity,
+                Some(25_000),
+                delay(0..30, 10),
+                Verdict::Violation,
+            ),
             (CheckName::Linearizability, None, delay(0..30, 100), Verdict::Violation),
             (CheckName::LostWrite, None, delay(0..30, 100), Verdict::Violation),
         ];
         for (check, since_ms, delay, verdict) in cases {
             let mut run = passing.clone();
             let (since_ns, at_ns) = (since_ms.map(|ms: u64| ms * 1_000_000), Some(30 * SECOND));
-            let certificate = Certificate { since_ns, at_ns, ..Certificate::default() };
+            let certificate = Certificate {
+                since_ns,
+                at_ns,
+                ..Certificate::default()
+            };
             (run.outcome.verdict, run.outcome.violations) =
                 (Verdict::Violation, vec![Violation { check, certificate }]);
             excuse_delayed_results(&mut run, &delay, 4000);
@@ -133,7 +172,10 @@ workload = { operations = 20, keys = 1 }
         for (percent, unmet, verdict) in [(10, 1, Verdict::Pass), (100, 0, Verdict::Inconclusive)] {
             excuse_delayed_results(&mut run, &delay(0..30, percent), 4000);
             assert_eq!(
-                (unmet_expectations(&run.spec.settings, &run.outcome).len(), run.outcome.verdict),
+                (
+                    unmet_expectations(&run.spec.settings, &run.outcome).len(),
+                    run.outcome.verdict
+                ),
                 (unmet, verdict)
             );
         }

@@ -86,16 +86,26 @@ impl PacketRouter {
         devices: Vec<SyncDevice>,
         latency_ns: &[u64],
     ) -> io::Result<Arc<PacketRouter>> {
-        let links: Vec<DirectedLink<Packet>> =
-            latency_ns.iter().map(|latency_ns| DirectedLink::new(*latency_ns)).collect();
+        let links: Vec<DirectedLink<Packet>> = latency_ns
+            .iter()
+            .map(|latency_ns| DirectedLink::new(*latency_ns))
+            .collect();
         let scheduled_ns = vec![u64::MAX; links.len()];
-        let table = LinkTable { links, due: BinaryHeap::new(), scheduled_ns, lags_ns: Vec::new() };
+        let table = LinkTable {
+            links,
+            due: BinaryHeap::new(),
+            scheduled_ns,
+            lags_ns: Vec::new(),
+        };
         Ok(Arc::new(PacketRouter {
             hosts: devices.len() + 1,
             sim_state,
             devices,
             table: Mutex::new(table),
-            timer: timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?,
+            timer: timerfd_create(
+                TimerfdClockId::Monotonic,
+                TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC,
+            )?,
             wake_fd: eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?,
             is_stopped: AtomicBool::new(false),
         }))
@@ -138,8 +148,14 @@ impl PacketRouter {
 
     /// Sets the timer to a monotonic time, or disarms it if `at_ns` is 0.
     fn set_alarm(&self, at_ns: u64) -> io::Result<()> {
-        let at = Timespec { tv_sec: (at_ns / 1_000_000_000) as i64, tv_nsec: (at_ns % 1_000_000_000) as _ };
-        let once = Itimerspec { it_interval: Timespec { tv_sec: 0, tv_nsec: 0 }, it_value: at };
+        let at = Timespec {
+            tv_sec: (at_ns / 1_000_000_000) as i64,
+            tv_nsec: (at_ns % 1_000_000_000) as _,
+        };
+        let once = Itimerspec {
+            it_interval: Timespec { tv_sec: 0, tv_nsec: 0 },
+            it_value: at,
+        };
         timerfd_settime(&self.timer, TimerfdTimerFlags::ABSTIME, &once)?;
         Ok(())
     }
@@ -162,7 +178,11 @@ impl PacketRouter {
         let mut lags_ns = std::mem::take(&mut self.table().lags_ns);
         lags_ns.sort_unstable();
         let percentile = |percent: usize| lags_ns.get(lags_ns.len() * percent / 100).copied().unwrap_or(0).into();
-        DeliveryLag { packets: lags_ns.len() as u64, median_ns: percentile(50), p99_ns: percentile(99) }
+        DeliveryLag {
+            packets: lags_ns.len() as u64,
+            median_ns: percentile(50),
+            p99_ns: percentile(99),
+        }
     }
 
     fn table(&self) -> MutexGuard<'_, LinkTable> {
@@ -184,13 +204,29 @@ impl PacketRouter {
 
     /// Puts a packet on its link. Drops packets that are not addressed from `from` to another host of the run.
     fn route(&self, from: HostId, bytes: &[u8]) {
-        let Some((source, to, kind)) = parse_header(bytes) else { return };
+        let Some((source, to, kind)) = parse_header(bytes) else {
+            return;
+        };
         if source != from || to == from || !(1..self.hosts).contains(&to.index()) {
             return;
         }
-        let outgoing = OutgoingMessage { from, to, class: kind, cause: None, payload: bytes, attempt_number: None };
-        let SentMessage { meta, decision, jitter_ns } = self.sim_state.network().record_send(outgoing);
-        let packet = Packet { meta, bytes: bytes.into() };
+        let outgoing = OutgoingMessage {
+            from,
+            to,
+            class: kind,
+            cause: None,
+            payload: bytes,
+            attempt_number: None,
+        };
+        let SentMessage {
+            meta,
+            decision,
+            jitter_ns,
+        } = self.sim_state.network().record_send(outgoing);
+        let packet = Packet {
+            meta,
+            bytes: bytes.into(),
+        };
         self.with_link(from, to, |link, now_ns| {
             link.send(now_ns, packet, DeliveryPolicy::Datagram, &decision, jitter_ns)
         });
@@ -222,7 +258,9 @@ impl PacketRouter {
             let (arrived, effects) = {
                 let mut table = self.table();
                 let now_ns = monotonic_ns();
-                let Some(&Reverse((at_ns, index))) = table.due.peek() else { return 0 };
+                let Some(&Reverse((at_ns, index))) = table.due.peek() else {
+                    return 0;
+                };
                 if at_ns > now_ns {
                     return at_ns;
                 }
@@ -267,7 +305,11 @@ impl LinkTable {
     /// Schedules the next event of a link.
     fn schedule(&mut self, index: usize) {
         let link = &mut self.links[index];
-        let next = link.next_departure_ns().into_iter().chain(link.next_arrival_ns(LinkEnd::Receiver)).min();
+        let next = link
+            .next_departure_ns()
+            .into_iter()
+            .chain(link.next_arrival_ns(LinkEnd::Receiver))
+            .min();
         if let Some(at_ns) = next.filter(|at_ns| *at_ns < self.scheduled_ns[index]) {
             self.scheduled_ns[index] = at_ns;
             self.due.push(Reverse((at_ns, index)));
@@ -284,11 +326,21 @@ fn monotonic_ns() -> u64 {
 /// Returns the sender, receiver and kind of an IPv4 packet between two hosts, or `None` for any other packet.
 fn parse_header(bytes: &[u8]) -> Option<(HostId, HostId, MessageKind)> {
     let header: &[u8; 20] = bytes.first_chunk().filter(|header: &&[u8; 20]| header[0] >> 4 == 4)?;
-    let address =
-        |offset: usize| Ipv4Addr::new(header[offset], header[offset + 1], header[offset + 2], header[offset + 3]);
+    let address = |offset: usize| {
+        Ipv4Addr::new(
+            header[offset],
+            header[offset + 1],
+            header[offset + 2],
+            header[offset + 3],
+        )
+    };
     let [source, target] = [address(12), address(16)];
     let is_host = |address: Ipv4Addr| address.octets()[..2] == [10, 0];
-    let kind = if header[9] == PROTOCOL_TCP { MessageKind::Segment } else { MessageKind::Other };
+    let kind = if header[9] == PROTOCOL_TCP {
+        MessageKind::Segment
+    } else {
+        MessageKind::Other
+    };
     (is_host(source) && is_host(target)).then(|| (host_at_address(source), host_at_address(target), kind))
 }
 
@@ -308,8 +360,14 @@ mod tests {
     #[test]
     fn header_identifies_both_hosts() {
         let [a, b] = [HostId(3), HostId(300)].map(host_address);
-        assert_eq!(parse_header(&packet(a, b, PROTOCOL_TCP)), Some((HostId(3), HostId(300), MessageKind::Segment)));
-        assert_eq!(parse_header(&packet(a, b, 17)), Some((HostId(3), HostId(300), MessageKind::Other)));
+        assert_eq!(
+            parse_header(&packet(a, b, PROTOCOL_TCP)),
+            Some((HostId(3), HostId(300), MessageKind::Segment))
+        );
+        assert_eq!(
+            parse_header(&packet(a, b, 17)),
+            Some((HostId(3), HostId(300), MessageKind::Other))
+        );
     }
 
     #[test]

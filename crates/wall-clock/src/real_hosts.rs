@@ -48,13 +48,22 @@ impl ClientHosts for RealHosts {
         }
         let log = self.adapter_dir.join(format!("{}.log", host.0));
         let mut command = Command::new(&config.command[0]);
-        command.args(&config.command[1..]).env("PYTHONPATH", python_path(&self.adapter_dir));
+        command
+            .args(&config.command[1..])
+            .env("PYTHONPATH", python_path(&self.adapter_dir));
         command.current_dir(config.directory.as_ref().unwrap_or(&self.adapter_dir));
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(&log)?);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(File::create(&log)?);
         let child = self.networks.run_in_namespace(host, || command.spawn())??;
         Ok(AdapterPipes {
-            input: Box::new(pipe::Sender::from_owned_fd(child.stdin.expect("stdin is piped").into())?),
-            output: Box::new(pipe::Receiver::from_owned_fd(child.stdout.expect("stdout is piped").into())?),
+            input: Box::new(pipe::Sender::from_owned_fd(
+                child.stdin.expect("stdin is piped").into(),
+            )?),
+            output: Box::new(pipe::Receiver::from_owned_fd(
+                child.stdout.expect("stdout is piped").into(),
+            )?),
             read_stderr: Box::new(move || read_lossy(&log)),
         })
     }
@@ -66,17 +75,30 @@ impl ClientHosts for RealHosts {
         timeout: Duration,
     ) -> LocalBoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            let program = program.expand(node, &self.layout, data_dir).expect("placeholders were validated");
+            let program = program
+                .expand(node, &self.layout, data_dir)
+                .expect("placeholders were validated");
             let (dir, deadline) = (PathBuf::from(data_dir(node)), Instant::now() + timeout);
             let log = dir.with_extension("setup.log");
-            let start = || self.networks.run_in_namespace(node, || spawn(&program, &dir, File::create(&log)?))?;
+            let start = || {
+                self.networks
+                    .run_in_namespace(node, || spawn(&program, &dir, File::create(&log)?))?
+            };
             let mut child = start().map_err(|error| format!("{error}: {}", program.missing_message))?;
             while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
                 tokio::time::sleep(EXIT_POLL_INTERVAL).await;
             }
-            match child.kill().and_then(|()| child.wait()).map_err(|error| error.to_string())? {
+            match child
+                .kill()
+                .and_then(|()| child.wait())
+                .map_err(|error| error.to_string())?
+            {
                 status if status.success() => Ok(()),
-                status => Err(schism_process::describe_exit(&program.command[0], status, &read_lossy(&log))),
+                status => Err(schism_process::describe_exit(
+                    &program.command[0],
+                    status,
+                    &read_lossy(&log),
+                )),
             }
         })
     }

@@ -58,7 +58,11 @@ impl RunDriver<'_> {
             self.monitor.record_role(&self.sim_state, node);
         }
         let monitors = self.spec.topology.node_ids().map(|node| self.monitor_node(node));
-        let hosts = self.spec.topology.client_hosts().map(|(_, id)| Host::new(id, self.sim_state.clone()));
+        let hosts = self
+            .spec
+            .topology
+            .client_hosts()
+            .map(|(_, id)| Host::new(id, self.sim_state.clone()));
         let client_tasks = hosts.map(|host| host.spawn(clients.client_process(host.clone())));
         let tasks: Vec<_> = client_tasks.collect();
         tokio::select! {
@@ -95,20 +99,28 @@ impl RunDriver<'_> {
             for node in nodes() {
                 self.monitor.poll(&self.sim_state, node).await;
             }
-            let problem =
-                |node: &str| self.operator.describe_unready(node).or_else(|| self.monitor.describe_unready(node));
+            let problem = |node: &str| {
+                self.operator
+                    .describe_unready(node)
+                    .or_else(|| self.monitor.describe_unready(node))
+            };
             let unready = nodes().find_map(|node| Some((node, problem(&node.to_string())?)));
             let describe_failure = |node: HostId| self.nodes.borrow()[node.index() - 1].describe_failure();
             match (unready, clients.warm_up_host()) {
                 (Some((node, problem)), _) if tokio::time::Instant::now() >= deadline => {
-                    return Err(RealRunError::NotReady(format!("{node}: {problem}\n{}", describe_failure(node))));
+                    return Err(RealRunError::NotReady(format!(
+                        "{node}: {problem}\n{}",
+                        describe_failure(node)
+                    )));
                 }
                 (Some(_), _) => tokio::time::sleep(STATUS_INTERVAL).await,
                 (None, None) => return Ok(()),
                 (None, Some(id)) => {
                     let host = Host::new(id, self.sim_state.clone());
                     let task = warm_up.get_or_insert_with(|| host.spawn(clients.warm_up(&host, WARM_UP_TIMEOUT)));
-                    let Ok(result) = tokio::time::timeout(STATUS_INTERVAL, task).await else { continue };
+                    let Ok(result) = tokio::time::timeout(STATUS_INTERVAL, task).await else {
+                        continue;
+                    };
                     let result = result.map_err(|_| RealRunError::Harness("a client panicked".to_owned()))?;
                     return result
                         .map_err(|reason| RealRunError::Node(format!("{reason}\n{}", describe_failure(HostId(1)))));
@@ -143,11 +155,13 @@ impl RunDriver<'_> {
                 return Err(RealRunError::Harness("a client panicked".to_owned()));
             }
             if self.sim_state.recorder().event_count() > MAX_EVENTS {
-                return Err(RealRunError::Harness("the run exceeded the event limit; shorten the scenario".to_owned()));
+                return Err(RealRunError::Harness(
+                    "the run exceeded the event limit; shorten the scenario".to_owned(),
+                ));
             }
-            let until_transition = transitions
-                .peek()
-                .map_or(STEP_INTERVAL, |transition| Duration::from_nanos(transition.t_ns.saturating_sub(now_ns)));
+            let until_transition = transitions.peek().map_or(STEP_INTERVAL, |transition| {
+                Duration::from_nanos(transition.t_ns.saturating_sub(now_ns))
+            });
             tokio::time::sleep(until_transition.min(STEP_INTERVAL)).await;
         }
     }
@@ -181,14 +195,20 @@ impl RunDriver<'_> {
     /// none in a run with such a fault.
     fn restarting_nodes(&self) -> Vec<HostId> {
         let nodes = self.spec.topology.node_ids();
-        nodes.filter(|node| self.is_starting(*node) && self.spec.schedule.all_faults_end()).collect()
+        nodes
+            .filter(|node| self.is_starting(*node) && self.spec.schedule.all_faults_end())
+            .collect()
     }
 
     /// Returns a message for each node that has not started again. Call this when the run has ended.
     pub(crate) fn describe_restart_failures(&self) -> Vec<String> {
         let nodes = self.nodes.borrow();
-        let describe =
-            |node: HostId| format!("{node} could not restart: {}", nodes[node.index() - 1].describe_failure());
+        let describe = |node: HostId| {
+            format!(
+                "{node} could not restart: {}",
+                nodes[node.index() - 1].describe_failure()
+            )
+        };
         self.restarting_nodes().into_iter().map(describe).collect()
     }
 
@@ -197,10 +217,12 @@ impl RunDriver<'_> {
         let role_holders = self.sim_state.record_transition(transition);
         let states = || -> Vec<ProcessState> {
             let nodes = self.spec.topology.node_ids();
-            self.sim_state.with_active_faults(|active| nodes.map(|node| active.process_state(node)).collect())
+            self.sim_state
+                .with_active_faults(|active| nodes.map(|node| active.process_state(node)).collect())
         };
         let before = states();
-        self.sim_state.with_active_faults(|active| active.apply(transition, role_holders));
+        self.sim_state
+            .with_active_faults(|active| active.apply(transition, role_holders));
         self.router.update_links();
         for (index, (old, new)) in before.into_iter().zip(states()).enumerate() {
             self.change_process_state(index, old, new);

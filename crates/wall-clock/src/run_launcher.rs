@@ -31,7 +31,14 @@ pub(crate) struct NamedStore {
 impl NamedStore {
     /// Returns the store's properties and checker, without any process.
     pub(crate) fn target(&self, settings: &RunSettings) -> RunTarget {
-        run_target_for_service(&self.spec.name, RunningStore { spec: self.spec.clone(), clients: None }, settings)
+        run_target_for_service(
+            &self.spec.name,
+            RunningStore {
+                spec: self.spec.clone(),
+                clients: None,
+            },
+            settings,
+        )
     }
 }
 
@@ -58,13 +65,21 @@ pub(crate) fn run_on_real_processes(
 ) -> Result<RealRun, RunError> {
     run_spec.validate()?;
 
-    let request = RunRequest { run: run_spec.clone(), system: store.argument.clone() };
+    let request = RunRequest {
+        run: run_spec.clone(),
+        system: store.argument.clone(),
+    };
     let output = run_supervisor(&request).map_err(with_diagnosis)?;
 
     let plan = plan_run(&store.spec, run_spec);
     let topology = &plan.spec.topology;
     let (names, nodes) = (topology.host_names.clone(), topology.node_count);
-    let mut trace = Trace { names, nodes, events: output.events, ..Trace::default() };
+    let mut trace = Trace {
+        names,
+        nodes,
+        events: output.events,
+        ..Trace::default()
+    };
     trace.sort();
 
     let unsupported = unsupported_faults::find_unsupported_faults(&plan.spec);
@@ -82,16 +97,36 @@ pub(crate) fn run_on_real_processes(
     };
 
     let target = store.target(&run_spec.settings);
-    let mut run = check_run(run_spec, &target, plan, (sim_output, output.history, output.clients), options)?;
+    let mut run = check_run(
+        run_spec,
+        &target,
+        plan,
+        (sim_output, output.history, output.clients),
+        options,
+    )?;
     run.outcome.system_version = Some(output.version);
     for message in output.restart_failures {
-        run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Liveness), message));
+        run.add_inconclusive_reason(InconclusiveReason::new(
+            UnmetRequirement::Evidence(CheckName::Liveness),
+            message,
+        ));
     }
     let session = store.spec.protocol.lock_session();
-    let lease_ms = session.map_or(run_spec.settings.takeover_timeout_ms(), |session| session.as_millis() as u64);
-    let SupervisorOutput { delivery_lag, scheduling_delay, .. } = output;
+    let lease_ms = session.map_or(run_spec.settings.takeover_timeout_ms(), |session| {
+        session.as_millis() as u64
+    });
+    let SupervisorOutput {
+        delivery_lag,
+        scheduling_delay,
+        ..
+    } = output;
     overload::excuse_delayed_results(&mut run, &scheduling_delay, lease_ms);
-    Ok(RealRun { run, delivery_lag, scheduling_delay, skipped_faults })
+    Ok(RealRun {
+        run,
+        delivery_lag,
+        scheduling_delay,
+        skipped_faults,
+    })
 }
 
 /// Describes the patterns of `spec`, and those of its `unsupported` faults that are not listed. The report of the run
@@ -141,7 +176,10 @@ fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RunError> {
     match postcard::from_bytes::<Result<SupervisorOutput, RunError>>(&stdout) {
         Ok(result) => result,
         Err(_) if stderr.is_empty() => Err(RunError::new(ErrorClass::Crashed, "the supervisor process was killed")),
-        Err(_) => Err(RunError::new(ErrorClass::Internal, format!("the supervisor process failed: {stderr}"))),
+        Err(_) => Err(RunError::new(
+            ErrorClass::Internal,
+            format!("the supervisor process failed: {stderr}"),
+        )),
     }
 }
 

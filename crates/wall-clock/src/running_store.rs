@@ -34,7 +34,11 @@ impl Service for RunningStore {
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
-        self.clients.as_ref().expect("the run should not be over").call(client, call).await
+        self.clients
+            .as_ref()
+            .expect("the run should not be over")
+            .call(client, call)
+            .await
     }
 
     fn is_idempotent(&self, op: &Op) -> bool {
@@ -52,10 +56,17 @@ impl SystemUnderTest for RunningStore {
     }
 
     fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
-        self.clients.iter().flat_map(|clients| clients.warm_up_exchanges.borrow().clone()).collect()
+        self.clients
+            .iter()
+            .flat_map(|clients| clients.warm_up_exchanges.borrow().clone())
+            .collect()
     }
 
     fn adapt_operation(&self, op: Op) -> Op {
-        clients::adapt_operation(&self.spec.protocol, self.clients.as_ref().map(|clients| &*clients.store), op)
+        clients::adapt_operation(
+            &self.spec.protocol,
+            self.clients.as_ref().map(|clients| &*clients.store),
+            op,
+        )
     }
 }

@@ -27,9 +27,13 @@ pub(crate) struct SchedulingDelay {
 impl SchedulingDelay {
     /// Returns the total delay and the total length, in nanoseconds, of the samples that overlap `period_ns`.
     pub(crate) fn during(&self, period_ns: &Range<u64>) -> (u64, u64) {
-        let overlapping = self.samples.iter().filter(|(ns, _)| ns.start < period_ns.end && period_ns.start < ns.end);
-        let (delay_ns, length_ns) =
-            overlapping.fold((0, 0), |(delay, length), (ns, waited)| (delay + waited, length + ns.end - ns.start));
+        let overlapping = self
+            .samples
+            .iter()
+            .filter(|(ns, _)| ns.start < period_ns.end && period_ns.start < ns.end);
+        let (delay_ns, length_ns) = overlapping.fold((0, 0), |(delay, length), (ns, waited)| {
+            (delay + waited, length + ns.end - ns.start)
+        });
         // The kernel reports a wait when it ends, so a sample can include time from earlier intervals.
         (delay_ns.min(length_ns), length_ns)
     }
@@ -52,9 +56,15 @@ impl DelaySampler {
                 let previous = std::mem::replace(&mut waits_ns, read_waits_ns());
                 let waited = |(thread, ns): (_, &u64)| ns.saturating_sub(previous.get(thread).copied().unwrap_or(0));
                 let length_ns = sampled_at.elapsed().as_nanos() as u64;
-                let delay_ns = waits_ns.iter().map(waited).fold(length_ns.saturating_sub(SAMPLE_INTERVAL_NS), u64::max);
+                let delay_ns = waits_ns
+                    .iter()
+                    .map(waited)
+                    .fold(length_ns.saturating_sub(SAMPLE_INTERVAL_NS), u64::max);
                 sampled_at += Duration::from_nanos(length_ns);
-                let now_ns = sim_state.recorder().has_started().then(|| sim_state.recorder().now_ns());
+                let now_ns = sim_state
+                    .recorder()
+                    .has_started()
+                    .then(|| sim_state.recorder().now_ns());
                 samples.extend(now_ns.map(|now_ns| (now_ns.saturating_sub(length_ns)..now_ns, delay_ns)));
                 if woken != Err(RecvTimeoutError::Timeout) {
                     return SchedulingDelay { samples };
@@ -73,10 +83,21 @@ impl DelaySampler {
 
 /// Returns the total time for which each thread has waited for a CPU. Skips threads that exit in the meantime.
 fn read_waits_ns() -> BTreeMap<PathBuf, u64> {
-    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let entries = |dir: &Path| {
+        fs::read_dir(dir)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
     let threads = entries(Path::new("/proc")).flat_map(|process| entries(&process.join("task")));
     let read = |thread: PathBuf| {
-        let wait_ns = fs::read_to_string(thread.join("schedstat")).ok()?.split(' ').nth(1)?.parse().ok()?;
+        let wait_ns = fs::read_to_string(thread.join("schedstat"))
+            .ok()?
+            .split(' ')
+            .nth(1)?
+            .parse()
+            .ok()?;
         Some((thread, wait_ns))
     };
     threads.filter_map(read).collect()

@@ -139,7 +139,11 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
         driver.monitor.store.ping(host, RESPONSE_TIMEOUT).await?;
     }
     let layout = ClusterLayout::new(settings);
-    let program = layout.nodes().into_iter().flat_map(|node| expand_programs(spec, &layout, node)).next();
+    let program = layout
+        .nodes()
+        .into_iter()
+        .flat_map(|node| expand_programs(spec, &layout, node))
+        .next();
     output.version = program.map(|program| query_version(spec, &program)).unwrap_or_default();
     Ok(output)
 }
@@ -164,17 +168,35 @@ async fn set_up<'a>(
         routing.run().unwrap_or_else(|_| std::process::exit(1))
     });
     let adapter_dir = Path::new(DATA_ROOT).join("adapters");
-    let hosts = Rc::new(RealHosts { networks: networks.clone(), adapter_dir, layout: layout.clone() });
-    let (clients, operator) = (StoreClients::new(spec, &layout, hosts.clone()), Operator::new(spec, &layout, hosts));
+    let hosts = Rc::new(RealHosts {
+        networks: networks.clone(),
+        adapter_dir,
+        layout: layout.clone(),
+    });
+    let (clients, operator) = (
+        StoreClients::new(spec, &layout, hosts.clone()),
+        Operator::new(spec, &layout, hosts),
+    );
     clients.store.start(&all_hosts(topology)).await?;
     let monitor = RoleMonitor::new(clients.store.clone(), spec.serving_nodes(&layout));
-    let store = RunningStore { spec: spec.clone(), clients: Some(clients) };
+    let store = RunningStore {
+        spec: spec.clone(),
+        clients: Some(clients),
+    };
     let nodes = topology.node_ids().map(|node| {
         let result = NodeProcesses::new(node, expand_programs(spec, &layout, node));
         result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
     });
     let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
-    let driver = RunDriver { spec: &plan.spec, sim_state, networks, router, nodes, monitor, operator };
+    let driver = RunDriver {
+        spec: &plan.spec,
+        sim_state,
+        networks,
+        router,
+        nodes,
+        monitor,
+        operator,
+    };
     Ok((driver, run_target_for_service(&spec.name, store, settings).cluster))
 }
 
@@ -189,18 +211,31 @@ fn expand_programs(spec: &SystemSpec, layout: &ClusterLayout, node: HostId) -> V
 /// Runs the version command and returns its first line, up to the first word that contains a digit.
 fn query_version(spec: &SystemSpec, first_program: &ExpandedProgram) -> String {
     let default = [first_program.command[0].clone(), "--version".to_owned()];
-    let command = if spec.version_command.is_empty() { &default[..] } else { &spec.version_command };
+    let command = if spec.version_command.is_empty() {
+        &default[..]
+    } else {
+        &spec.version_command
+    };
     // A server that ignores `--version` would run forever.
-    let output = Command::new("timeout").args(["--signal=KILL", "10"]).args(command).current_dir(DATA_ROOT).output();
+    let output = Command::new("timeout")
+        .args(["--signal=KILL", "10"])
+        .args(command)
+        .current_dir(DATA_ROOT)
+        .output();
     let stdout = output.map(|output| output.stdout).unwrap_or_default();
     let stdout = String::from_utf8_lossy(&stdout);
     let words: Vec<&str> = stdout.lines().next().unwrap_or("unknown").split(' ').collect();
-    let last = words.iter().position(|word| word.contains(|c: char| c.is_ascii_digit()));
+    let last = words
+        .iter()
+        .position(|word| word.contains(|c: char| c.is_ascii_digit()));
     words[..last.map_or(words.len(), |last| last + 1)].join(" ")
 }
 
 fn all_hosts(topology: &Topology) -> Vec<HostId> {
-    topology.node_ids().chain(topology.client_hosts().map(|(_, host)| host)).collect()
+    topology
+        .node_ids()
+        .chain(topology.client_hosts().map(|(_, host)| host))
+        .collect()
 }
 
 fn build_sim_state(spec: &SimulationSpec) -> Result<Arc<SimState>, RealRunError> {
@@ -208,7 +243,9 @@ fn build_sim_state(spec: &SimulationSpec) -> Result<Arc<SimState>, RealRunError>
     let config = SimStateConfig {
         seed: spec.seed,
         latency_ns: spec.latency_ns.clone(),
-        active_faults: spec.initial_fault_state().map_err(|error| RealRunError::Harness(error.to_string()))?,
+        active_faults: spec
+            .initial_fault_state()
+            .map_err(|error| RealRunError::Harness(error.to_string()))?,
         message_faults: spec.message_faults.clone(),
         has_external_network: false,
         crash_model: spec.crash_model,

@@ -34,7 +34,9 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec) -> Vec<Ineffect
 }
 
 fn targets_packets(kind: &FaultKind) -> bool {
-    let FaultKind::Messages(messages) = kind else { return true };
+    let FaultKind::Messages(messages) = kind else {
+        return true;
+    };
     let is_packet = |kind: &MessageKind| matches!(kind, MessageKind::Segment | MessageKind::Other);
     messages.kinds.is_empty() || messages.kinds.iter().any(is_packet)
 }

@@ -28,7 +28,9 @@ async fn serve(stream: TcpStream, log: Arc<Mutex<Vec<u64>>>) -> io::Result<()> {
                 LogOp::Read { from } => LogResponse::Records(log.iter().copied().skip(from as usize).collect()),
             }
         };
-        responses.write_all(format!("{}\n", serde_json::to_string(&response)?).as_bytes()).await?;
+        responses
+            .write_all(format!("{}\n", serde_json::to_string(&response)?).as_bytes())
+            .await?;
     }
     Ok(())
 }
@@ -41,7 +43,11 @@ impl Service for Journal {
     }
 
     async fn run_node(self: Arc<Self>, _: Host) {
-        let log = if self.is_volatile { Arc::default() } else { self.disk.clone() };
+        let log = if self.is_volatile {
+            Arc::default()
+        } else {
+            self.disk.clone()
+        };
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(serve(stream, log.clone()));
@@ -50,7 +56,9 @@ impl Service for Journal {
 
     async fn call(&self, _: &Host, call: CallRequest<'_, LogOp>) -> CallResult<LogResponse> {
         if call.node != "n1" {
-            return CallResult::Refused { leader_hint: Some("n1".into()) };
+            return CallResult::Refused {
+                leader_hint: Some("n1".into()),
+            };
         }
         let mut stream = match TcpStream::connect("n1:80").await {
             Ok(stream) => BufReader::new(stream),
@@ -76,7 +84,10 @@ fn every_record_is_kept() -> Journal {
 #[schism::test]
 #[ignore = "expected to fail"]
 fn kept_in_memory() -> Journal {
-    Journal { is_volatile: true, ..Journal::default() }
+    Journal {
+        is_volatile: true,
+        ..Journal::default()
+    }
 }
 
 #[schism::test(nodes = 3)]
@@ -85,6 +96,9 @@ async fn crash_loses_no_record(cluster: Cluster<Journal>) -> Result<(), ClientEr
     cluster.crash("n1");
     assert!(cluster.call("n1", LogOp::Append(8)).await.is_err());
     cluster.restart("n1");
-    assert_eq!(cluster.call_any(LogOp::Read { from: 0 }).await?, LogResponse::Records(vec![7]));
+    assert_eq!(
+        cluster.call_any(LogOp::Read { from: 0 }).await?,
+        LogResponse::Records(vec![7])
+    );
     Ok(())
 }

@@ -12,21 +12,41 @@ fn tutorial_path() -> PathBuf {
 fn run(command: &str) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).current_dir(env!("CARGO_MANIFEST_DIR"));
-    for variable in ["CI", "SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_REPLAY", "SCHISM_SAVE", "NEXTEST"] {
+    for variable in [
+        "CI",
+        "SCHISM_SEED",
+        "SCHISM_SEEDS",
+        "SCHISM_JOBS",
+        "SCHISM_REPLAY",
+        "SCHISM_SAVE",
+        "NEXTEST",
+    ] {
         shell.env_remove(variable);
     }
     // Shrink again instead of reusing the result of an earlier run.
     shell.env("SCHISM_SHRINK", "8000");
     let output = shell.output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
-    assert!(!text.is_empty(), "`{command}` printed nothing: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        !text.is_empty(),
+        "`{command}` printed nothing: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     text
 }
 
 /// Normalizes the parts of the output that vary between runs, such as libtest's warning about slow tests.
 fn normalize(output: &str) -> String {
-    let target = std::env::current_exe().unwrap().ancestors().nth(3).unwrap().display().to_string();
-    let kept_lines = output.lines().filter(|line| !line.contains(" has been running for over "));
+    let target = std::env::current_exe()
+        .unwrap()
+        .ancestors()
+        .nth(3)
+        .unwrap()
+        .display()
+        .to_string();
+    let kept_lines = output
+        .lines()
+        .filter(|line| !line.contains(" has been running for over "));
     let mut lines: Vec<String> = kept_lines.map(|line| line.replace(&target, "target")).collect();
     for line in &mut lines {
         // The name of a recording ends with a digest, which changes whenever any event does.
@@ -61,13 +81,22 @@ fn tutorial_shows_the_actual_command_output() {
     assert!(consoles.len() >= 3);
     // Replace from the end so that the earlier ranges stay valid.
     for block in consoles.into_iter().rev() {
-        let command = text[block.clone()].lines().next().and_then(|line| line.strip_prefix("$ ")).unwrap();
+        let command = text[block.clone()]
+            .lines()
+            .next()
+            .and_then(|line| line.strip_prefix("$ "))
+            .unwrap();
         updated.replace_range(block, &format!("$ {command}\n{}\n", normalize(&run(command))));
     }
     // Only the intentionally failing test may fail.
     for block in code_blocks(&updated, "console") {
         let fails = updated[block.clone()].contains("FAILED");
-        assert_eq!(fails, updated[block.clone()].contains("kept_in_memory failed"), "{}", &updated[block.clone()]);
+        assert_eq!(
+            fails,
+            updated[block.clone()].contains("kept_in_memory failed"),
+            "{}",
+            &updated[block.clone()]
+        );
     }
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(tutorial_path(), updated).unwrap();
@@ -99,13 +128,18 @@ fn tutorial_excerpts_match_the_source() {
     assert!(quotes.len() >= 7);
     for quote in quotes {
         let quote = &text[quote];
-        assert!(code.iter().any(|code| code.contains(quote)), "this excerpt is not part of any test:\n{quote}");
+        assert!(
+            code.iter().any(|code| code.contains(quote)),
+            "this excerpt is not part of any test:\n{quote}"
+        );
     }
 }
 
 /// Returns the lines that libtest captured from a failing test.
 fn captured_lines(output: &str) -> Vec<&str> {
-    let (_, rest) = output.split_once("stdout ----\n").unwrap_or_else(|| panic!("nothing failed: {output}"));
+    let (_, rest) = output
+        .split_once("stdout ----\n")
+        .unwrap_or_else(|| panic!("nothing failed: {output}"));
     rest.lines().take_while(|line| !line.is_empty()).collect()
 }
 
@@ -116,7 +150,10 @@ fn failure_report_fits_on_a_screen_and_is_reproducible() {
     assert!(lines.len() <= 15, "{lines:#?}");
     assert!(lines[0].contains("linearizability"), "{lines:#?}");
     for label in ["reproduce:", "minimized:"] {
-        let command = lines.iter().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{lines:#?}"));
+        let command = lines
+            .iter()
+            .find_map(|line| line.strip_prefix(label))
+            .unwrap_or_else(|| panic!("{lines:#?}"));
         let again = run(command);
         assert!(captured_lines(&again)[0].contains("linearizability"), "{again}");
     }
@@ -126,13 +163,19 @@ fn failure_report_fits_on_a_screen_and_is_reproducible() {
 #[ignore = "needs cargo-nextest"]
 fn reproduce_command_uses_nextest_under_nextest() {
     let run = |command: &str| {
-        let output = Command::new("sh").args(["-c", command]).current_dir(env!("CARGO_MANIFEST_DIR")).output().unwrap();
+        let output = Command::new("sh")
+            .args(["-c", command])
+            .current_dir(env!("CARGO_MANIFEST_DIR"))
+            .output()
+            .unwrap();
         assert!(!output.status.success(), "{command} passed unexpectedly");
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     let first = run("cargo nextest run --test chaos --run-ignored only");
-    let command =
-        first.lines().find_map(|line| line.trim().strip_prefix("reproduce:")).unwrap_or_else(|| panic!("{first}"));
+    let command = first
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("reproduce:"))
+        .unwrap_or_else(|| panic!("{first}"));
     assert!(command.contains("cargo nextest run -p journal"), "{command}");
     assert!(run(command).contains("kept_in_memory failed with seed"));
 }

@@ -27,7 +27,10 @@ impl Acceptor {
         let mut locks = self.locks();
         let slot = locks.entry(lock).or_default();
         slot.promised = slot.promised.max(ballot);
-        Promise { promised: slot.promised, accepted: slot.accepted.clone() }
+        Promise {
+            promised: slot.promised,
+            accepted: slot.accepted.clone(),
+        }
     }
 
     /// Accepts a state, unless a higher ballot was promised.
@@ -38,7 +41,9 @@ impl Acceptor {
             slot.promised = accept.ballot;
             slot.accepted = Some(accept);
         }
-        Accepted { promised: slot.promised }
+        Accepted {
+            promised: slot.promised,
+        }
     }
 
     /// Returns a new ballot for `node`, higher than any ballot that the node has seen. Also returns the node's own
@@ -46,7 +51,16 @@ impl Acceptor {
     pub fn next_ballot(&self, lock: &str, node: u64, highest_seen: Ballot) -> (Ballot, Promise) {
         let mut locks = self.locks();
         let slot = locks.entry(lock.to_owned()).or_default();
-        slot.promised = Ballot { round: slot.promised.round.max(highest_seen.round) + 1, node };
-        (slot.promised, Promise { promised: slot.promised, accepted: slot.accepted.clone() })
+        slot.promised = Ballot {
+            round: slot.promised.round.max(highest_seen.round) + 1,
+            node,
+        };
+        (
+            slot.promised,
+            Promise {
+                promised: slot.promised,
+                accepted: slot.accepted.clone(),
+            },
+        )
     }
 }

@@ -80,12 +80,18 @@ impl Proposer {
         change: &impl Fn(&mut LockState) -> LockStatus,
     ) -> AttemptOutcome {
         let (ballot, own) = self.acceptor.next_ballot(lock, self.node, highest_seen);
-        let prepare = Prepare { lock: lock.to_owned(), ballot };
+        let prepare = Prepare {
+            lock: lock.to_owned(),
+            ballot,
+        };
         let send = |peer| {
             let (mut peer, prepare) = (AcceptorsClient::new(peer), prepare.clone());
             async move { peer.prepare(prepare).await }
         };
-        let promises = match self.await_majority(own, |promise| promise.promised == ballot, send).await {
+        let promises = match self
+            .await_majority(own, |promise| promise.promised == ballot, send)
+            .await
+        {
             Ok(promises) => promises,
             Err(others) => {
                 return AttemptOutcome::NotPromised(others.iter().map(|other| other.promised).max().unwrap_or(ballot));
@@ -99,13 +105,19 @@ impl Proposer {
             .max_by_key(|accept_request| accept_request.ballot);
         let mut state = latest.map(|accept| accept.state).unwrap_or_default();
         let status = change(&mut state);
-        let accept = Accept { lock: lock.to_owned(), ballot, state };
+        let accept = Accept {
+            lock: lock.to_owned(),
+            ballot,
+            state,
+        };
         let own = self.acceptor.accept(accept.clone());
         let send = |peer| {
             let (mut peer, accept) = (AcceptorsClient::new(peer), accept.clone());
             async move { peer.accept(accept).await }
         };
-        let accepted = self.await_majority(own, |accepted| accepted.promised == ballot, send).await;
+        let accepted = self
+            .await_majority(own, |accepted| accepted.promised == ballot, send)
+            .await;
         match accepted {
             Ok(_) => AttemptOutcome::Done(status),
             Err(_) if self.bug == Some(InjectedBug::GrantsWithoutQuorum) && own.promised == ballot => {
@@ -146,6 +158,10 @@ impl Proposer {
         };
         // Treat a timeout as a missing majority.
         let agreed = tokio::time::timeout(QUORUM_TIMEOUT, gather).await.unwrap_or(false);
-        if agreed { Ok(responses.into_iter().filter(|response| agrees(response)).collect()) } else { Err(responses) }
+        if agreed {
+            Ok(responses.into_iter().filter(|response| agrees(response)).collect())
+        } else {
+            Err(responses)
+        }
     }
 }

@@ -33,21 +33,36 @@ impl Proposer {
         request: Request,
         change: impl Fn(&mut LockStatus),
     ) -> Result<Response<LockStatus>, Status> {
-        let Request { lock, session, sequence, .. } = request;
+        let Request {
+            lock,
+            session,
+            sequence,
+            ..
+        } = request;
         let change = |state: &mut LockState| {
-            if let Some(cached) = state.sessions.get(&session).filter(|cached| cached.sequence >= sequence) {
+            if let Some(cached) = state
+                .sessions
+                .get(&session)
+                .filter(|cached| cached.sequence >= sequence)
+            {
                 return cached.status;
             }
             change(&mut state.status);
-            state.sessions.insert(session, CachedResponse { sequence, status: state.status });
+            state.sessions.insert(
+                session,
+                CachedResponse {
+                    sequence,
+                    status: state.status,
+                },
+            );
             state.status
         };
         match self.change(&lock, change).await {
             Ok(status) => Ok(Response::new(status)),
             // gRPC never generates this status itself, so the client knows that the service sent it.
-            Err(ChangeError::NotApplied) => {
-                Err(Status::aborted("cannot reach a majority; the request did not take effect"))
-            }
+            Err(ChangeError::NotApplied) => Err(Status::aborted(
+                "cannot reach a majority; the request did not take effect",
+            )),
             Err(ChangeError::Unknown) => Err(Status::unknown(
                 "no majority responded in time; the request may have taken effect, or may take effect later",
             )),
@@ -62,7 +77,10 @@ impl Locks for Proposer {
         let holder = request.holder;
         let grant = move |status: &mut LockStatus| {
             if status.holder.is_none() {
-                *status = LockStatus { holder: Some(holder), token: status.token + 1 };
+                *status = LockStatus {
+                    holder: Some(holder),
+                    token: status.token + 1,
+                };
             }
         };
         self.execute_once(request, grant).await

@@ -54,10 +54,14 @@ impl Model for LockModel {
 
     fn step(&self, before: &ModelState, op: &LockOp, response: Option<&ModelState>) -> Option<ModelState> {
         let after = match *op {
-            LockOp::Acquire { holder, .. } if before.holder.is_none() => {
-                ModelState { holder: Some(holder), token: before.token + 1 }
-            }
-            LockOp::Release { holder, .. } if before.holder == Some(holder) => ModelState { holder: None, ..*before },
+            LockOp::Acquire { holder, .. } if before.holder.is_none() => ModelState {
+                holder: Some(holder),
+                token: before.token + 1,
+            },
+            LockOp::Release { holder, .. } if before.holder == Some(holder) => ModelState {
+                holder: None,
+                ..*before
+            },
             _ => *before,
         };
         response.is_none_or(|response| *response == after).then_some(after)
@@ -81,7 +85,9 @@ impl WorkloadModel for LockModel {
         let lock = u64::from(op.key().0);
         match *op {
             kv::Op::Put { value, .. } => LockOp::Acquire { lock, holder: value },
-            kv::Op::Cas { expected: Some(holder), .. } => LockOp::Release { lock, holder },
+            kv::Op::Cas {
+                expected: Some(holder), ..
+            } => LockOp::Release { lock, holder },
             _ => LockOp::Inspect { lock },
         }
     }
@@ -109,14 +115,21 @@ enum Server {
 
 impl LockService {
     fn new(bug: Option<InjectedBug>) -> LockService {
-        LockService { disks: Mutex::default(), bug, server: Server::Simulated }
+        LockService {
+            disks: Mutex::default(),
+            bug,
+            server: Server::Simulated,
+        }
     }
 }
 
 /// Wraps `routes` in a check that every request identifies its peer.
 fn with_peer_check(routes: Routes) -> Routes {
     let check_peer = |request: tonic::Request<()>| {
-        let peer = request.extensions().get::<grpc::PeerInfo>().expect("every request identifies its peer");
+        let peer = request
+            .extensions()
+            .get::<grpc::PeerInfo>()
+            .expect("every request identifies its peer");
         assert!(!peer.name.is_empty());
         Ok(request)
     };
@@ -126,7 +139,9 @@ fn with_peer_check(routes: Routes) -> Routes {
 /// Runs tonic's own server with a constant `Date` header, because the real date would differ between runs.
 async fn serve_with_builder(listener: StreamListener, routes: Routes) {
     let dated = MapResponseLayer::new(|mut response: http::Response<tonic::body::Body>| {
-        response.headers_mut().insert(DATE, http::HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT"));
+        response
+            .headers_mut()
+            .insert(DATE, http::HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT"));
         response
     });
     let router = tonic::transport::Server::builder().layer(dated).add_routes(routes);
@@ -158,7 +173,12 @@ impl Service for LockService {
         let others = host.nodes().into_iter().filter(|name| name != host.name());
         let peers = others.map(|name| grpc::channel(&host, endpoint(&name))).collect();
         let listener = host.listen(PORT).expect("nothing else listens on this port");
-        let routes = with_peer_check(routes(Proposer { node: number, acceptor, peers, bug: self.bug }));
+        let routes = with_peer_check(routes(Proposer {
+            node: number,
+            acceptor,
+            peers,
+            bug: self.bug,
+        }));
         match self.server {
             Server::Simulated => grpc::serve(&host, listener, routes).await,
             Server::Tonic => serve_with_builder(listener, routes).await,
@@ -209,7 +229,10 @@ fn lock_has_one_holder() -> LockService {
 /// own process.
 #[schism::test(scenario = "sims/partition.toml", seeds = 2)]
 fn lock_has_one_holder_with_tonic_server() -> LockService {
-    LockService { server: Server::Tonic, ..LockService::new(None) }
+    LockService {
+        server: Server::Tonic,
+        ..LockService::new(None)
+    }
 }
 
 #[schism::test(scenario = "sims/locks.toml", seeds = 20, isolation = "thread")]

@@ -67,8 +67,15 @@ pub struct Store {
 impl Store {
     /// Loads a store from `disk`.
     pub fn open(disk: Disk) -> Store {
-        let memory = Memory { persistent: disk.0.lock().unwrap().clone(), ..Memory::default() };
-        Store { memory: Arc::new(Mutex::new(memory)), disk, reports_before_flush: false }
+        let memory = Memory {
+            persistent: disk.0.lock().unwrap().clone(),
+            ..Memory::default()
+        };
+        Store {
+            memory: Arc::new(Mutex::new(memory)),
+            disk,
+            reports_before_flush: false,
+        }
     }
 
     /// Returns the applied value of `key`.
@@ -89,7 +96,13 @@ impl Store {
 
 impl RaftLogReader<TypeConfig> for Store {
     async fn try_get_log_entries<R: RangeBounds<u64>>(&mut self, range: R) -> io::Result<Vec<Entry>> {
-        Ok(self.memory().persistent.entries.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(self
+            .memory()
+            .persistent
+            .entries
+            .range(range)
+            .map(|(_, entry)| entry.clone())
+            .collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<TypeConfig>>> {
@@ -103,7 +116,10 @@ impl RaftLogStorage<TypeConfig> for Store {
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let PersistentState { entries, purged, .. } = &self.memory().persistent;
         let last = entries.last_key_value().map(|(_, entry)| entry.log_id);
-        Ok(LogState { last_purged_log_id: *purged, last_log_id: last.or(*purged) })
+        Ok(LogState {
+            last_purged_log_id: *purged,
+            last_log_id: last.or(*purged),
+        })
     }
 
     async fn get_log_reader(&mut self) -> Store {
@@ -120,7 +136,10 @@ impl RaftLogStorage<TypeConfig> for Store {
         entries: I,
         mut callback: IOFlushed<TypeConfig>,
     ) -> io::Result<()> {
-        self.memory().persistent.entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+        self.memory()
+            .persistent
+            .entries
+            .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
         if self.reports_before_flush {
             std::mem::replace(&mut callback, IOFlushed::noop()).io_completed(Ok(()));
         }
@@ -147,8 +166,18 @@ impl RaftSnapshotBuilder<TypeConfig> for Store {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let snapshot = {
-            let Memory { persistent, applied, values } = &mut *self.memory();
-            persistent.snapshot.insert(Snapshot { meta: applied.clone(), snapshot: values.clone() }).clone()
+            let Memory {
+                persistent,
+                applied,
+                values,
+            } = &mut *self.memory();
+            persistent
+                .snapshot
+                .insert(Snapshot {
+                    meta: applied.clone(),
+                    snapshot: values.clone(),
+                })
+                .clone()
         };
         self.flush().await?;
         Ok(snapshot)

@@ -32,7 +32,9 @@ type Node = Raft<TypeConfig, ObservedStateMachine<TypeConfig, Store, Values>>;
 /// Performs one RPC on a new connection.
 async fn send_request<T: DeserializeOwned>(node: &str, method: &str, request: &impl Serialize) -> io::Result<T> {
     let mut stream = BufReader::new(TcpStream::connect((node, 80)).await?);
-    stream.write_all((serde_json::to_string(&(method, request))? + "\n").as_bytes()).await?;
+    stream
+        .write_all((serde_json::to_string(&(method, request))? + "\n").as_bytes())
+        .await?;
     let mut response = String::new();
     stream.read_line(&mut response).await?;
     Ok(serde_json::from_str(&response)?)
@@ -59,7 +61,9 @@ impl Peer {
     ) -> Result<T, RPCError<TypeConfig>> {
         // openraft leaves the timeout to the network.
         let response = tokio::time::timeout(option.soft_ttl(), send_request(&self.0, method, &rpc)).await;
-        response.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|error| Unreachable::new(&error).into())
+        response
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            .map_err(|error| Unreachable::new(&error).into())
     }
 }
 
@@ -90,7 +94,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        Ok(self.call("snapshot", (vote, snapshot.meta, snapshot.snapshot), option).await?)
+        Ok(self
+            .call("snapshot", (vote, snapshot.meta, snapshot.snapshot), option)
+            .await?)
     }
 }
 
@@ -106,7 +112,11 @@ enum Reply {
 
 async fn handle_rpc(raft: &Node, store: &Store, method: &str, request: Json) -> Result<Json, Box<dyn Error>> {
     Ok(match method {
-        "append" => to_value(raft.append_entries(from_value(request)?).await?.map_err(StreamAppendError::from))?,
+        "append" => to_value(
+            raft.append_entries(from_value(request)?)
+                .await?
+                .map_err(StreamAppendError::from),
+        )?,
         "vote" => to_value(raft.vote(from_value(request)?).await?)?,
         "snapshot" => {
             let (vote, meta, snapshot) = from_value(request)?;
@@ -172,7 +182,8 @@ impl Service for RaftCluster {
             let members: BTreeMap<u64, ()> = (1..=host.nodes().len() as u64).map(|id| (id, ())).collect();
             // This fails if an earlier process crashed after it had initialized the cluster.
             let _ = raft.initialize(members).await;
-            self.is_founded.store(raft.is_initialized().await == Ok(true), Ordering::Relaxed);
+            self.is_founded
+                .store(raft.is_initialized().await == Ok(true), Ordering::Relaxed);
         }
 
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
@@ -194,7 +205,9 @@ impl Service for RaftCluster {
     async fn call(&self, _: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
         match send_request(call.node, "client", call.op).await {
             Ok(Reply::Ok(response)) => CallResult::Ok(response),
-            Ok(Reply::NotLeader(leader)) => CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) },
+            Ok(Reply::NotLeader(leader)) => CallResult::Refused {
+                leader_hint: leader.map(|id| format!("n{id}")),
+            },
             Ok(Reply::Unknown) => CallResult::Unknown,
             Err(error) => error.into(),
         }
@@ -217,7 +230,10 @@ fn leader_with_a_slow_disk_keeps_serving() -> RaftCluster {
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5)]
 #[ignore = "expected to fail"]
 fn early_flush_callback() -> RaftCluster {
-    RaftCluster { reports_before_flush: true, ..RaftCluster::default() }
+    RaftCluster {
+        reports_before_flush: true,
+        ..RaftCluster::default()
+    }
 }
 
 #[test]

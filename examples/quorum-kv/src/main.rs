@@ -32,7 +32,10 @@ impl Node {
     async fn exchange(&self, key: &str, record: &Record) -> Option<Vec<Record>> {
         let (sender, mut responses) = mpsc::unbounded_channel();
         for url in &self.urls {
-            let (request, sender) = (self.client.post(format!("{url}/replica/{key}")).json(record), sender.clone());
+            let (request, sender) = (
+                self.client.post(format!("{url}/replica/{key}")).json(record),
+                sender.clone(),
+            );
             tokio::spawn(async move { sender.send(request.send().await.ok()?.json().await.ok()?).ok() });
         }
         drop(sender);
@@ -45,18 +48,29 @@ impl Node {
 
     /// Responds with 503 if the write had no effect, and with 504 if it may have one.
     async fn write(&self, key: &str, value: Option<String>) -> Result<(), StatusCode> {
-        let records = self.exchange(key, &Record::default()).await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+        let records = self
+            .exchange(key, &Record::default())
+            .await
+            .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
         let version = records.iter().map(|record| record.version).max().unwrap_or(0) + 1;
-        self.exchange(key, &Record { version, value }).await.map(drop).ok_or(StatusCode::GATEWAY_TIMEOUT)
+        self.exchange(key, &Record { version, value })
+            .await
+            .map(drop)
+            .ok_or(StatusCode::GATEWAY_TIMEOUT)
     }
 }
 
 async fn read(State(node): State<Arc<Node>>, Path(key): Path<String>) -> Result<String, StatusCode> {
-    let records = node.exchange(&key, &Record::default()).await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+    let records = node
+        .exchange(&key, &Record::default())
+        .await
+        .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
     let newest = records.iter().max().expect("a majority is not empty");
     // A later read must not return an older record, so a majority must hold this one first.
     if records.iter().any(|record| record != newest) {
-        node.exchange(&key, newest).await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+        node.exchange(&key, newest)
+            .await
+            .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
     }
     newest.value.clone().ok_or(StatusCode::NOT_FOUND)
 }
@@ -70,11 +84,18 @@ async fn delete(State(node): State<Arc<Node>>, Path(key): Path<String>) -> Resul
 }
 
 async fn merge(State(node): State<Arc<Node>>, Path(key): Path<String>, Json(record): Json<Record>) -> Json<Record> {
-    Json(node.replica.lock().await.merge(key, record).await.unwrap_or_else(|error| {
-        // After a failed write or sync, the contents of the log are unknown.
-        eprintln!("cannot write the log: {error}");
-        std::process::exit(1)
-    }))
+    Json(
+        node.replica
+            .lock()
+            .await
+            .merge(key, record)
+            .await
+            .unwrap_or_else(|error| {
+                // After a failed write or sync, the contents of the log are unknown.
+                eprintln!("cannot write the log: {error}");
+                std::process::exit(1)
+            }),
+    )
 }
 
 #[tokio::main]

@@ -27,7 +27,9 @@ impl Replica {
         let log = File::options().create(true).append(true).open(dir.join("log")).await?;
         let (mut records, mut length) = (HashMap::<String, Record>::new(), 0);
         for line in fs::read(dir.join("log")).await?.split_inclusive(|byte| *byte == b'\n') {
-            let (Ok((key, record)), Some(b'\n')) = (serde_json::from_slice(line), line.last()) else { break };
+            let (Ok((key, record)), Some(b'\n')) = (serde_json::from_slice(line), line.last()) else {
+                break;
+            };
             let newest = records.entry(key).or_default();
             *newest = newest.clone().max(record);
             length += line.len() as u64;
@@ -43,7 +45,9 @@ impl Replica {
     pub async fn merge(&mut self, key: String, record: Record) -> io::Result<Record> {
         let newest = self.records.entry(key.clone()).or_default();
         if record > *newest {
-            self.log.write_all((serde_json::to_string(&(key, &record))? + "\n").as_bytes()).await?;
+            self.log
+                .write_all((serde_json::to_string(&(key, &record))? + "\n").as_bytes())
+                .await?;
             self.log.flush().await?;
             if self.syncs {
                 self.log.sync_data().await?;

@@ -16,7 +16,11 @@ pub fn encode(record: &impl Serialize) -> io::Result<Vec<u8>> {
 pub fn decode<T: DeserializeOwned>(line: &[u8]) -> Option<T> {
     let (checksum, json) = str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
     let is_intact = u32::from_str_radix(checksum, 16) == Ok(crc32fast::hash(json.as_bytes()));
-    if is_intact { serde_json::from_str(json).ok() } else { None }
+    if is_intact {
+        serde_json::from_str(json).ok()
+    } else {
+        None
+    }
 }
 
 /// Reads a file. Returns `None` if it does not exist.
@@ -35,5 +39,8 @@ pub fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Returns the error for a file that is damaged beyond repair.
 pub fn corruption(path: &Path) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("{} is corrupt", path.file_name().unwrap_or_default().display()))
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        format!("{} is corrupt", path.file_name().unwrap_or_default().display()),
+    )
 }

@@ -86,7 +86,10 @@ impl Service for Store {
             Ok(stream) => stream,
             Err(error) => return error.into(),
         };
-        let command = Command { request_id: call.request_id.to_string(), op: *call.op };
+        let command = Command {
+            request_id: call.request_id.to_string(),
+            op: *call.op,
+        };
         match transport::request(stream, command).await {
             Ok(Reply::Applied(response)) => CallResult::Ok(response),
             Ok(Reply::NotLeader { leader_hint }) => CallResult::Refused { leader_hint },

@@ -77,7 +77,11 @@ impl<'a> Node<'a> {
 
     async fn recover(host: &'a Host, bug: Option<Bug>) -> io::Result<Node<'a>> {
         let name = host.name().to_owned();
-        let peers: Vec<_> = MEMBERS.into_iter().filter(|&member| member != name).map(String::from).collect();
+        let peers: Vec<_> = MEMBERS
+            .into_iter()
+            .filter(|&member| member != name)
+            .map(String::from)
+            .collect();
         let vote_path = host.data_dir().join("vote");
         let mut node = Node {
             vote: Vote::recover(&vote_path)?,
@@ -147,7 +151,12 @@ impl<'a> Node<'a> {
                 self.election_deadline = random_election_deadline();
                 self.send(&from, response);
             }
-            Message::Append(_) => self.send(&from, Message::Rejected { next_index: self.wal.last_index() + 1 }),
+            Message::Append(_) => self.send(
+                &from,
+                Message::Rejected {
+                    next_index: self.wal.last_index() + 1,
+                },
+            ),
             Message::Accepted { match_index } if is_current => self.on_accepted(&from, match_index),
             Message::Rejected { next_index } if is_current => self.on_rejected(&from, next_index),
             Message::Vote { .. } | Message::Accepted { .. } | Message::Rejected { .. } => {}
@@ -156,7 +165,14 @@ impl<'a> Node<'a> {
     }
 
     fn send(&self, peer: &str, message: Message) {
-        self.transport.send(peer, Envelope { from: self.name.clone(), term: self.vote.term, message });
+        self.transport.send(
+            peer,
+            Envelope {
+                from: self.name.clone(),
+                term: self.vote.term,
+                message,
+            },
+        );
     }
 
     fn is_leader(&self) -> bool {
@@ -171,8 +187,13 @@ impl<'a> Node<'a> {
 // Leader election (section 5.2).
 impl Node<'_> {
     fn start_election(&mut self) -> io::Result<()> {
-        self.save_vote(Vote { term: self.vote.term + 1, candidate: Some(self.name.clone()) })?;
-        self.state = State::Candidate { voters: BTreeSet::new() };
+        self.save_vote(Vote {
+            term: self.vote.term + 1,
+            candidate: Some(self.name.clone()),
+        })?;
+        self.state = State::Candidate {
+            voters: BTreeSet::new(),
+        };
         self.election_deadline = random_election_deadline();
         let (last_term, last_index) = (self.wal.last_term(), self.wal.last_index());
         for peer in &self.peers {
@@ -190,23 +211,38 @@ impl Node<'_> {
         };
         let is_granted = is_up_to_date && self.vote.candidate.as_deref().is_none_or(|chosen| chosen == candidate);
         if is_granted {
-            self.save_vote(Vote { term: self.vote.term, candidate: Some(candidate.to_owned()) })?;
+            self.save_vote(Vote {
+                term: self.vote.term,
+                candidate: Some(candidate.to_owned()),
+            })?;
             self.election_deadline = random_election_deadline();
         }
         Ok(is_granted)
     }
 
     fn count_vote(&mut self, voter: String) -> io::Result<()> {
-        let State::Candidate { voters } = &mut self.state else { return Ok(()) };
+        let State::Candidate { voters } = &mut self.state else {
+            return Ok(());
+        };
         voters.insert(voter);
-        if voters.len() >= MAJORITY { self.become_leader() } else { Ok(()) }
+        if voters.len() >= MAJORITY {
+            self.become_leader()
+        } else {
+            Ok(())
+        }
     }
 
     /// Takes over as leader, and proposes a no-op so that the entries of earlier terms are committed (section 8).
     fn become_leader(&mut self) -> io::Result<()> {
-        let progress = Progress { next_index: self.wal.last_index() + 1, match_index: 0 };
+        let progress = Progress {
+            next_index: self.wal.last_index() + 1,
+            match_index: 0,
+        };
         let followers = self.peers.iter().map(|peer| (peer.clone(), progress)).collect();
-        self.state = State::Leader(Leadership { followers, clients: BTreeMap::new() });
+        self.state = State::Leader(Leadership {
+            followers,
+            clients: BTreeMap::new(),
+        });
         self.host.record_role(Role::Leader, KeyScope::All, self.vote.term);
         self.propose(None)
     }
@@ -230,7 +266,13 @@ impl Node<'_> {
 impl Node<'_> {
     /// Appends an entry to the leader's log and sends it to the followers.
     fn propose(&mut self, command: Option<Command>) -> io::Result<()> {
-        self.wal.write_after(self.wal.last_index(), vec![Entry { term: self.vote.term, command }])?;
+        self.wal.write_after(
+            self.wal.last_index(),
+            vec![Entry {
+                term: self.vote.term,
+                command,
+            }],
+        )?;
         self.replicate_to_all();
         Ok(())
     }
@@ -243,27 +285,45 @@ impl Node<'_> {
 
     /// If this node is the leader, sends a follower its next entries, or a heartbeat if there are none.
     fn replicate_to(&mut self, peer: &str) {
-        let Some(progress) = self.state.progress_of(peer) else { return };
+        let Some(progress) = self.state.progress_of(peer) else {
+            return;
+        };
         let previous_index = progress.next_index - 1;
         let previous_term = self.wal.term_at(previous_index);
         let unsent = self.wal.entries_after(previous_index);
         let entries = unsent[..unsent.len().min(MAX_ENTRIES_PER_MESSAGE)].to_vec();
         progress.next_index += entries.len();
-        let append = Append { previous_index, previous_term, entries, commit_index: self.commit_index };
+        let append = Append {
+            previous_index,
+            previous_term,
+            entries,
+            commit_index: self.commit_index,
+        };
         self.send(peer, Message::Append(append));
     }
 
     /// Stores the current leader's entries if they continue this node's log, and returns the response.
     fn on_append(&mut self, append: Append) -> io::Result<Message> {
-        let Append { previous_index, previous_term, mut entries, commit_index } = append;
+        let Append {
+            previous_index,
+            previous_term,
+            mut entries,
+            commit_index,
+        } = append;
         if previous_index > self.wal.last_index() {
-            return Ok(Message::Rejected { next_index: self.wal.last_index() + 1 });
+            return Ok(Message::Rejected {
+                next_index: self.wal.last_index() + 1,
+            });
         }
         let own_term = self.wal.term_at(previous_index);
         if own_term != previous_term {
             // Skip all entries of the conflicting term at once.
-            let same_term = (1..previous_index).rev().take_while(|&index| self.wal.term_at(index) == own_term);
-            return Ok(Message::Rejected { next_index: previous_index - same_term.count() });
+            let same_term = (1..previous_index)
+                .rev()
+                .take_while(|&index| self.wal.term_at(index) == own_term);
+            return Ok(Message::Rejected {
+                next_index: previous_index - same_term.count(),
+            });
         }
 
         // Only a conflict may truncate the log. A delayed message must not remove the entries that followed it.
@@ -271,14 +331,17 @@ impl Node<'_> {
         let pairs = entries.iter().zip(self.wal.entries_after(previous_index));
         let already_stored = pairs.take_while(|(new, own)| new.term == own.term).count();
         if already_stored < entries.len() {
-            self.wal.write_after(previous_index + already_stored, entries.split_off(already_stored))?;
+            self.wal
+                .write_after(previous_index + already_stored, entries.split_off(already_stored))?;
         }
         self.commit_index = self.commit_index.max(commit_index.min(match_index));
         Ok(Message::Accepted { match_index })
     }
 
     fn on_accepted(&mut self, peer: &str, match_index: Index) {
-        let Some(progress) = self.state.progress_of(peer) else { return };
+        let Some(progress) = self.state.progress_of(peer) else {
+            return;
+        };
         progress.match_index = progress.match_index.max(match_index);
         let has_unsent_entries = progress.next_index <= self.wal.last_index();
         self.advance_commit_index();
@@ -288,7 +351,9 @@ impl Node<'_> {
     }
 
     fn on_rejected(&mut self, peer: &str, next_index: Index) {
-        let Some(progress) = self.state.progress_of(peer) else { return };
+        let Some(progress) = self.state.progress_of(peer) else {
+            return;
+        };
         progress.next_index = progress.next_index.min(next_index);
         self.replicate_to(peer);
     }
@@ -296,7 +361,11 @@ impl Node<'_> {
     /// Commits the last entry that a majority has stored, provided that it is from the current term (section 5.4.2).
     fn advance_commit_index(&mut self) {
         let State::Leader(leadership) = &self.state else { return };
-        let mut stored: Vec<_> = leadership.followers.values().map(|progress| progress.match_index).collect();
+        let mut stored: Vec<_> = leadership
+            .followers
+            .values()
+            .map(|progress| progress.match_index)
+            .collect();
         stored.push(self.wal.last_index());
         stored.sort_unstable();
         let index = stored[stored.len() - MAJORITY];
@@ -313,7 +382,9 @@ impl Node<'_> {
         let is_local_read = self.has(Bug::ReadsLocally) && !command.op.is_write();
         let reply = match (self.machine.earlier_response(&command), &mut self.state) {
             (Some(response), _) => Reply::Applied(response),
-            (None, State::Follower { leader }) => Reply::NotLeader { leader_hint: leader.clone() },
+            (None, State::Follower { leader }) => Reply::NotLeader {
+                leader_hint: leader.clone(),
+            },
             (None, State::Candidate { .. }) => Reply::NotLeader { leader_hint: None },
             (None, State::Leader(_)) if is_local_read => Reply::Applied(self.machine.execute(&command)),
             (None, State::Leader(leadership)) => {

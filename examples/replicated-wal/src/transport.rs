@@ -49,7 +49,11 @@ impl Transport {
             outboxes.insert(peer.clone(), outbox);
             tasks.spawn(maintain_connection(peer.clone(), queue));
         }
-        Ok(Transport { outboxes, inbox, _tasks: tasks })
+        Ok(Transport {
+            outboxes,
+            inbox,
+            _tasks: tasks,
+        })
     }
 
     /// Queues a message for `peer`, or discards it if the queue is full.
@@ -61,7 +65,10 @@ impl Transport {
 
     /// Waits for the next event. Fails if the listener has failed.
     pub async fn receive(&mut self) -> io::Result<Event> {
-        self.inbox.recv().await.ok_or_else(|| io::Error::other("the listener failed"))
+        self.inbox
+            .recv()
+            .await
+            .ok_or_else(|| io::Error::other("the listener failed"))
     }
 }
 
@@ -94,7 +101,10 @@ async fn serve(stream: TcpStream, events: mpsc::Sender<Event>) -> io::Result<()>
             Frame::Peer(envelope) => events.send(Event::Peer(envelope)).await.map_err(io::Error::other)?,
             Frame::Client(command) => {
                 let (client, reply) = oneshot::channel();
-                events.send(Event::Client(command, client)).await.map_err(io::Error::other)?;
+                events
+                    .send(Event::Client(command, client))
+                    .await
+                    .map_err(io::Error::other)?;
                 let reply = reply.await.map_err(io::Error::other)?;
                 write_line(&mut stream, &reply).await?;
             }
@@ -122,7 +132,9 @@ async fn forward(mut stream: TcpStream, queue: &mut mpsc::Receiver<Envelope>) {
             // The peer never writes to this connection, so a read completes only when the connection ends.
             _ = stream.read_u8() => return,
         };
-        let Ok(Ok(())) = timeout(PEER_TIMEOUT, write_line(&mut stream, &frame)).await else { return };
+        let Ok(Ok(())) = timeout(PEER_TIMEOUT, write_line(&mut stream, &frame)).await else {
+            return;
+        };
     }
 }
 

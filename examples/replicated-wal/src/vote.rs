@@ -17,7 +17,9 @@ pub struct Vote {
 impl Vote {
     /// Reads the vote, and saves it again in case the previous process stopped before it was durable.
     pub fn recover(path: &Path) -> io::Result<Vote> {
-        let Some(bytes) = disk::read(path)? else { return Ok(Vote::default()) };
+        let Some(bytes) = disk::read(path)? else {
+            return Ok(Vote::default());
+        };
         let vote: Vote = disk::decode(&bytes).ok_or_else(|| disk::corruption(path))?;
         vote.save(path)?;
         Ok(vote)

@@ -40,7 +40,12 @@ impl Wal {
     pub fn recover(path: &Path, bug: Option<Bug>) -> io::Result<Wal> {
         let bytes = disk::read(path)?.unwrap_or_default();
         let temporary_path = path.with_extension("new");
-        let mut wal = Wal { file: File::create(&temporary_path)?, entries: Vec::new(), is_dirty: true, bug };
+        let mut wal = Wal {
+            file: File::create(&temporary_path)?,
+            entries: Vec::new(),
+            is_dirty: true,
+            bug,
+        };
 
         let mut lines = bytes.split_inclusive(|&byte| byte == b'\n');
         let mut intact_length = 0;
@@ -64,11 +69,18 @@ impl Wal {
 
     /// Durably replaces everything after `previous_index` with `entries`.
     pub fn write_after(&mut self, previous_index: Index, entries: Vec<Entry>) -> io::Result<()> {
-        let record = Record { previous_index, entries };
+        let record = Record {
+            previous_index,
+            entries,
+        };
         self.file.write_all(&disk::encode(&record)?)?;
         self.is_dirty = true;
         record.apply_to(&mut self.entries);
-        if self.has(Bug::AcknowledgesBeforeSync) { Ok(()) } else { self.sync() }
+        if self.has(Bug::AcknowledgesBeforeSync) {
+            Ok(())
+        } else {
+            self.sync()
+        }
     }
 
     /// Makes all writes durable.

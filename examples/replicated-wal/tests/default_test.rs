@@ -23,9 +23,10 @@ fn each_bug_is_found() {
     ] {
         failing::failure(test);
     }
-    for (test, evidence) in
-        [("rejects_torn_tail", "corrupt"), ("deduplicates_on_arrival_only", "this retried write was applied twice")]
-    {
+    for (test, evidence) in [
+        ("rejects_torn_tail", "corrupt"),
+        ("deduplicates_on_arrival_only", "this retried write was applied twice"),
+    ] {
         let report = failing::failure(test);
         assert!(report.contains(evidence), "{report}");
     }

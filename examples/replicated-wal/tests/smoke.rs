@@ -12,13 +12,20 @@ const ELECTION_TIME: Duration = Duration::from_secs(2);
 #[schism::test(nodes = 3)]
 async fn writes_survive_a_restart_of_all_nodes(cluster: Cluster<Store>) -> Result<(), ClientError> {
     let key = kv::Key(1);
-    let cas = |expected, new| Op::Cas { key, expected: Some(expected), new };
+    let cas = |expected, new| Op::Cas {
+        key,
+        expected: Some(expected),
+        new,
+    };
 
     cluster.sleep(ELECTION_TIME).await;
     assert_eq!(cluster.call_any(Op::Get { key }).await?, Response::Value(None));
     assert_eq!(cluster.call_any(Op::Put { key, value: 1 }).await?, Response::Done);
     assert_eq!(cluster.call_any(cas(1, 2)).await?, Response::Swapped);
-    assert_eq!(cluster.call_any(cas(1, 3)).await?, Response::Mismatch { found: Some(2) });
+    assert_eq!(
+        cluster.call_any(cas(1, 3)).await?,
+        Response::Mismatch { found: Some(2) }
+    );
 
     for node in NODES {
         cluster.crash(node);

@@ -219,8 +219,9 @@ impl fmt::Display for InternedValue {
         match self {
             InternedValue::Text(text) => {
                 let is_plain = text.starts_with(|first: char| first.is_alphabetic() || first == '_');
-                let is_key_number =
-                    text.strip_prefix('k').is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit()));
+                let is_key_number = text
+                    .strip_prefix('k')
+                    .is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit()));
                 let is_keyword = matches!(text.as_str(), "true" | "false" | "nil" | "null" | "absent" | "absence");
                 match is_plain
                     && !is_key_number
@@ -253,13 +254,17 @@ impl InternTable {
 
     /// Returns the unquoted text of a value.
     pub(crate) fn raw_text(&self, value: u64) -> Cow<'_, str> {
-        self.values.get(&value).map_or_else(|| value.to_string().into(), |label| label.as_str().into())
+        self.values
+            .get(&value)
+            .map_or_else(|| value.to_string().into(), |label| label.as_str().into())
     }
 
     /// Parses `text` if it is the canonical decimal form of a number below [`InternTable::FIRST_ID`].
     pub fn parse_number(text: &str) -> Option<u64> {
         let is_canonical = text == "0" || text.starts_with(|first: char| matches!(first, '1'..='9'));
-        text.parse().ok().filter(|number| is_canonical && *number < InternTable::FIRST_ID)
+        text.parse()
+            .ok()
+            .filter(|number| is_canonical && *number < InternTable::FIRST_ID)
     }
 }
 
@@ -325,21 +330,35 @@ impl ColumnarHistory {
         let absent = |value: Option<u64>, bit: u8| if value.is_none() { bit } else { 0 };
         let (kind, mut effect, observed, written) = match row.call {
             // An unacknowledged read has no result, regardless of the row's contents.
-            RegisterCall::Get(_) if row.completion != CompletionType::Ok => {
-                (CallKind::Get, EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT, 0, 0)
-            }
-            RegisterCall::Get(out) => {
-                (CallKind::Get, EffectFlags::OBSERVES | absent(out, EffectFlags::OBSERVES_ABSENT), out.unwrap_or(0), 0)
-            }
+            RegisterCall::Get(_) if row.completion != CompletionType::Ok => (
+                CallKind::Get,
+                EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT,
+                0,
+                0,
+            ),
+            RegisterCall::Get(out) => (
+                CallKind::Get,
+                EffectFlags::OBSERVES | absent(out, EffectFlags::OBSERVES_ABSENT),
+                out.unwrap_or(0),
+                0,
+            ),
             RegisterCall::Put(value) => (CallKind::Put, EffectFlags::WRITES, 0, value),
             RegisterCall::Delete => (CallKind::Delete, EffectFlags::WRITES | EffectFlags::WRITES_ABSENT, 0, 0),
             RegisterCall::DeleteWithResult { found: true } => {
                 let seen = EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT | EffectFlags::NEGATED;
-                (CallKind::DeleteWithResult, seen | EffectFlags::WRITES | EffectFlags::WRITES_ABSENT, 0, 0)
+                (
+                    CallKind::DeleteWithResult,
+                    seen | EffectFlags::WRITES | EffectFlags::WRITES_ABSENT,
+                    0,
+                    0,
+                )
             }
-            RegisterCall::DeleteWithResult { found: false } => {
-                (CallKind::DeleteWithResult, EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT, 0, 0)
-            }
+            RegisterCall::DeleteWithResult { found: false } => (
+                CallKind::DeleteWithResult,
+                EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT,
+                0,
+                0,
+            ),
             RegisterCall::Cas { expected, new } => {
                 let seen = EffectFlags::OBSERVES | absent(expected, EffectFlags::OBSERVES_ABSENT);
                 (CallKind::Cas, seen | EffectFlags::WRITES, expected.unwrap_or(0), new)
@@ -389,12 +408,21 @@ impl ColumnarHistory {
             CallKind::Get => RegisterCall::Get(observed),
             CallKind::Put => RegisterCall::Put(written),
             CallKind::Delete => RegisterCall::Delete,
-            CallKind::DeleteWithResult => RegisterCall::DeleteWithResult { found: effect.is_negated() },
-            CallKind::Cas => RegisterCall::Cas { expected: observed, new: written },
+            CallKind::DeleteWithResult => RegisterCall::DeleteWithResult {
+                found: effect.is_negated(),
+            },
+            CallKind::Cas => RegisterCall::Cas {
+                expected: observed,
+                new: written,
+            },
             CallKind::CasMismatch => {
                 let at = self.mismatches.binary_search_by_key(&(index as u32), |entry| entry.0);
                 let (_, expected, new) = self.mismatches[at.expect("`push` should record every mismatch")];
-                RegisterCall::CasMismatch { expected, new, found: (!effect.is_negated()).then_some(observed) }
+                RegisterCall::CasMismatch {
+                    expected,
+                    new,
+                    found: (!effect.is_negated()).then_some(observed),
+                }
             }
             CallKind::Append => RegisterCall::Append(written),
         };
@@ -433,9 +461,19 @@ impl ColumnarHistory {
     /// A history that starts at time 0 is shifted by one nanosecond to make room.
     pub fn add_initial_values(&mut self, initial: &[(u32, u64)]) {
         if !initial.is_empty() && self.starts.contains(&0) {
-            let later = |ns: &mut u64| *ns = if *ns == NEVER_NS { NEVER_NS } else { (*ns + 1).min(MAX_TIME_NS) };
+            let later = |ns: &mut u64| {
+                *ns = if *ns == NEVER_NS {
+                    NEVER_NS
+                } else {
+                    (*ns + 1).min(MAX_TIME_NS)
+                }
+            };
             let nemesis_times = self.nemesis_events.iter_mut().map(|event| &mut event.at_ns);
-            self.starts.iter_mut().chain(&mut self.ends).chain(nemesis_times).for_each(later);
+            self.starts
+                .iter_mut()
+                .chain(&mut self.ends)
+                .chain(nemesis_times)
+                .for_each(later);
         }
         // If IDs equal row indices, the new IDs do too.
         let mut id = self.ids.iter().max().map_or(0, |max| max.saturating_add(1));
@@ -456,7 +494,10 @@ impl ColumnarHistory {
 
     /// Formats a value as its interned text or its number. Distinct values have distinct output.
     pub fn format_value(&self, value: u64) -> String {
-        self.interned.values.get(&value).map_or_else(|| value.to_string(), InternedValue::to_string)
+        self.interned
+            .values
+            .get(&value)
+            .map_or_else(|| value.to_string(), InternedValue::to_string)
     }
 
     /// Formats a client, for example `client 3` or `client alice`.
@@ -467,7 +508,10 @@ impl ColumnarHistory {
 
     /// Formats a key as its interned text, or as `k7` for key 7. Distinct keys have distinct output.
     pub fn format_key(&self, key: u32) -> String {
-        self.interned.keys.get(&key).map_or_else(|| format!("k{key}"), InternedValue::to_string)
+        self.interned
+            .keys
+            .get(&key)
+            .map_or_else(|| format!("k{key}"), InternedValue::to_string)
     }
 }
 
@@ -507,12 +551,16 @@ fn to_call(op: Op, outcome: Option<Response>) -> RegisterCall {
         (Op::Get { .. }, _) | (Op::Cas { expected: None, .. }, Some(Response::Value(None))) => RegisterCall::Get(None),
         (Op::Put { value, .. }, _) => RegisterCall::Put(value),
         (Op::Delete { .. }, _) => RegisterCall::Delete,
-        (Op::Cas { expected, new, .. }, Some(Response::Mismatch { found })) => {
-            RegisterCall::CasMismatch { expected, new, found: Some(found) }
-        }
-        (Op::Cas { expected, new, .. }, Some(Response::Unmatched)) => {
-            RegisterCall::CasMismatch { expected, new, found: None }
-        }
+        (Op::Cas { expected, new, .. }, Some(Response::Mismatch { found })) => RegisterCall::CasMismatch {
+            expected,
+            new,
+            found: Some(found),
+        },
+        (Op::Cas { expected, new, .. }, Some(Response::Unmatched)) => RegisterCall::CasMismatch {
+            expected,
+            new,
+            found: None,
+        },
         (Op::Cas { expected, new, .. }, _) => RegisterCall::Cas { expected, new },
     }
 }
@@ -531,34 +579,53 @@ mod tests {
             RegisterCall::DeleteWithResult { found: true },
             RegisterCall::DeleteWithResult { found: false },
             RegisterCall::Cas { expected: None, new: 3 },
-            RegisterCall::Cas { expected: Some(0), new: 3 },
-            RegisterCall::CasMismatch { expected: Some(1), new: 2, found: None },
-            RegisterCall::CasMismatch { expected: None, new: 2, found: Some(Some(5)) },
-            RegisterCall::CasMismatch { expected: Some(1), new: 2, found: Some(None) },
+            RegisterCall::Cas {
+                expected: Some(0),
+                new: 3,
+            },
+            RegisterCall::CasMismatch {
+                expected: Some(1),
+                new: 2,
+                found: None,
+            },
+            RegisterCall::CasMismatch {
+                expected: None,
+                new: 2,
+                found: Some(Some(5)),
+            },
+            RegisterCall::CasMismatch {
+                expected: Some(1),
+                new: 2,
+                found: Some(None),
+            },
             RegisterCall::Append(7),
         ];
         let rows: Vec<OperationRow> = calls
             .iter()
             .enumerate()
             .flat_map(|(index, call)| {
-                [(CompletionType::Ok, 9), (CompletionType::Fail, 9), (CompletionType::Info, NEVER_NS)].map(
-                    |(completion, end_ns)| OperationRow {
-                        id: index as u32,
-                        client: 1,
-                        key: 2,
-                        call: *call,
-                        start_ns: 3,
-                        end_ns,
-                        completion,
-                    },
-                )
+                [
+                    (CompletionType::Ok, 9),
+                    (CompletionType::Fail, 9),
+                    (CompletionType::Info, NEVER_NS),
+                ]
+                .map(|(completion, end_ns)| OperationRow {
+                    id: index as u32,
+                    client: 1,
+                    key: 2,
+                    call: *call,
+                    start_ns: 3,
+                    end_ns,
+                    completion,
+                })
             })
             .collect();
         let columns: ColumnarHistory = rows.iter().copied().collect();
         let normalized = |row: &OperationRow| match row.call {
-            RegisterCall::Get(_) if row.completion != CompletionType::Ok => {
-                OperationRow { call: RegisterCall::Get(None), ..*row }
-            }
+            RegisterCall::Get(_) if row.completion != CompletionType::Ok => OperationRow {
+                call: RegisterCall::Get(None),
+                ..*row
+            },
             _ => *row,
         };
         for (at, row) in rows.iter().enumerate() {

@@ -76,9 +76,25 @@ impl Operation {
     /// Creates an operation that ran during `span_ns`, in nanoseconds. It has a single attempt, which started on
     /// schedule, and its own client and session, both numbered `id`.
     pub fn new(id: u32, op: Op, span_ns: Range<u64>, status: OperationStatus) -> Operation {
-        let request_id = RequestId { session: u64::from(id), sequence: 1 };
-        let Range { start: start_ns, end: end_ns } = span_ns;
-        Operation { id, client: id, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+        let request_id = RequestId {
+            session: u64::from(id),
+            sequence: 1,
+        };
+        let Range {
+            start: start_ns,
+            end: end_ns,
+        } = span_ns;
+        Operation {
+            id,
+            client: id,
+            request_id,
+            op,
+            planned_ns: start_ns,
+            start_ns,
+            end_ns,
+            status,
+            attempts: 1,
+        }
     }
 
     /// Returns the key that the operation accesses.
@@ -127,6 +143,7 @@ impl Operation {
 impl History {
     /// Sorts the operations by invocation time and then by ID.
     pub fn sort(&mut self) {
-        self.operations.sort_by_key(|operation| (operation.start_ns, operation.id));
+        self.operations
+            .sort_by_key(|operation| (operation.start_ns, operation.id));
     }
 }

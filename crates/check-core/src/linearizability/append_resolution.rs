@@ -22,21 +22,34 @@ use crate::history::columnar::{EffectFlags, InternTable};
 /// Checks one key. The resulting linearization or conflict refers to indices into `operations`.
 pub(super) fn decide(interned: &InternTable, operations: &[PackedOp], budget: SearchBudget) -> KeySearchResult {
     let Some(graph) = PrefixGraph::new(interned, operations, budget.memory_bytes) else {
-        return KeySearchResult { verdict: Ok(None), steps: 0 };
+        return KeySearchResult {
+            verdict: Ok(None),
+            steps: 0,
+        };
     };
-    register_search::decide_with(interned, operations, budget, &|subset, budget| check(&graph, subset, budget))
+    register_search::decide_with(interned, operations, budget, &|subset, budget| {
+        check(&graph, subset, budget)
+    })
 }
 
 fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> (SearchOutcome, u64) {
     let mut resolver = Resolver::new(graph, operations);
     resolver.propagate_forwards();
-    if !graph.edges.chunk_by(|left, right| left.to == right.to).rev().all(|edges| resolver.propagate_backwards(edges)) {
+    if !graph
+        .edges
+        .chunk_by(|left, right| left.to == right.to)
+        .rev()
+        .all(|edges| resolver.propagate_backwards(edges))
+    {
         return (SearchOutcome::NotLinearizable, 0);
     }
     let rewritten: Vec<PackedOp> = (0..operations.len()).map(|at| resolver.rewrite(at)).collect();
     // The zone algorithm needs distinct values, whereas the search benefits from equal ones.
     let make_unique = |(at, operation): (usize, &PackedOp)| match operation.written {
-        UNOBSERVABLE => PackedOp { written: (graph.node_count + at) as u64, ..*operation },
+        UNOBSERVABLE => PackedOp {
+            written: (graph.node_count + at) as u64,
+            ..*operation
+        },
         _ => *operation,
     };
     let unique: Vec<PackedOp> = rewritten.iter().enumerate().map(make_unique).collect();
@@ -47,7 +60,10 @@ fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> 
             return register_search::run_search(&rewritten, &resolver.ambiguous_edges(), budget);
         }
     };
-    (order.map_or(SearchOutcome::NotLinearizable, SearchOutcome::Linearizable), 0)
+    (
+        order.map_or(SearchOutcome::NotLinearizable, SearchOutcome::Linearizable),
+        0,
+    )
 }
 
 /// The number of appends of one piece above which they are all considered ambiguous. Telling them apart takes time
@@ -100,8 +116,15 @@ struct Resolver<'a> {
 
 impl<'a> Resolver<'a> {
     fn new(graph: &'a PrefixGraph, operations: &'a [PackedOp]) -> Resolver<'a> {
-        let mut nodes =
-            vec![NodeTimes { first_write: NEVER, earliest: NEVER, latest: 0, deadline: NEVER }; graph.node_count];
+        let mut nodes = vec![
+            NodeTimes {
+                first_write: NEVER,
+                earliest: NEVER,
+                latest: 0,
+                deadline: NEVER
+            };
+            graph.node_count
+        ];
         (nodes[ABSENT].first_write, nodes[ABSENT].earliest) = (0, 0);
         let mut appends = vec![Vec::new(); graph.piece_count];
         for (at, operation) in operations.iter().enumerate() {
@@ -126,10 +149,24 @@ impl<'a> Resolver<'a> {
         }
         let mut resolutions = vec![Resolution::Unobservable; operations.len()];
         for equal in appends.iter_mut().filter(|equal| equal.len() > MAX_EQUAL_APPENDS) {
-            equal.iter().filter_map(|append| append.at).for_each(|at| resolutions[at] = Resolution::Ambiguous);
-            *equal = vec![Append { at: None, start: 0, end: NEVER }];
+            equal
+                .iter()
+                .filter_map(|append| append.at)
+                .for_each(|at| resolutions[at] = Resolution::Ambiguous);
+            *equal = vec![Append {
+                at: None,
+                start: 0,
+                end: NEVER,
+            }];
         }
-        Resolver { graph, operations, appends, nodes, resolutions, uses: Vec::new() }
+        Resolver {
+            graph,
+            operations,
+            appends,
+            nodes,
+            resolutions,
+            uses: Vec::new(),
+        }
     }
 
     /// Computes [`NodeTimes::earliest`].
@@ -145,15 +182,24 @@ impl<'a> Resolver<'a> {
     /// Classifies the appends on `edges`, which are all the edges into one node, and updates the times of the preceding
     /// nodes. Returns `false` if this shows that there is no linearization.
     fn propagate_backwards(&mut self, edges: &[Edge]) -> bool {
-        let NodeTimes { first_write, latest, deadline, .. } = self.nodes[edges[0].to];
+        let NodeTimes {
+            first_write,
+            latest,
+            deadline,
+            ..
+        } = self.nodes[edges[0].to];
         let first_use = self.uses.len();
         for &edge in edges {
             let earliest = self.nodes[edge.from].earliest;
-            for append in
-                self.appends[edge.piece].iter().filter(|append| append.end > earliest && append.start < latest)
+            for append in self.appends[edge.piece]
+                .iter()
+                .filter(|append| append.end > earliest && append.start < latest)
             {
                 self.nodes[edge.from].latest = self.nodes[edge.from].latest.max(latest.min(append.end));
-                if let Some(at) = append.at.filter(|at| matches!(self.resolutions[*at], Resolution::Unobservable)) {
+                if let Some(at) = append
+                    .at
+                    .filter(|at| matches!(self.resolutions[*at], Resolution::Unobservable))
+                {
                     self.resolutions[at] = Resolution::Ambiguous;
                 }
                 self.uses.push((edge, *append));
@@ -163,23 +209,35 @@ impl<'a> Resolver<'a> {
             return true;
         }
         // One of these appends must be the first to produce the value.
-        let mut sources =
-            self.uses[first_use..].iter().filter(|(edge, append)| append.start < deadline && edge.from != edge.to);
-        let Some(&(edge, append)) = sources.next() else { return false };
+        let mut sources = self.uses[first_use..]
+            .iter()
+            .filter(|(edge, append)| append.start < deadline && edge.from != edge.to);
+        let Some(&(edge, append)) = sources.next() else {
+            return false;
+        };
         let previous = &mut self.nodes[edge.from];
         if sources.clone().all(|(other, _)| other.from == edge.from) {
             previous.deadline = previous.deadline.min(deadline);
         }
-        let (Some(at), None) = (append.at, sources.next()) else { return true };
+        let (Some(at), None) = (append.at, sources.next()) else {
+            return true;
+        };
         previous.deadline = previous.deadline.min(append.end);
         // One append cannot produce two values.
-        !matches!(std::mem::replace(&mut self.resolutions[at], Resolution::Forced(edge)), Resolution::Forced(_))
+        !matches!(
+            std::mem::replace(&mut self.resolutions[at], Resolution::Forced(edge)),
+            Resolution::Forced(_)
+        )
     }
 
     /// Returns the edges that an ambiguous append may follow.
     fn ambiguous_edges(&self) -> Vec<Edge> {
         let is_ambiguous = |at: usize| matches!(self.resolutions[at], Resolution::Ambiguous);
-        self.uses.iter().filter(|(_, append)| append.at.is_none_or(is_ambiguous)).map(|(edge, _)| *edge).collect()
+        self.uses
+            .iter()
+            .filter(|(_, append)| append.at.is_none_or(is_ambiguous))
+            .map(|(edge, _)| *edge)
+            .collect()
     }
 
     /// Returns the operation at `at` with nodes in place of values. An ambiguous append holds its piece instead.
@@ -189,13 +247,22 @@ impl<'a> Resolver<'a> {
             let node = |value: Option<Option<u64>>| self.graph.node(value?);
             let written = node(operation.written_value()).filter(|node| operation.start < self.nodes[*node].latest);
             let observed = node(operation.observed_value()).unwrap_or(ABSENT) as u64;
-            return PackedOp { observed, written: written.map_or(UNOBSERVABLE, |node| node as u64), ..operation };
+            return PackedOp {
+                observed,
+                written: written.map_or(UNOBSERVABLE, |node| node as u64),
+                ..operation
+            };
         }
         match self.resolutions[at] {
-            Resolution::Unobservable => {
-                PackedOp { written: UNOBSERVABLE, effect: operation.effect.as_put(), ..operation }
-            }
-            Resolution::Ambiguous => PackedOp { written: self.graph.piece(&operation) as u64, ..operation },
+            Resolution::Unobservable => PackedOp {
+                written: UNOBSERVABLE,
+                effect: operation.effect.as_put(),
+                ..operation
+            },
+            Resolution::Ambiguous => PackedOp {
+                written: self.graph.piece(&operation) as u64,
+                ..operation
+            },
             // The append took effect by the deadline, even if it is indeterminate.
             Resolution::Forced(Edge { from, to, .. }) => PackedOp {
                 end: operation.end.min(self.nodes[to].deadline),

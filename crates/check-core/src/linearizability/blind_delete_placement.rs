@@ -71,12 +71,19 @@ pub(super) fn place(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Dele
         if window.low > window.high {
             return Err(within_zone_conflict(operations, layout, operation.start, at as u32));
         }
-        if delete { deletes.push(window) } else { reads.push(window) }
+        if delete {
+            deletes.push(window)
+        } else {
+            reads.push(window)
+        }
     }
     let mut placement = DeletePlacement::default();
     for zone in &layout.backward {
         let window = clamp(layout, zone.low, zone.high, zone.head);
-        assert!(window.low < window.high, "a backward zone must not lie inside a forward zone");
+        assert!(
+            window.low < window.high,
+            "a backward zone must not lie inside a forward zone"
+        );
         placement.chains.push((window.low, window.high, zone.head));
     }
     let sorted_barriers = barriers(layout, &placement);
@@ -103,16 +110,29 @@ fn clamp(layout: &ZoneLayout, low: EventTime, high: EventTime, index: u32) -> Wi
 }
 
 fn within_zone_conflict(operations: &[PackedOp], layout: &ZoneLayout, start: EventTime, operation: u32) -> Conflict {
-    let zone = layout.forward_zone_at(start).expect("an interval is empty only if a zone covers both of its ends");
-    Conflict::WithinLifetime { lifetime: layout.bounds(operations, zone), operation }
+    let zone = layout
+        .forward_zone_at(start)
+        .expect("an interval is empty only if a zone covers both of its ends");
+    Conflict::WithinLifetime {
+        lifetime: layout.bounds(operations, zone),
+        operation,
+    }
 }
 
 /// Returns one barrier per chain, sorted by `end`. Each barrier's `low` is the maximum over that chain and all earlier
 /// ones.
 fn barriers(layout: &ZoneLayout, placement: &DeletePlacement) -> Vec<Barrier> {
-    let forward = layout.forward.iter().map(|zone| Barrier { end: zone.high - 1, low: zone.high, zone: *zone });
+    let forward = layout.forward.iter().map(|zone| Barrier {
+        end: zone.high - 1,
+        low: zone.high,
+        zone: *zone,
+    });
     let backward = layout.backward.iter().zip(&placement.chains);
-    let backward = backward.map(|(zone, (low, high, _))| Barrier { end: *high, low: *low, zone: *zone });
+    let backward = backward.map(|(zone, (low, high, _))| Barrier {
+        end: *high,
+        low: *low,
+        zone: *zone,
+    });
     let mut barriers: Vec<Barrier> = forward.chain(backward).collect();
     barriers.sort_unstable_by_key(|barrier| barrier.end);
     let mut greatest: Option<Barrier> = None;
@@ -162,22 +182,36 @@ impl GreedyScheduler<'_> {
                 };
                 placement.deletes.push((read.high, delete));
                 latest = read.high;
-                self.assignments.push(Assignment { delete, read: *read, barrier, low });
+                self.assignments.push(Assignment {
+                    delete,
+                    read: *read,
+                    barrier,
+                    low,
+                });
             }
             placement.reads.push((read.low.max(latest), read.index));
         }
         // Place each remaining delete at its deadline. Treat the remaining indeterminate deletes as not having taken
         // effect.
-        let unopened = self.deletes[self.next..].iter().map(|delete| (delete.high, delete.index));
+        let unopened = self.deletes[self.next..]
+            .iter()
+            .map(|delete| (delete.high, delete.index));
         let open = self.open.drain().map(|Reverse(delete)| delete);
-        placement.deletes.extend(open.chain(unopened).filter(|(deadline, _)| *deadline != NEVER));
+        placement
+            .deletes
+            .extend(open.chain(unopened).filter(|(deadline, _)| *deadline != NEVER));
         Ok(())
     }
 
     /// Collects a set of reads that needs more deletes than are available, which violates Hall's marriage condition.
     /// Every delete that could explain one of these reads is already assigned, and one read is left without a delete.
     fn hall_violation(&self, read: Window, barrier: Option<Barrier>, low: EventTime) -> Conflict {
-        let mut set = vec![Assignment { delete: u32::MAX, read, barrier, low }];
+        let mut set = vec![Assignment {
+            delete: u32::MAX,
+            read,
+            barrier,
+            low,
+        }];
         let mut deletes: Vec<u32> = Vec::new();
         let mut lifetimes: Vec<Zone> = Vec::new();
         let mut at = 0;
@@ -186,7 +220,11 @@ impl GreedyScheduler<'_> {
             for delete in &self.deletes {
                 if delete.low < read.high && delete.high >= low && !deletes.contains(&delete.index) {
                     deletes.push(delete.index);
-                    set.extend(self.assignments.iter().find(|assignment| assignment.delete == delete.index));
+                    set.extend(
+                        self.assignments
+                            .iter()
+                            .find(|assignment| assignment.delete == delete.index),
+                    );
                 }
             }
             at += 1;
@@ -196,7 +234,8 @@ impl GreedyScheduler<'_> {
             lifetimes.extend(instants.iter().filter_map(|at| self.layout.forward_zone_at(*at)))
         };
         let span = |at: u32| [self.operations[at as usize].start, self.operations[at as usize].end];
-        set.iter().for_each(|assignment| add_covering_zones(span(assignment.read.index)));
+        set.iter()
+            .for_each(|assignment| add_covering_zones(span(assignment.read.index)));
         set.iter()
             .filter_map(|assignment| assignment.barrier)
             .for_each(|barrier| add_covering_zones([barrier.zone.low, barrier.zone.high]));
@@ -205,7 +244,12 @@ impl GreedyScheduler<'_> {
         let bounds = |zone: Zone| self.layout.bounds(self.operations, zone);
         let needs = set.iter().map(|assignment| RequiredDelete {
             read: assignment.read.index,
-            after: bounds(assignment.barrier.expect("a read needs a delete only if it follows a chain").zone),
+            after: bounds(
+                assignment
+                    .barrier
+                    .expect("a read needs a delete only if it follows a chain")
+                    .zone,
+            ),
         });
         Conflict::TooFewDeletes {
             needs: needs.collect(),

@@ -24,12 +24,30 @@ pub(super) fn build_linearization(
     let spans = absence_spans(&deletes, &reads);
 
     let mut segments: Vec<(SortKey, Segment)> = Vec::new();
-    segments.extend(deletes.iter().map(|(point, delete)| ((*point, 0, *delete), Segment::Operation(*delete))));
-    segments.extend(reads.iter().map(|(point, read)| ((*point, 1, *read), Segment::Operation(*read))));
-    segments.extend(layout.forward.iter().map(|zone| ((zone.high, 0, zone.head), Segment::Chain(zone.head))));
+    segments.extend(
+        deletes
+            .iter()
+            .map(|(point, delete)| ((*point, 0, *delete), Segment::Operation(*delete))),
+    );
+    segments.extend(
+        reads
+            .iter()
+            .map(|(point, read)| ((*point, 1, *read), Segment::Operation(*read))),
+    );
+    segments.extend(
+        layout
+            .forward
+            .iter()
+            .map(|zone| ((zone.high, 0, zone.head), Segment::Chain(zone.head))),
+    );
     for zone in &layout.backward {
-        let low = layout.forward_zone_at(zone.low).map_or(zone.low, |forward: Zone| forward.high);
-        let span = spans.partition_point(|(deleted, _)| *deleted < low).checked_sub(1).map(|at| spans[at]);
+        let low = layout
+            .forward_zone_at(zone.low)
+            .map_or(zone.low, |forward: Zone| forward.high);
+        let span = spans
+            .partition_point(|(deleted, _)| *deleted < low)
+            .checked_sub(1)
+            .map(|at| spans[at]);
         let point = span.map_or(low, |(_, last_read)| low.max(last_read));
         segments.push(((point, 2, zone.head), Segment::Chain(zone.head)));
     }
@@ -79,7 +97,10 @@ impl ClusterReads {
             false => None,
         };
         let mut offsets = vec![0u32; layout.clusters.len() + 1];
-        operations.iter().filter_map(reads).for_each(|cluster| offsets[cluster as usize + 1] += 1);
+        operations
+            .iter()
+            .filter_map(reads)
+            .for_each(|cluster| offsets[cluster as usize + 1] += 1);
         for at in 1..offsets.len() {
             offsets[at] += offsets[at - 1];
         }
@@ -96,7 +117,10 @@ impl ClusterReads {
             sorted[offsets[cluster] as usize..offsets[cluster + 1] as usize]
                 .sort_by_key(|at| operations[*at as usize].start);
         }
-        ClusterReads { offsets, operations: sorted }
+        ClusterReads {
+            offsets,
+            operations: sorted,
+        }
     }
 
     /// Appends a chain to `order`: each write followed by its reads.

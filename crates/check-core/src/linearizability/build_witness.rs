@@ -8,19 +8,33 @@ use schism_trace::kv::Key;
 /// Builds a witness by translating the per-key indices in `conflict` to operation IDs.
 pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], conflict: Conflict) -> Witness {
     let reason = conflict.map_operations(&|at| columns.ids[packed[at as usize].row as usize]);
-    let mut rows: Vec<usize> = reason.operations().iter().filter_map(|id| columns.index_of(*id)).collect();
+    let mut rows: Vec<usize> = reason
+        .operations()
+        .iter()
+        .filter_map(|id| columns.index_of(*id))
+        .collect();
     if !matches!(reason, WitnessReason::NoLinearization { .. }) {
         add_observers(packed, &mut rows);
     }
     rows.sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
-    let last_completion_ns = rows.iter().map(|row| columns.ends[*row]).filter(|end| *end != u64::MAX).max();
+    let last_completion_ns = rows
+        .iter()
+        .map(|row| columns.ends[*row])
+        .filter(|end| *end != u64::MAX)
+        .max();
     let at_ns = match &reason {
         WitnessReason::NoLinearization { until_ns, .. } if *until_ns != u64::MAX => *until_ns,
         _ => last_completion_ns.unwrap_or(0),
     };
     let operations = rows.iter().map(|row| columns.ids[*row]).collect();
     let explanation = super::explain::describe_reason(columns, key, &reason);
-    Witness { key: Key(key), operations, reason, explanation, at_ns }
+    Witness {
+        key: Key(key),
+        operations,
+        reason,
+        explanation,
+        at_ns,
+    }
 }
 
 /// Extends `rows` with evidence that each indeterminate write in `rows` took effect.
@@ -42,9 +56,14 @@ fn add_observers(packed: &[PackedOp], rows: &mut Vec<usize>) {
             let effect = other.effect;
             effect.observes() && !effect.observes_absent() && other.observed == operation.written
         };
-        let certain = packed.iter().filter(observes_write).find(|other| !other.effect.is_optional());
-        let mut observers =
-            certain.into_iter().chain(packed.iter().filter(observes_write)).map(|other| other.row as usize);
+        let certain = packed
+            .iter()
+            .filter(observes_write)
+            .find(|other| !other.effect.is_optional());
+        let mut observers = certain
+            .into_iter()
+            .chain(packed.iter().filter(observes_write))
+            .map(|other| other.row as usize);
         if certain.is_some() {
             rows.extend(observers.next().filter(|row| !rows.contains(row)));
         } else {

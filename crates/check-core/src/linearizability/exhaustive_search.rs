@@ -97,9 +97,17 @@ pub(super) fn search<M: SearchMachine>(
     budget: SearchBudget,
 ) -> (SearchOutcome, u64) {
     let (mut spent, mut round_limit) = (0, 8 * intervals.len() as u64 + 1_000);
-    for max_optional_run in if machine.is_costly() { &[1, 2, usize::MAX][..] } else { &[usize::MAX] } {
+    for max_optional_run in if machine.is_costly() {
+        &[1, 2, usize::MAX][..]
+    } else {
+        &[usize::MAX]
+    } {
         let remaining = budget.steps - spent;
-        let steps = if *max_optional_run == usize::MAX { remaining } else { remaining.min(round_limit) };
+        let steps = if *max_optional_run == usize::MAX {
+            remaining
+        } else {
+            remaining.min(round_limit)
+        };
         let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, *max_optional_run);
         let outcome = search.run(machine);
         let is_last = *max_optional_run == usize::MAX;
@@ -209,7 +217,10 @@ impl<'a> Search<'a> {
                 return SearchOutcome::Linearizable(std::mem::take(&mut self.trail));
             }
             let intervals = self.intervals;
-            let mut required = self.enabled.iter().filter(|operation| !intervals[**operation as usize].optional);
+            let mut required = self
+                .enabled
+                .iter()
+                .filter(|operation| !intervals[**operation as usize].optional);
             let is_dead_end = required.any(|operation| machine.is_permanently_illegal(state, *operation));
             if !is_dead_end && self.memo.insert(state, pending, self.run_length(), &self.enabled) {
                 self.branch(machine, state);
@@ -263,8 +274,11 @@ impl<'a> Search<'a> {
     fn branch<M: SearchMachine>(&mut self, machine: &mut M, state: u32) {
         let first = self.candidates.len();
         let enabled = std::mem::take(&mut self.enabled);
-        let (is_costly, is_full) =
-            (machine.is_costly(), self.run_length().is_some_and(|run| run as usize >= self.max_optional_run));
+        let (is_costly, is_full) = (
+            machine.is_costly(),
+            self.run_length()
+                .is_some_and(|run| run as usize >= self.max_optional_run),
+        );
         for operation in &enabled {
             let interval = self.intervals[*operation as usize];
             if machine.is_read(*operation) && !machine.can_narrow(state) {
@@ -295,12 +309,23 @@ impl<'a> Search<'a> {
         }
         self.enabled = enabled;
         let intervals = self.intervals;
-        let recency = |interval: &Interval| Reverse(if is_costly && interval.optional { interval.start } else { 0 });
+        let recency = |interval: &Interval| {
+            Reverse(if is_costly && interval.optional {
+                interval.start
+            } else {
+                0
+            })
+        };
         self.candidates[first..].sort_by_key(|operation| {
             let interval = &intervals[*operation as usize];
             (interval.end, recency(interval))
         });
-        self.frames.push(Frame { state, trail: self.trail.len(), candidates: first, next: first });
+        self.frames.push(Frame {
+            state,
+            trail: self.trail.len(),
+            candidates: first,
+            next: first,
+        });
     }
 
     /// Linearizes the next untried candidate, backtracking as needed. Returns the resulting state.
@@ -336,7 +361,10 @@ impl<'a> Search<'a> {
     }
 
     fn backtrack<M: SearchMachine>(&mut self, machine: &mut M) {
-        let operation = self.trail.pop().expect("the trail should be longer than it was at the choice point");
+        let operation = self
+            .trail
+            .pop()
+            .expect("the trail should be longer than it was at the choice point");
         if !self.intervals[operation as usize].optional {
             self.relink(2 * operation + 1);
             self.missing += 1;
@@ -383,7 +411,11 @@ struct Memo {
 
 impl Memo {
     fn new() -> Memo {
-        Memo { slots: vec![0; 64], used: 0, words: Vec::new() }
+        Memo {
+            slots: vec![0; 64],
+            used: 0,
+            words: Vec::new(),
+        }
     }
 
     fn bytes(&self) -> usize {
@@ -393,7 +425,11 @@ impl Memo {
     /// Records a search state, and returns `true` if it had not been visited.
     fn insert(&mut self, state: u32, completion: u32, run: Option<u32>, operations: &[u32]) -> bool {
         let start = self.words.len();
-        self.words.extend([operations.len() as u32 + 3 + u32::from(run.is_some()), state, completion]);
+        self.words.extend([
+            operations.len() as u32 + 3 + u32::from(run.is_some()),
+            state,
+            completion,
+        ]);
         self.words.extend(run);
         self.words.extend_from_slice(operations);
         let mut slot = self.home_slot(start);
@@ -442,6 +478,10 @@ impl Memo {
 impl Interval {
     /// Creates an interval. The end of an optional operation is set to [`NEVER`].
     pub(crate) fn new(start: EventTime, end: EventTime, optional: bool) -> Interval {
-        Interval { start, end: if optional { NEVER } else { end }, optional }
+        Interval {
+            start,
+            end: if optional { NEVER } else { end },
+            optional,
+        }
     }
 }

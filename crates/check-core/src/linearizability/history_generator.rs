@@ -48,8 +48,11 @@ pub enum OperationMix {
 /// Generates a history. The same arguments produce the same history on every platform.
 pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
     let mut generator = rng::stream(seed, "linearizability/generate");
-    let mut store =
-        Store { values: vec![None; config.keys], in_flight: BinaryHeap::new(), interned: InternTable::default() };
+    let mut store = Store {
+        values: vec![None; config.keys],
+        in_flight: BinaryHeap::new(),
+        interned: InternTable::default(),
+    };
     let mut rows: Vec<OperationRow> = Vec::with_capacity(config.operations);
     let mut free: Vec<u32> = (0..config.clients as u32).collect();
     let mut busy = BinaryHeap::new();
@@ -77,15 +80,24 @@ pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
             call: random_call(config, &mut generator, &mut next_value, store.values[key]),
             start_ns: now_ns,
             end_ns: if unknown { NEVER_NS } else { now_ns + length },
-            completion: if unknown { CompletionType::Info } else { CompletionType::Ok },
+            completion: if unknown {
+                CompletionType::Info
+            } else {
+                CompletionType::Ok
+            },
         };
         if let (OperationMix::Appends, RegisterCall::Put(value) | RegisterCall::Append(value)) = (config.mix, row.call)
         {
-            store.interned.values.insert(value, InternedValue::Text(format!("<{value}>")));
+            store
+                .interned
+                .values
+                .insert(value, InternedValue::Text(format!("<{value}>")));
         }
         // Half of the indeterminate operations never take effect.
         if !unknown || generator.random_bool(0.5) {
-            store.in_flight.push(Reverse((now_ns + generator.random_range(0..=length), row.id)));
+            store
+                .in_flight
+                .push(Reverse((now_ns + generator.random_range(0..=length), row.id)));
         }
         busy.push(Reverse((now_ns + length, client)));
         rows.push(row);
@@ -137,7 +149,11 @@ fn inject_stale_read(rows: &mut [OperationRow]) {
         let puts = || rows[..at].iter().rev().filter(|row| row.key == read.key && put(row));
         let replaced = puts().find(|row| row.end_ns < read.start_ns);
         let stale = replaced.and_then(|newer| puts().find(|row| row.end_ns < newer.start_ns));
-        if let Some(OperationRow { call: RegisterCall::Put(value), .. }) = stale {
+        if let Some(OperationRow {
+            call: RegisterCall::Put(value),
+            ..
+        }) = stale
+        {
             rows[at].call = RegisterCall::Get(Some(*value));
             return;
         }
@@ -182,11 +198,20 @@ fn apply_call(call: RegisterCall, current: Option<u64>, interned: &mut InternTab
         RegisterCall::Get(_) => (RegisterCall::Get(current), current),
         RegisterCall::Put(value) => (call, Some(value)),
         RegisterCall::Cas { expected, new } if expected == current => (call, Some(new)),
-        RegisterCall::Cas { expected, new } => {
-            (RegisterCall::CasMismatch { expected, new, found: Some(current) }, current)
-        }
+        RegisterCall::Cas { expected, new } => (
+            RegisterCall::CasMismatch {
+                expected,
+                new,
+                found: Some(current),
+            },
+            current,
+        ),
         RegisterCall::Append(piece) => {
-            let text = current.into_iter().chain([piece]).map(|value| interned.raw_text(value)).collect();
+            let text = current
+                .into_iter()
+                .chain([piece])
+                .map(|value| interned.raw_text(value))
+                .collect();
             (call, Some(interned.intern_value(InternedValue::Text(text))))
         }
         _ => (call, None),

@@ -64,7 +64,11 @@ impl PresenceItem {
     /// Returns the earliest and latest positions of the item. For a forward zone, both lie just before the end of the
     /// zone.
     fn span(&self) -> [(EventTime, u8); 2] {
-        if self.is_point { [(self.high, 0); 2] } else { [(self.low, 1), (self.high, 1)] }
+        if self.is_point {
+            [(self.high, 0); 2]
+        } else {
+            [(self.low, 1), (self.high, 1)]
+        }
     }
 }
 
@@ -75,10 +79,14 @@ pub(super) fn decide(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec
     }
     // Allow the explanation to cost several times as much as the verdict.
     let mut remaining = 40 * operations.len().max(10_000);
-    Err(minimize_violation::minimize(&InternTable::default(), operations, |subset| {
-        remaining = remaining.checked_sub(subset.len())?;
-        is_non_linearizable(subset)
-    }))
+    Err(minimize_violation::minimize(
+        &InternTable::default(),
+        operations,
+        |subset| {
+            remaining = remaining.checked_sub(subset.len())?;
+            is_non_linearizable(subset)
+        },
+    ))
 }
 
 /// Like [`decide`], but returns `None` instead of a conflict that would have to be minimized.
@@ -148,7 +156,9 @@ impl PresenceSweep<'_> {
     /// Sets whether the key is present, and places all items that were waiting for that state.
     fn set_present(&mut self, present: bool) {
         self.present = present;
-        std::mem::take(&mut self.waiting).into_iter().for_each(|at| self.place(at));
+        std::mem::take(&mut self.waiting)
+            .into_iter()
+            .for_each(|at| self.place(at));
     }
 
     fn open(&mut self, at: usize) {
@@ -220,13 +230,27 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
         }
     };
     let outside = |low, high| {
-        let low = layout.forward_zone_at(low).map_or(low, |forward_zone| forward_zone.high);
-        (low, layout.forward_zone_at(high).map_or(high, |forward_zone| forward_zone.low))
+        let low = layout
+            .forward_zone_at(low)
+            .map_or(low, |forward_zone| forward_zone.high);
+        (
+            low,
+            layout
+                .forward_zone_at(high)
+                .map_or(high, |forward_zone| forward_zone.low),
+        )
     };
     let mut items = Vec::new();
     for zone in &layout.forward {
         let (kind, index) = (kind(zone.head), zone.head);
-        items.push(PresenceItem { kind, low: zone.low, high: zone.high, is_point: true, optional: false, index });
+        items.push(PresenceItem {
+            kind,
+            low: zone.low,
+            high: zone.high,
+            is_point: true,
+            optional: false,
+            index,
+        });
     }
     for zone in &layout.backward {
         let (low, high) = outside(zone.low, zone.high);
@@ -251,10 +275,20 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
             let zone = layout
                 .forward_zone_at(operation.start)
                 .expect("an interval is empty only if a zone covers both of its ends");
-            return Err(Conflict::WithinLifetime { lifetime: layout.bounds(operations, zone), operation: at as u32 });
+            return Err(Conflict::WithinLifetime {
+                lifetime: layout.bounds(operations, zone),
+                operation: at as u32,
+            });
         }
         let optional = operation.end == NEVER;
-        items.push(PresenceItem { kind, low, high, is_point: false, optional, index: at as u32 });
+        items.push(PresenceItem {
+            kind,
+            low,
+            high,
+            is_point: false,
+            optional,
+            index: at as u32,
+        });
     }
     Ok(items)
 }

@@ -38,8 +38,16 @@ fn is_known_violation(retained: &[(u32, PackedOp)], is_violation: &mut impl Viol
 /// Minimizes the non-linearizable operations `all`, using `is_violation` to check subsets. The conflict refers to
 /// indices into `all`.
 pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violation: impl ViolationOracle) -> Conflict {
-    let indexed: IndexedOps = all.iter().enumerate().map(|(at, operation)| (at as u32, *operation)).collect();
-    let Prefix { mut retained, mut until, mut is_minimal } = shortest_prefix(&indexed, &mut is_violation);
+    let indexed: IndexedOps = all
+        .iter()
+        .enumerate()
+        .map(|(at, operation)| (at as u32, *operation))
+        .collect();
+    let Prefix {
+        mut retained,
+        mut until,
+        mut is_minimal,
+    } = shortest_prefix(&indexed, &mut is_violation);
     // Values can be removed only if each operation depends on the writes of a single value. A read after appends depends
     // on several, and a response that only reveals which value the key did not hold depends on all of them.
     let has_negations = all.iter().any(|operation| operation.effect.is_negated());
@@ -56,7 +64,11 @@ pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violatio
         // Removing values may have moved the violation to an earlier response, so shorten the prefix again.
         let shorter = shortest_prefix(&retained, &mut is_violation);
         if is_known_violation(&shorter.retained, &mut is_violation) {
-            Prefix { retained, until, is_minimal } = shorter;
+            Prefix {
+                retained,
+                until,
+                is_minimal,
+            } = shorter;
         }
     }
     drop_reads(&mut retained, since, &mut is_violation);
@@ -69,7 +81,12 @@ pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violatio
     let mut operations: Vec<u32> = retained.into_iter().map(|(at, _)| at).collect();
     operations.extend(since.filter(|since| !operations.contains(since)));
     let until_ns = if until == NEVER { u64::MAX } else { (until - 3) / 2 };
-    Conflict::NoLinearization { operations, since, breaking_operation, until_ns }
+    Conflict::NoLinearization {
+        operations,
+        since,
+        breaking_operation,
+        until_ns,
+    }
 }
 
 /// A prefix in time that has no linearization.
@@ -88,8 +105,10 @@ fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOra
     let (mut low, mut high, mut is_minimal) = (0, ends.len().saturating_sub(1), true);
     while low < high {
         let middle = (low + high) / 2;
-        let operations: Vec<PackedOp> =
-            truncated(all, ends[middle]).into_iter().map(|(_, operation)| operation).collect();
+        let operations: Vec<PackedOp> = truncated(all, ends[middle])
+            .into_iter()
+            .map(|(_, operation)| operation)
+            .collect();
         match is_violation(&operations) {
             Some(true) => high = middle,
             // When the loop ends, `is_minimal` records whether the next shorter prefix was proved linearizable.
@@ -97,7 +116,11 @@ fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOra
         }
     }
     let until = ends.get(high).copied().unwrap_or(0);
-    Prefix { retained: truncated(all, until), until, is_minimal }
+    Prefix {
+        retained: truncated(all, until),
+        until,
+        is_minimal,
+    }
 }
 
 fn truncated(all: &[(u32, PackedOp)], until: EventTime) -> IndexedOps {
@@ -121,7 +144,11 @@ fn shortest_suffix(
         let effect = operation.effect;
         effect.observes() && !effect.is_negated() && !effect.is_special() && !effect.writes() && operation.end < until
     };
-    let mut reads: IndexedOps = retained.iter().filter(|(_, operation)| reveals_state(operation)).copied().collect();
+    let mut reads: IndexedOps = retained
+        .iter()
+        .filter(|(_, operation)| reveals_state(operation))
+        .copied()
+        .collect();
     reads.sort_by_key(|(at, operation)| (operation.end, *at));
     // Binary search is valid: if the suffix from a read has no linearization, neither does the suffix from an earlier
     // read.
@@ -152,7 +179,10 @@ fn suffix_from(retained: &[(u32, PackedOp)], (read, since): (u32, PackedOp)) -> 
 
 /// Removes values in chunks of decreasing size (Zeller and Hildebrandt's ddmin, testing complements only).
 fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracle) {
-    let mut values: Vec<Value> = retained.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
+    let mut values: Vec<Value> = retained
+        .iter()
+        .filter_map(|(_, operation)| operation.observed_value())
+        .collect();
     values.sort_unstable();
     values.dedup();
     in_chunks(values, |dropped| {
@@ -165,11 +195,18 @@ fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracl
     });
     // A write that no operation observed can still be part of the violation, by overwriting a value that is observed
     // later. Usually only some of these writes are needed, so try removing them.
-    let seen: BTreeSet<Value> = retained.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
+    let seen: BTreeSet<Value> = retained
+        .iter()
+        .filter_map(|(_, operation)| operation.observed_value())
+        .collect();
     let unseen = |operation: &PackedOp| {
         operation.observed_value().is_none() && operation.written_value().is_some_and(|value| !seen.contains(&value))
     };
-    let writes: Vec<u32> = retained.iter().filter(|(_, operation)| unseen(operation)).map(|(at, _)| *at).collect();
+    let writes: Vec<u32> = retained
+        .iter()
+        .filter(|(_, operation)| unseen(operation))
+        .map(|(at, _)| *at)
+        .collect();
     drop_each(retained, writes, is_violation);
 }
 
@@ -180,12 +217,19 @@ fn drop_unobserved_strings(
     since: Option<u32>,
     is_violation: &mut impl ViolationOracle,
 ) {
-    let observed = retained.iter().filter_map(|(_, operation)| operation.observed_value().flatten());
+    let observed = retained
+        .iter()
+        .filter_map(|(_, operation)| operation.observed_value().flatten());
     let observed: Vec<_> = observed.map(|value| interned.raw_text(value)).collect();
     let is_unobserved = |(at, write): &&(u32, PackedOp)| {
         let text = interned.raw_text(write.written);
-        let is_part_of =
-            |value: &str| if write.is_append() { value.contains(&*text) } else { value.starts_with(&*text) };
+        let is_part_of = |value: &str| {
+            if write.is_append() {
+                value.contains(&*text)
+            } else {
+                value.starts_with(&*text)
+            }
+        };
         write.writes_value() && Some(*at) != since && !observed.iter().any(|value| is_part_of(value))
     };
     let writes: Vec<u32> = retained.iter().filter(is_unobserved).map(|(at, _)| *at).collect();
@@ -202,7 +246,11 @@ fn drop_reads(retained: &mut IndexedOps, since: Option<u32>, is_violation: &mut 
 fn drop_each(retained: &mut IndexedOps, positions: Vec<u32>, is_violation: &mut impl ViolationOracle) {
     in_chunks(positions, |dropped| {
         let dropped: BTreeSet<u32> = dropped.iter().copied().collect();
-        let rest: IndexedOps = retained.iter().filter(|(at, _)| !dropped.contains(at)).copied().collect();
+        let rest: IndexedOps = retained
+            .iter()
+            .filter(|(at, _)| !dropped.contains(at))
+            .copied()
+            .collect();
         let is_violation = is_known_violation(&rest, is_violation);
         if is_violation {
             *retained = rest;
@@ -236,18 +284,30 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
     loop {
         let follows = |operation: &PackedOp| {
             let is_removed = operation.observed_value().is_some_and(|value| dropped.contains(&value));
-            operation.written_value().filter(|value| is_removed && !dropped.contains(value))
+            operation
+                .written_value()
+                .filter(|value| is_removed && !dropped.contains(value))
         };
-        let more: Vec<Value> = retained.iter().filter_map(|(_, operation)| follows(operation)).collect();
+        let more: Vec<Value> = retained
+            .iter()
+            .filter_map(|(_, operation)| follows(operation))
+            .collect();
         if more.is_empty() {
             break;
         }
         dropped.extend(more);
     }
     let unseen = |operation: &PackedOp| operation.observed_value().is_some_and(|value| dropped.contains(&value));
-    let mut rest: IndexedOps = retained.iter().filter(|(_, operation)| !unseen(operation)).copied().collect();
+    let mut rest: IndexedOps = retained
+        .iter()
+        .filter(|(_, operation)| !unseen(operation))
+        .copied()
+        .collect();
     loop {
-        let seen: BTreeSet<Value> = rest.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
+        let seen: BTreeSet<Value> = rest
+            .iter()
+            .filter_map(|(_, operation)| operation.observed_value())
+            .collect();
         let before = rest.len();
         rest.retain(|(_, operation)| operation.written_value().is_none_or(|value| seen.contains(&value)));
         if rest.len() == before {
@@ -262,12 +322,19 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
 /// observed.
 fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Conflict> {
     let subset: Vec<PackedOp> = retained.iter().map(|(_, operation)| *operation).collect();
-    let ZoneResult::Conflict(conflict) = zone_algorithm::decide(&subset) else { return None };
+    let ZoneResult::Conflict(conflict) = zone_algorithm::decide(&subset) else {
+        return None;
+    };
     let observed: BTreeSet<Value> = subset.iter().filter_map(PackedOp::observed_value).collect();
     let writes = |operations: &[PackedOp], value: Value| {
-        operations.iter().filter(|operation| operation.written_value() == Some(value)).count()
+        operations
+            .iter()
+            .filter(|operation| operation.written_value() == Some(value))
+            .count()
     };
-    let is_complete = observed.into_iter().all(|value| writes(all, value) == writes(&subset, value));
+    let is_complete = observed
+        .into_iter()
+        .all(|value| writes(all, value) == writes(&subset, value));
     is_complete.then(|| conflict.map_operations(&|at| retained[at as usize].0))
 }
 
@@ -281,7 +348,9 @@ fn breaking_response(
     is_minimal: bool,
     is_violation: &mut impl ViolationOracle,
 ) -> Option<u32> {
-    let mut ended = retained.iter().filter(|(_, operation)| operation.end == until && !operation.effect.is_optional());
+    let mut ended = retained
+        .iter()
+        .filter(|(_, operation)| operation.end == until && !operation.effect.is_optional());
     let last = ended.next()?;
     if is_minimal && ended.next().is_none() {
         return Some(last.0);

@@ -61,7 +61,10 @@ pub struct SearchBudget {
 
 impl Default for SearchBudget {
     fn default() -> Self {
-        SearchBudget { steps: 5_000_000, memory_bytes: 512 << 20 }
+        SearchBudget {
+            steps: 5_000_000,
+            memory_bytes: 512 << 20,
+        }
     }
 }
 
@@ -78,7 +81,11 @@ pub struct CheckOptions {
 
 impl Default for CheckOptions {
     fn default() -> Self {
-        CheckOptions { budget: SearchBudget::default(), record_linearizations: true, jobs: 1 }
+        CheckOptions {
+            budget: SearchBudget::default(),
+            record_linearizations: true,
+            jobs: 1,
+        }
     }
 }
 
@@ -178,13 +185,24 @@ pub fn check(history: &History, budget: SearchBudget) -> LinearizabilityReport {
     // is found faster without it, and has a simpler witness.
     let is_unmatched = |operation: &Operation| operation.outcome() == Some(Response::Unmatched);
     if history.operations.iter().any(is_unmatched) {
-        let operations = history.operations.iter().copied().filter(|operation| !is_unmatched(operation)).collect();
+        let operations = history
+            .operations
+            .iter()
+            .copied()
+            .filter(|operation| !is_unmatched(operation))
+            .collect();
         let report = check(&History { operations }, budget);
         if report.is_linearizable() == Some(false) {
             return report;
         }
     }
-    check_columns(&ColumnarHistory::from(history), CheckOptions { budget, ..CheckOptions::default() })
+    check_columns(
+        &ColumnarHistory::from(history),
+        CheckOptions {
+            budget,
+            ..CheckOptions::default()
+        },
+    )
 }
 
 /// Checks a history in columnar form.
@@ -196,12 +214,21 @@ pub fn check_columns(columns: &ColumnarHistory, options: CheckOptions) -> Linear
     });
     let undecided = keys.iter().any(|key| key.verdict == KeyVerdict::Unknown);
     let mut report = LinearizabilityReport {
-        verdict: if undecided { LinearizabilityVerdict::Unknown } else { LinearizabilityVerdict::Linearizable },
+        verdict: if undecided {
+            LinearizabilityVerdict::Unknown
+        } else {
+            LinearizabilityVerdict::Linearizable
+        },
         keys,
     };
-    let first = report.witnesses().min_by_key(|witness| (witness.at_ns, witness.key)).cloned();
+    let first = report
+        .witnesses()
+        .min_by_key(|witness| (witness.at_ns, witness.key))
+        .cloned();
     if let Some(witness) = first {
-        report.verdict = LinearizabilityVerdict::Violation { witness: Box::new(witness) };
+        report.verdict = LinearizabilityVerdict::Violation {
+            witness: Box::new(witness),
+        };
     }
     report
 }
@@ -217,24 +244,35 @@ struct KeySearchResult {
 
 fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], options: CheckOptions) -> KeyReport {
     let (algorithm, result) = match check_with_zones(operations, options.record_linearizations) {
-        ZoneOutcome::Decided(verdict) => {
-            (CheckAlgorithm::Zones, KeySearchResult { verdict: verdict.map(Some), steps: 0 })
-        }
+        ZoneOutcome::Decided(verdict) => (
+            CheckAlgorithm::Zones,
+            KeySearchResult {
+                verdict: verdict.map(Some),
+                steps: 0,
+            },
+        ),
         ZoneOutcome::NeedsPresence(layout) => (
             CheckAlgorithm::Presence,
-            KeySearchResult { verdict: key_existence_check::decide(operations, &layout).map(Some), steps: 0 },
+            KeySearchResult {
+                verdict: key_existence_check::decide(operations, &layout).map(Some),
+                steps: 0,
+            },
         ),
-        ZoneOutcome::NotApplicable if operations.iter().any(PackedOp::is_append) => {
-            (CheckAlgorithm::Appends, append_resolution::decide(&columns.interned, operations, options.budget))
-        }
-        ZoneOutcome::NotApplicable => {
-            (CheckAlgorithm::Search, register_search::decide(&columns.interned, operations, options.budget))
-        }
+        ZoneOutcome::NotApplicable if operations.iter().any(PackedOp::is_append) => (
+            CheckAlgorithm::Appends,
+            append_resolution::decide(&columns.interned, operations, options.budget),
+        ),
+        ZoneOutcome::NotApplicable => (
+            CheckAlgorithm::Search,
+            register_search::decide(&columns.interned, operations, options.budget),
+        ),
     };
     let id = |at: u32| columns.ids[operations[at as usize].row as usize];
     let key_verdict = match result.verdict {
         Ok(Some(order)) => {
-            let order = options.record_linearizations.then(|| order.into_iter().map(id).collect());
+            let order = options
+                .record_linearizations
+                .then(|| order.into_iter().map(id).collect());
             KeyVerdict::Linearizable { order }
         }
         Ok(None) => find_violation_without_mismatches(columns, key, operations, options).unwrap_or(KeyVerdict::Unknown),
@@ -242,7 +280,13 @@ fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], optio
             witness: Box::new(build_witness::build_witness(columns, key, operations, conflict)),
         },
     };
-    KeyReport { key: Key(key), operations: operations.len(), algorithm, steps: result.steps, verdict: key_verdict }
+    KeyReport {
+        key: Key(key),
+        operations: operations.len(),
+        algorithm,
+        steps: result.steps,
+        verdict: key_verdict,
+    }
 }
 
 /// Checks an undecided key again without the cas operations that failed and reported no value. They need the search and
@@ -254,7 +298,12 @@ fn find_violation_without_mismatches(
     options: CheckOptions,
 ) -> Option<KeyVerdict> {
     let mut others = operations.to_vec();
-    others.retain(|op| !matches!(columns.row(op.row as usize).call, RegisterCall::CasMismatch { found: None, .. }));
+    others.retain(|op| {
+        !matches!(
+            columns.row(op.row as usize).call,
+            RegisterCall::CasMismatch { found: None, .. }
+        )
+    });
     let verdict = (others.len() < operations.len()).then(|| check_key(columns, key, &others, options).verdict);
     verdict.filter(|verdict| matches!(verdict, KeyVerdict::Violation { .. }))
 }
@@ -312,7 +361,9 @@ fn parallel_map<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + 
             }
         };
         let threads: Vec<_> = (1..jobs.min(count)).map(|_| scope.spawn(worker)).collect();
-        let others = threads.into_iter().flat_map(|thread| thread.join().expect("checker thread panicked"));
+        let others = threads
+            .into_iter()
+            .flat_map(|thread| thread.join().expect("checker thread panicked"));
         worker().into_iter().chain(others).collect()
     });
     results.sort_by_key(|(index, _)| *index);

@@ -48,10 +48,24 @@ impl<S: Hash> StateCache<S> {
     /// Creates a cache in which `initial` has ID 0.
     pub(crate) fn new(initial: Vec<S>, capacity_bytes: usize) -> StateCache<S> {
         let (initial, hash, bytes) = canonicalize(initial);
-        let origins = vec![Origin { from: 0, operation: 0, bytes, is_ambiguous: initial.len() > 1 }];
+        let origins = vec![Origin {
+            from: 0,
+            operation: 0,
+            bytes,
+            is_ambiguous: initial.len() > 1,
+        }];
         let (young, old) = Default::default();
         let ids = BTreeMap::from_iter([(hash, 0)]);
-        StateCache { origins, ids, initial: Rc::new(initial), young, old, young_bytes: 0, old_bytes: 0, capacity_bytes }
+        StateCache {
+            origins,
+            ids,
+            initial: Rc::new(initial),
+            young,
+            old,
+            young_bytes: 0,
+            old_bytes: 0,
+            capacity_bytes,
+        }
     }
 
     /// Returns the ID of a state set that `operation` produced from state `from`.
@@ -60,7 +74,12 @@ impl<S: Hash> StateCache<S> {
         let next = self.origins.len() as u32;
         let number = *self.ids.entry(hash).or_insert(next);
         if number == next {
-            self.origins.push(Origin { from, operation, bytes, is_ambiguous: states.len() > 1 });
+            self.origins.push(Origin {
+                from,
+                operation,
+                bytes,
+                is_ambiguous: states.len() > 1,
+            });
         }
         self.insert(number, Rc::new(states));
         number
@@ -84,7 +103,11 @@ impl<S: Hash> StateCache<S> {
     /// Caches a recomputed state set.
     pub(crate) fn store(&mut self, number: u32, states: Vec<S>) -> StateSet<S> {
         // A single state needs no sorting.
-        let states = Rc::new(if states.len() > 1 { canonicalize(states).0 } else { states });
+        let states = Rc::new(if states.len() > 1 {
+            canonicalize(states).0
+        } else {
+            states
+        });
         self.insert(number, states.clone());
         states
     }
@@ -134,7 +157,10 @@ fn canonicalize<S: Hash>(states: Vec<S>) -> (Vec<S>, u128, usize) {
     let mut hashed: Vec<(u128, usize, S)> = states
         .into_iter()
         .map(|state| {
-            let mut hasher = SizingHasher { hash: Xxh3::new(), bytes: size_of::<S>() };
+            let mut hasher = SizingHasher {
+                hash: Xxh3::new(),
+                bytes: size_of::<S>(),
+            };
             state.hash(&mut hasher);
             (hasher.hash.digest128(), hasher.bytes, state)
         })
@@ -200,7 +226,11 @@ mod tests {
         let mut states = StateCache::new(state(0), 1 << 20);
         for number in 1..=100 {
             assert_eq!(states.intern(state(number), number - 1, 7), number);
-            assert!(number > 10 || states.bytes() > number as usize * 40_000, "{} at {number}", states.bytes());
+            assert!(
+                number > 10 || states.bytes() > number as usize * 40_000,
+                "{} at {number}",
+                states.bytes()
+            );
         }
         assert!(states.bytes() < 5 << 18, "{}", states.bytes());
         let (evicted, nearest) = states.lookup(3);

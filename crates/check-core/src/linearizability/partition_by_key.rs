@@ -39,23 +39,35 @@ impl PackedOp {
 
     /// Returns the same operation as if its response had not arrived.
     pub(crate) fn to_optional(self) -> PackedOp {
-        PackedOp { end: NEVER, effect: self.effect.as_optional(), ..self }
+        PackedOp {
+            end: NEVER,
+            effect: self.effect.as_optional(),
+            ..self
+        }
     }
 
     /// Converts a read into a write of the value that it returned. The key held that value at the read's linearization
     /// point, regardless of earlier operations.
     pub(crate) fn to_write(self) -> PackedOp {
-        PackedOp { effect: self.effect.as_write_of_observed(), written: self.observed, ..self }
+        PackedOp {
+            effect: self.effect.as_write_of_observed(),
+            written: self.observed,
+            ..self
+        }
     }
 
     /// Returns the value that the operation observed or excluded, where `Some(None)` is absence.
     pub(crate) fn observed_value(&self) -> Option<Option<u64>> {
-        self.effect.observes().then(|| (!self.effect.observes_absent()).then_some(self.observed))
+        self.effect
+            .observes()
+            .then(|| (!self.effect.observes_absent()).then_some(self.observed))
     }
 
     /// Returns the value that the operation wrote or appended, where `Some(None)` is absence.
     pub(crate) fn written_value(&self) -> Option<Option<u64>> {
-        self.effect.writes().then(|| (!self.effect.writes_absent()).then_some(self.written))
+        self.effect
+            .writes()
+            .then(|| (!self.effect.writes_absent()).then_some(self.written))
     }
 
     /// Returns `true` if the operation is an append.
@@ -96,7 +108,9 @@ impl OperationsByKey {
         };
         let slot = |key: u32| match sorted.is_empty() {
             true => key as usize,
-            false => sorted.binary_search(&key).expect("every key should be in the sorted list"),
+            false => sorted
+                .binary_search(&key)
+                .expect("every key should be in the sorted list"),
         };
         let slots = if sorted.is_empty() { largest + 1 } else { sorted.len() };
         let mut next = vec![0usize; slots];
@@ -112,7 +126,14 @@ impl OperationsByKey {
             }
             *count = first;
         }
-        let blank = PackedOp { start: 0, end: 0, observed: 0, written: 0, row: 0, effect: EffectFlags::default() };
+        let blank = PackedOp {
+            start: 0,
+            end: 0,
+            observed: 0,
+            written: 0,
+            row: 0,
+            effect: EffectFlags::default(),
+        };
         let mut operations = vec![blank; total];
         for row in (0..columns.len()).filter(|row| relevant(*row)) {
             let position = &mut next[slot(columns.keys[row])];

@@ -61,20 +61,37 @@ impl PrefixGraph {
     /// Builds a graph that is valid for `operations` and for every subset of them. Returns `None` if it would need more
     /// than `memory_bytes`.
     pub(super) fn new(interned: &InternTable, operations: &[PackedOp], memory_bytes: usize) -> Option<PrefixGraph> {
-        let observed: BTreeSet<u64> = operations.iter().filter_map(PackedOp::observed_value).flatten().collect();
+        let observed: BTreeSet<u64> = operations
+            .iter()
+            .filter_map(PackedOp::observed_value)
+            .flatten()
+            .collect();
         let (appends, others): (Vec<&PackedOp>, Vec<_>) = operations.iter().partition(|op| op.is_append());
         let appended: BTreeSet<u64> = appends.iter().map(|append| append.written).collect();
         let (observed_texts, piece_texts) = (sorted_texts(interned, &observed), sorted_texts(interned, &appended));
 
-        let absent = Prefix { length: 0, kind: PrefixKind::Absent, first: 0, end: observed_texts.len() };
+        let absent = Prefix {
+            length: 0,
+            kind: PrefixKind::Absent,
+            first: 0,
+            end: observed_texts.len(),
+        };
         let prefix_of = |value: u64| {
             let prefix = absent.extend(&observed_texts, interned.raw_text(value).as_bytes());
             match interned.values.get(&value) {
                 Some(InternedValue::Text(_)) => (prefix.first < prefix.end).then_some((value, prefix)),
-                _ => Some((value, Prefix { kind: PrefixKind::Other(value), ..prefix })),
+                _ => Some((
+                    value,
+                    Prefix {
+                        kind: PrefixKind::Other(value),
+                        ..prefix
+                    },
+                )),
             }
         };
-        let written = others.iter().filter_map(|operation| operation.written_value().flatten());
+        let written = others
+            .iter()
+            .filter_map(|operation| operation.written_value().flatten());
         let values: Vec<(u64, Prefix)> = observed.iter().copied().chain(written).filter_map(prefix_of).collect();
 
         let longest_piece = piece_texts.iter().map(|piece| piece.len()).max().unwrap_or(0);
@@ -92,10 +109,19 @@ impl PrefixGraph {
             if links.len() > memory_bytes / EDGE_BYTES {
                 return None;
             }
-            current = pending.range((Bound::Excluded(prefix), Bound::Unbounded)).next().copied();
+            current = pending
+                .range((Bound::Excluded(prefix), Bound::Unbounded))
+                .next()
+                .copied();
         }
-        let mut edges: Vec<Edge> =
-            links.iter().map(|&(from, piece, to)| Edge { from, piece, to: numbers[&to] }).collect();
+        let mut edges: Vec<Edge> = links
+            .iter()
+            .map(|&(from, piece, to)| Edge {
+                from,
+                piece,
+                to: numbers[&to],
+            })
+            .collect();
         edges.sort_by_key(|edge| edge.to);
         let piece_of = |value: u64| {
             let text = interned.raw_text(value);
@@ -140,7 +166,12 @@ impl Prefix {
         let first = candidates.partition_point(|text| self.continuation(text, piece.len()) < piece);
         let end = candidates.partition_point(|text| self.continuation(text, piece.len()) <= piece);
         let length = self.length + piece.len();
-        Prefix { length, kind: PrefixKind::Text, first: self.first + first, end: self.first + end }
+        Prefix {
+            length,
+            kind: PrefixKind::Text,
+            first: self.first + first,
+            end: self.first + end,
+        }
     }
 
     /// Returns the indices of the sorted `pieces` that follow this prefix in some observed value.
@@ -163,7 +194,11 @@ fn prefixes_of(mut text: &[u8], mut pieces: &[Cow<str>]) -> Vec<usize> {
     // Every prefix of `text` is also a prefix of the greatest piece that does not exceed `text`.
     while let Some((greatest, lesser)) = pieces[..pieces.partition_point(|piece| piece.as_bytes() <= text)].split_last()
     {
-        let shared = greatest.bytes().zip(text).take_while(|(left, right)| left == *right).count();
+        let shared = greatest
+            .bytes()
+            .zip(text)
+            .take_while(|(left, right)| left == *right)
+            .count();
         if shared == greatest.len() {
             found.push(lesser.len());
         }

@@ -51,12 +51,18 @@ struct Register {
 impl Register {
     fn new(operations: &[PackedOp], edges: &[Edge]) -> Register {
         let nodes = edges.iter().flat_map(|edge| [edge.from as u64, edge.to as u64]);
-        let values = operations.iter().flat_map(|operation| [operation.observed, operation.written]);
+        let values = operations
+            .iter()
+            .flat_map(|operation| [operation.observed, operation.written]);
         let mut values: Vec<u64> = values.chain(nodes).chain([UNOBSERVABLE]).collect();
         values.sort_unstable();
         values.dedup();
         let number = |value: Option<u64>| {
-            let position = |value| values.binary_search(&value).expect("every value should be in the sorted list");
+            let position = |value| {
+                values
+                    .binary_search(&value)
+                    .expect("every value should be in the sorted list")
+            };
             value.map_or(0, |value| position(value) as u32 + 1)
         };
         let to_pair = |operation: &PackedOp| {
@@ -76,21 +82,33 @@ impl Register {
         let mut distinct = pairs.clone();
         distinct.sort_unstable();
         distinct.dedup();
-        let class = |pair| distinct.binary_search(pair).expect("every pair should be in the sorted list") as u32;
+        let class = |pair| {
+            distinct
+                .binary_search(pair)
+                .expect("every pair should be in the sorted list") as u32
+        };
         let classes = pairs.iter().map(class).collect();
         let state = |node: usize| number((node != ABSENT).then_some(node as u64));
         let mut register = Register {
             operations: pairs,
             classes,
-            required: operations.iter().map(|operation| !operation.effect.is_optional()).collect(),
+            required: operations
+                .iter()
+                .map(|operation| !operation.effect.is_optional())
+                .collect(),
             readers: vec![0; values.len() + 1],
             writers: vec![0; values.len() + 1],
-            appended: edges.iter().map(|edge| ((state(edge.from), edge.piece as u64), state(edge.to))).collect(),
+            appended: edges
+                .iter()
+                .map(|edge| ((state(edge.from), edge.piece as u64), state(edge.to)))
+                .collect(),
             unobservable: number(Some(UNOBSERVABLE)),
             has_negations: operations.iter().any(|operation| operation.effect.is_negated()),
         };
         // An append is not tied to one result, so it counts as a writer throughout the search.
-        edges.iter().for_each(|edge| register.writers[state(edge.to) as usize] = 1);
+        edges
+            .iter()
+            .for_each(|edge| register.writers[state(edge.to) as usize] = 1);
         (0..operations.len() as u32).for_each(|operation| register.update_counts(operation, true));
         register
     }
@@ -172,7 +190,9 @@ type Check<'a> = &'a dyn Fn(&[PackedOp], SearchBudget) -> (SearchOutcome, u64);
 /// Runs the search on a key without appends. The resulting linearization or conflict refers to indices into
 /// `operations`.
 pub(super) fn decide(interned: &InternTable, operations: &[PackedOp], budget: SearchBudget) -> KeySearchResult {
-    decide_with(interned, operations, budget, &|subset, budget| run_search(subset, &[], budget))
+    decide_with(interned, operations, budget, &|subset, budget| {
+        run_search(subset, &[], budget)
+    })
 }
 
 /// Like [`decide`], but uses `check` for the verdict and to minimize a violation.
@@ -191,7 +211,10 @@ pub(super) fn decide_with(
         SearchOutcome::Linearizable(order) => Ok(Some(to_original(order))),
         SearchOutcome::NotLinearizable => {
             // Limit the explanation to several times the cost of the verdict.
-            let mut remaining = SearchBudget { steps: 10 * steps.max(20_000), ..budget };
+            let mut remaining = SearchBudget {
+                steps: 10 * steps.max(20_000),
+                ..budget
+            };
             let granted = remaining.steps;
             let conflict = minimize_violation::minimize(interned, &chosen, |subset| {
                 let (outcome, cost) = check(subset, remaining);
@@ -219,7 +242,9 @@ pub(super) fn run_search(operations: &[PackedOp], edges: &[Edge], budget: Search
 
 /// Returns the indices of all operations except indeterminate writes that nothing could have observed.
 fn relevant_indices(operations: &[PackedOp]) -> Vec<u32> {
-    let keep_all = operations.iter().any(|operation| operation.effect.is_negated() || operation.effect.is_special());
+    let keep_all = operations
+        .iter()
+        .any(|operation| operation.effect.is_negated() || operation.effect.is_special());
     let mut seen: Vec<Option<u64>> = operations.iter().filter_map(PackedOp::observed_value).collect();
     seen.sort_unstable();
     seen.dedup();
@@ -227,5 +252,7 @@ fn relevant_indices(operations: &[PackedOp]) -> Vec<u32> {
         let written = operation.written_value().flatten();
         keep_all || !operation.effect.is_optional() || seen.binary_search(&written).is_ok()
     };
-    (0..operations.len() as u32).filter(|at| useful(&operations[*at as usize])).collect()
+    (0..operations.len() as u32)
+        .filter(|at| useful(&operations[*at as usize]))
+        .collect()
 }

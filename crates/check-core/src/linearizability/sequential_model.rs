@@ -109,19 +109,42 @@ pub struct Invocation<Op, Ret> {
 impl<Op, Ret> Invocation<Op, Ret> {
     /// Creates an operation that was invoked at `time_ns.start` and returned `ret` at `time_ns.end`.
     pub fn ok(client: u32, time_ns: Range<u64>, op: Op, ret: Ret) -> Self {
-        Invocation { client, op, ret: Some(ret), start_ns: time_ns.start, end_ns: time_ns.end }
+        Invocation {
+            client,
+            op,
+            ret: Some(ret),
+            start_ns: time_ns.start,
+            end_ns: time_ns.end,
+        }
     }
 
     /// Creates an indeterminate operation, such as one that timed out. Operations that definitely failed should be left
     /// out of the history.
     pub fn unknown(client: u32, start_ns: u64, op: Op) -> Self {
-        Invocation { client, op, ret: None, start_ns, end_ns: u64::MAX }
+        Invocation {
+            client,
+            op,
+            ret: None,
+            start_ns,
+            end_ns: u64::MAX,
+        }
     }
 
     /// Creates an operation with the client and times of `operation` and the given request and response.
     pub fn from_operation(operation: &Operation, op: Op, ret: Option<Ret>) -> Self {
-        let Operation { client, start_ns, end_ns, .. } = *operation;
-        Invocation { client, op, ret, start_ns, end_ns }
+        let Operation {
+            client,
+            start_ns,
+            end_ns,
+            ..
+        } = *operation;
+        Invocation {
+            client,
+            op,
+            ret,
+            start_ns,
+            end_ns,
+        }
     }
 
     /// Borrows the request and the response.
@@ -131,7 +154,13 @@ impl<Op, Ret> Invocation<Op, Ret> {
 
     /// Returns a copy with a different request and response.
     pub fn with_call<O, R>(&self, op: O, ret: Option<R>) -> Invocation<O, R> {
-        Invocation { client: self.client, op, ret, start_ns: self.start_ns, end_ns: self.end_ns }
+        Invocation {
+            client: self.client,
+            op,
+            ret,
+            start_ns: self.start_ns,
+            end_ns: self.end_ns,
+        }
     }
 }
 
@@ -162,7 +191,11 @@ pub struct ViolationEvidence {
 impl ViolationEvidence {
     /// Creates evidence from a message and the indices of the operations involved.
     pub fn new(message: String, operations: &[usize]) -> ViolationEvidence {
-        ViolationEvidence { message, operations: operations.to_vec(), explained_by: None }
+        ViolationEvidence {
+            message,
+            operations: operations.to_vec(),
+            explained_by: None,
+        }
     }
 
     /// Converts the evidence into a [`Violation`]. `checked` holds the run's operations in the order in which they were
@@ -172,10 +205,17 @@ impl ViolationEvidence {
     /// Panics if an operation index is out of bounds for `checked`.
     pub fn into_violation(self, check: CheckName, checked: &[&Operation]) -> Violation {
         let involved = || self.operations.iter().map(|at| checked[*at]);
-        let at_ns =
-            involved().filter(|operation| operation.outcome().is_some()).map(|operation| operation.end_ns).max();
+        let at_ns = involved()
+            .filter(|operation| operation.outcome().is_some())
+            .map(|operation| operation.end_ns)
+            .max();
         let operations = involved().map(|operation| operation.id).collect();
-        let certificate = Certificate { finding: self.message.into(), operations, at_ns, ..Certificate::default() };
+        let certificate = Certificate {
+            finding: self.message.into(),
+            operations,
+            at_ns,
+            ..Certificate::default()
+        };
         Violation { check, certificate }
     }
 }
@@ -205,7 +245,9 @@ pub fn search_linearizations<M: Model>(
             keys.entry(model.key(&invocation.op)).or_default().push(at);
         }
     }
-    keys.into_iter().map(|(key, operations)| (key, check_key(model, history, &operations, budget))).collect()
+    keys.into_iter()
+        .map(|(key, operations)| (key, check_key(model, history, &operations, budget)))
+        .collect()
 }
 
 fn check_key<M: Model>(
@@ -215,14 +257,26 @@ fn check_key<M: Model>(
     budget: SearchBudget,
 ) -> SearchVerdict {
     let interval = |at: &usize| {
-        let Invocation { start_ns, end_ns, ret, .. } = &history[*at];
+        let Invocation {
+            start_ns, end_ns, ret, ..
+        } = &history[*at];
         let start: EventTime = 2 * (*start_ns).min(MAX_TIME_NS) + 2;
-        let end = if ret.is_some() { 2 * (*end_ns).clamp(*start_ns, MAX_TIME_NS) + 3 } else { NEVER };
+        let end = if ret.is_some() {
+            2 * (*end_ns).clamp(*start_ns, MAX_TIME_NS) + 3
+        } else {
+            NEVER
+        };
         Interval::new(start, end, ret.is_none())
     };
     let intervals: Vec<Interval> = operations.iter().map(interval).collect();
     let states = StateCache::new(vec![model.initial()], budget.memory_bytes / 2);
-    let mut machine = ModelMachine { model, history, operations, states, copied_bytes: 0 };
+    let mut machine = ModelMachine {
+        model,
+        history,
+        operations,
+        states,
+        copied_bytes: 0,
+    };
     match search(&mut machine, &intervals, budget).0 {
         SearchOutcome::Linearizable(order) => {
             SearchVerdict::Linearizable(order.into_iter().map(|at| operations[at as usize]).collect())
@@ -255,9 +309,21 @@ impl<'a, M: Model> ModelMachine<'a, M> {
 
     /// Returns all states that `operation` can reach from `current`.
     fn successors(&self, current: &[M::State], operation: u32) -> Vec<M::State> {
-        let Invocation { op, ret, start_ns, end_ns, .. } = self.call(operation);
-        let times = OperationTimes { called_ns: *start_ns, returned_ns: ret.as_ref().map(|_| *end_ns) };
-        current.iter().flat_map(|state| self.model.steps(state, op, ret.as_ref(), times)).collect()
+        let Invocation {
+            op,
+            ret,
+            start_ns,
+            end_ns,
+            ..
+        } = self.call(operation);
+        let times = OperationTimes {
+            called_ns: *start_ns,
+            returned_ns: ret.as_ref().map(|_| *end_ns),
+        };
+        current
+            .iter()
+            .flat_map(|state| self.model.steps(state, op, ret.as_ref(), times))
+            .collect()
     }
 
     fn states(&mut self, number: u32) -> StateSet<M::State> {
@@ -288,7 +354,11 @@ impl<M: Model> SearchMachine for ModelMachine<'_, M> {
     fn is_permanently_illegal(&mut self, state: u32, operation: u32) -> bool {
         let Invocation { op, ret, .. } = self.call(operation);
         let current = self.states(state);
-        ret.as_ref().is_some_and(|ret| current.iter().all(|state| self.model.is_permanently_illegal(state, op, ret)))
+        ret.as_ref().is_some_and(|ret| {
+            current
+                .iter()
+                .all(|state| self.model.is_permanently_illegal(state, op, ret))
+        })
     }
 
     fn can_narrow(&self, state: u32) -> bool {

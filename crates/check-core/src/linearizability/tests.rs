@@ -18,13 +18,19 @@ use random_histories::{contradictory_history, small_history, small_history_with}
 /// Formats a history with one operation per line, for failure messages.
 fn format_history(columns: &ColumnarHistory) -> String {
     let line = |row: OperationRow| {
-        format!("{} {:?} [{}, {}] {:?}", row.id, row.call, row.start_ns, row.end_ns, row.completion)
+        format!(
+            "{} {:?} [{}, {}] {:?}",
+            row.id, row.call, row.start_ns, row.end_ns, row.completion
+        )
     };
     columns.rows().map(line).collect::<Vec<_>>().join("\n")
 }
 
 pub(crate) fn brute_force(columns: &ColumnarHistory) -> bool {
-    let rows: Vec<OperationRow> = columns.rows().filter(|row| row.completion != CompletionType::Fail).collect();
+    let rows: Vec<OperationRow> = columns
+        .rows()
+        .filter(|row| row.completion != CompletionType::Fail)
+        .collect();
     let rows: Vec<OperationRow> = rows
         .into_iter()
         .filter(|row| row.completion == CompletionType::Ok || !matches!(row.call, RegisterCall::Get(_)))
@@ -35,7 +41,9 @@ pub(crate) fn brute_force(columns: &ColumnarHistory) -> bool {
 
 /// Returns the seeds selected by `SCHISM_SEED` or `SCHISM_SEEDS`, or else the first `default` seeds.
 fn seeds(default: u64) -> std::ops::Range<u64> {
-    rng::seed_range::SeedRange::from_env(default).unwrap_or_else(|error| panic!("{error}")).iter()
+    rng::seed_range::SeedRange::from_env(default)
+        .unwrap_or_else(|error| panic!("{error}"))
+        .iter()
 }
 
 fn check_seed(seed: u64) -> LinearizabilityReport {
@@ -45,14 +53,22 @@ fn check_seed(seed: u64) -> LinearizabilityReport {
 fn assert_matches_brute_force(seed: u64, columns: &ColumnarHistory) -> LinearizabilityReport {
     let report = check_columns(columns, CheckOptions::default());
     let expected = brute_force(columns);
-    assert_eq!(report.is_linearizable(), Some(expected), "seed {seed}: \n{}", format_history(columns));
+    assert_eq!(
+        report.is_linearizable(),
+        Some(expected),
+        "seed {seed}: \n{}",
+        format_history(columns)
+    );
     if let Err(error) = verify::verify_report(columns, &report) {
         panic!("seed {seed}: {error}\n{:?}\n{}", report.keys, format_history(columns));
     }
     for witness in report.witnesses() {
         let shown = explain::timeline_operation_ids(columns, witness, explain::TimelineDetail::Core);
         let essential = witness.reason.essential_operations();
-        assert!(essential.iter().all(|id| shown.contains(id)), "seed {seed}: {witness:?} shows {shown:?}");
+        assert!(
+            essential.iter().all(|id| shown.contains(id)),
+            "seed {seed}: {witness:?} shows {shown:?}"
+        );
     }
     report
 }
@@ -75,7 +91,10 @@ fn presence_algorithm_matches_brute_force() {
             decided[usize::from(passes)] += u32::from(key.algorithm == CheckAlgorithm::Presence);
         }
     });
-    assert!(seeds(1).count() == 1 || decided.iter().all(|count| *count > 100), "{decided:?}");
+    assert!(
+        seeds(1).count() == 1 || decided.iter().all(|count| *count > 100),
+        "{decided:?}"
+    );
 }
 
 /// Converts a history of puts, gets, deletes and cas operations to the form that simulated clients record. Every other
@@ -87,13 +106,22 @@ fn to_client_history(columns: &ColumnarHistory) -> History {
             RegisterCall::Get(value) => (Op::Get { key }, Response::Value(value)),
             RegisterCall::Put(value) => (Op::Put { key, value }, Response::Done),
             RegisterCall::Cas { expected, new } => (Op::Cas { key, expected, new }, Response::Swapped),
-            RegisterCall::CasMismatch { expected, new, found: Some(found) } if row.id.is_multiple_of(2) => {
-                (Op::Cas { key, expected, new }, Response::Mismatch { found })
-            }
+            RegisterCall::CasMismatch {
+                expected,
+                new,
+                found: Some(found),
+            } if row.id.is_multiple_of(2) => (Op::Cas { key, expected, new }, Response::Mismatch { found }),
             RegisterCall::CasMismatch { expected, new, .. } => (Op::Cas { key, expected, new }, Response::Unmatched),
             _ => (Op::Delete { key }, Response::Done),
         };
-        let OperationRow { id, client, start_ns, end_ns, completion, .. } = row;
+        let OperationRow {
+            id,
+            client,
+            start_ns,
+            end_ns,
+            completion,
+            ..
+        } = row;
         let status = if completion == CompletionType::Ok {
             OperationStatus::Ok { outcome, by: None }
         } else {
@@ -101,10 +129,25 @@ fn to_client_history(columns: &ColumnarHistory) -> History {
         };
         // A client records when it gave up.
         let end_ns = if end_ns == NEVER_NS { start_ns + 1 } else { end_ns };
-        let request_id = RequestId { session: id.into(), sequence: 1 };
-        Operation { id, client, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+        let request_id = RequestId {
+            session: id.into(),
+            sequence: 1,
+        };
+        Operation {
+            id,
+            client,
+            request_id,
+            op,
+            planned_ns: start_ns,
+            start_ns,
+            end_ns,
+            status,
+            attempts: 1,
+        }
     };
-    History { operations: columns.rows().map(operation).collect() }
+    History {
+        operations: columns.rows().map(operation).collect(),
+    }
 }
 
 #[test]
@@ -119,7 +162,10 @@ fn violations_in_client_histories_are_verified() {
 #[test]
 fn violation_is_rejected_for_a_linearizable_history() {
     let history = |read| {
-        let rows = [row(0, 1, RegisterCall::Put(1), 0, 1), row(1, 2, RegisterCall::Get(read), 2, 3)];
+        let rows = [
+            row(0, 1, RegisterCall::Put(1), 0, 1),
+            row(1, 2, RegisterCall::Get(read), 2, 3),
+        ];
         to_client_history(&rows.into_iter().collect())
     };
     let report = check(&history(None), SearchBudget::default());
@@ -129,8 +175,20 @@ fn violation_is_rejected_for_a_linearizable_history() {
 }
 
 fn row(id: u32, client: u32, call: RegisterCall, start_ns: u64, end_ns: u64) -> OperationRow {
-    let completion = if end_ns == NEVER_NS { CompletionType::Info } else { CompletionType::Ok };
-    OperationRow { id, client, key: 7, call, start_ns, end_ns, completion }
+    let completion = if end_ns == NEVER_NS {
+        CompletionType::Info
+    } else {
+        CompletionType::Ok
+    };
+    OperationRow {
+        id,
+        client,
+        key: 7,
+        call,
+        start_ns,
+        end_ns,
+        completion,
+    }
 }
 
 /// Checks `rows`, verifies the verdict and returns the witness.
@@ -138,7 +196,11 @@ fn witness_of(rows: &[OperationRow]) -> Witness {
     let columns: ColumnarHistory = rows.iter().copied().collect();
     let report = check_columns(&columns, CheckOptions::default());
     verify::verify_report(&columns, &report).unwrap();
-    report.witnesses().next().expect("the history should not be linearizable").clone()
+    report
+        .witnesses()
+        .next()
+        .expect("the history should not be linearizable")
+        .clone()
 }
 
 const MS: u64 = 1_000_000;
@@ -160,10 +222,34 @@ fn stale_read_is_explained_as_stale() {
 fn fork_names_both_cas_operations_and_the_writer() {
     let witness = witness_of(&[
         row(0, 1, RegisterCall::Put(1), 0, 5),
-        row(1, 2, RegisterCall::Cas { expected: Some(1), new: 2 }, 10, 20),
-        row(2, 3, RegisterCall::Cas { expected: Some(1), new: 3 }, 12, 22),
+        row(
+            1,
+            2,
+            RegisterCall::Cas {
+                expected: Some(1),
+                new: 2,
+            },
+            10,
+            20,
+        ),
+        row(
+            2,
+            3,
+            RegisterCall::Cas {
+                expected: Some(1),
+                new: 3,
+            },
+            12,
+            22,
+        ),
     ]);
-    assert_eq!(witness.reason, WitnessReason::Fork { writer: Some(0), cas: [1, 2] });
+    assert_eq!(
+        witness.reason,
+        WitnessReason::Fork {
+            writer: Some(0),
+            cas: [1, 2]
+        }
+    );
     assert_eq!(witness.reason.essential_operations(), [1, 2, 0]);
     assert_eq!(witness.operations, [0, 1, 2]);
 }
@@ -172,7 +258,16 @@ fn fork_names_both_cas_operations_and_the_writer() {
 fn read_of_value_replaced_by_cas_is_explained_as_stale() {
     let witness = witness_of(&[
         row(0, 1, RegisterCall::Put(1), 1_000 * MS, 1_005 * MS),
-        row(1, 2, RegisterCall::Cas { expected: Some(1), new: 2 }, 1_010 * MS, 1_020 * MS + 3),
+        row(
+            1,
+            2,
+            RegisterCall::Cas {
+                expected: Some(1),
+                new: 2,
+            },
+            1_010 * MS,
+            1_020 * MS + 3,
+        ),
         row(2, 3, RegisterCall::Get(Some(1)), 1_030 * MS, 1_040 * MS),
     ]);
     let expected = "client 3 read 1 at 1.030 s, but 2 had replaced 1 at 1.020 s in a cas acknowledged to client 2.";
@@ -181,7 +276,10 @@ fn read_of_value_replaced_by_cas_is_explained_as_stale() {
 
 #[test]
 fn lost_write_names_the_read_that_missed_it() {
-    let witness = witness_of(&[row(0, 1, RegisterCall::Put(1), 0, 5), row(1, 2, RegisterCall::Get(None), 10, 20)]);
+    let witness = witness_of(&[
+        row(0, 1, RegisterCall::Put(1), 0, 5),
+        row(1, 2, RegisterCall::Get(None), 10, 20),
+    ]);
     assert_eq!(witness.operations, [0, 1]);
     assert_eq!(
         witness.explanation,
@@ -191,7 +289,10 @@ fn lost_write_names_the_read_that_missed_it() {
 
 #[test]
 fn read_of_failed_write_mentions_the_failure() {
-    let failed = OperationRow { completion: CompletionType::Fail, ..row(0, 1, RegisterCall::Put(9), 0, 5) };
+    let failed = OperationRow {
+        completion: CompletionType::Fail,
+        ..row(0, 1, RegisterCall::Put(9), 0, 5)
+    };
     let witness = witness_of(&[failed, row(1, 2, RegisterCall::Get(Some(9)), 10, 20)]);
     let expected = "client 2 read 9 (from 10 ns to 20 ns), but the only write of 9, by client 1 at 0 ns, had failed.";
     assert_eq!(witness.explanation, expected);
@@ -199,20 +300,33 @@ fn read_of_failed_write_mentions_the_failure() {
 
 #[test]
 fn unrelated_failed_writes_are_not_mentioned() {
-    let failed = |row: OperationRow| OperationRow { completion: CompletionType::Fail, ..row };
-    let other_key = OperationRow { key: 8, ..row(1, 1, RegisterCall::Put(9), 6, 8) };
+    let failed = |row: OperationRow| OperationRow {
+        completion: CompletionType::Fail,
+        ..row
+    };
+    let other_key = OperationRow {
+        key: 8,
+        ..row(1, 1, RegisterCall::Put(9), 6, 8)
+    };
     let rows = [
         failed(row(0, 1, RegisterCall::Put(1), 0, 5)),
         failed(other_key),
         row(2, 2, RegisterCall::Get(Some(9)), 10, 20),
     ];
-    assert!(witness_of(&rows).explanation.ends_with("but no client ever wrote 9 to k7."));
+    assert!(
+        witness_of(&rows)
+            .explanation
+            .ends_with("but no client ever wrote 9 to k7.")
+    );
 }
 
 /// A failed write does not count as a second write of its value.
 #[test]
 fn witness_may_use_a_value_whose_first_write_failed() {
-    let failed = OperationRow { completion: CompletionType::Fail, ..row(0, 1, RegisterCall::Put(1), 0, 5) };
+    let failed = OperationRow {
+        completion: CompletionType::Fail,
+        ..row(0, 1, RegisterCall::Put(1), 0, 5)
+    };
     let rest = [
         row(1, 1, RegisterCall::Put(1), 6, 8),
         row(2, 1, RegisterCall::Put(2), 10, 12),
@@ -222,12 +336,22 @@ fn witness_may_use_a_value_whose_first_write_failed() {
     let witness = witness_of(&rows);
     assert_eq!(witness.operations, [1, 2, 3]);
     // A witness must not include a failed operation or an operation on another key.
-    let other_key = OperationRow { id: 4, key: 8, ..rest[0] };
+    let other_key = OperationRow {
+        id: 4,
+        key: 8,
+        ..rest[0]
+    };
     let columns: ColumnarHistory = rows.into_iter().chain([other_key]).collect();
     for invalid_id in [0, 4] {
-        let padded = Witness { operations: vec![1, 2, 3, invalid_id], ..witness.clone() };
+        let padded = Witness {
+            operations: vec![1, 2, 3, invalid_id],
+            ..witness.clone()
+        };
         let error = verify::verify_witness(&columns, &padded).unwrap_err().to_string();
-        assert!(error.starts_with(&format!("operation {invalid_id} is on another key, failed")), "{error}");
+        assert!(
+            error.starts_with(&format!("operation {invalid_id} is on another key, failed")),
+            "{error}"
+        );
     }
 }
 
@@ -242,9 +366,18 @@ fn appended_value_is_not_reported_as_never_written() {
     let mut columns: ColumnarHistory = rows.into_iter().collect();
     let text = |text: &str| crate::history::columnar::InternedValue::Text(text.into());
     columns.interned.values = [(0, text("a")), (1, text("b")), (2, text("ab"))].into();
-    assert_eq!(check_columns(&columns, CheckOptions::default()).is_linearizable(), Some(true));
+    assert_eq!(
+        check_columns(&columns, CheckOptions::default()).is_linearizable(),
+        Some(true)
+    );
     let reason = WitnessReason::NeverWritten { operation: 2 };
-    let witness = Witness { key: Key(7), operations: vec![2], reason, explanation: String::new(), at_ns: 20 };
+    let witness = Witness {
+        key: Key(7),
+        operations: vec![2],
+        reason,
+        explanation: String::new(),
+        at_ns: 20,
+    };
     assert!(verify::verify_witness(&columns, &witness).is_err());
 }
 
@@ -290,7 +423,12 @@ fn indeterminate_write_takes_effect_only_if_needed() {
     .collect();
     let report = check_columns(&columns, CheckOptions::default());
     assert_eq!(report.verdict, LinearizabilityVerdict::Linearizable);
-    assert_eq!(report.keys[0].verdict, KeyVerdict::Linearizable { order: Some(vec![0, 3, 1, 4]) });
+    assert_eq!(
+        report.keys[0].verdict,
+        KeyVerdict::Linearizable {
+            order: Some(vec![0, 3, 1, 4])
+        }
+    );
 }
 
 #[test]
@@ -302,9 +440,21 @@ fn exhausted_budget_is_inconclusive() {
         row(2, 3, RegisterCall::Get(Some(2)), 0, 9),
     ];
     let columns: ColumnarHistory = rows.into_iter().collect();
-    let budget = SearchBudget { steps: 2, ..SearchBudget::default() };
-    let report = check_columns(&columns, CheckOptions { budget, ..CheckOptions::default() });
-    assert_eq!((report.verdict, report.keys[0].algorithm), (LinearizabilityVerdict::Unknown, CheckAlgorithm::Search));
+    let budget = SearchBudget {
+        steps: 2,
+        ..SearchBudget::default()
+    };
+    let report = check_columns(
+        &columns,
+        CheckOptions {
+            budget,
+            ..CheckOptions::default()
+        },
+    );
+    assert_eq!(
+        (report.verdict, report.keys[0].algorithm),
+        (LinearizabilityVerdict::Unknown, CheckAlgorithm::Search)
+    );
 }
 
 #[test]
@@ -325,10 +475,24 @@ fn simulator_histories_are_checked_directly() {
     let report = check(&history, SearchBudget::default());
     assert_eq!(report.is_linearizable(), Some(false));
     // Repeated values require the search, which has a budget of zero here.
-    history.operations.push(operation(13, Op::Put { key, value: 1 }, Response::Done, 11, 12));
-    assert_eq!(check(&history, SearchBudget { steps: 0, ..SearchBudget::default() }).is_linearizable(), None);
+    history
+        .operations
+        .push(operation(13, Op::Put { key, value: 1 }, Response::Done, 11, 12));
+    assert_eq!(
+        check(
+            &history,
+            SearchBudget {
+                steps: 0,
+                ..SearchBudget::default()
+            }
+        )
+        .is_linearizable(),
+        None
+    );
     history.operations.pop();
-    let LinearizabilityVerdict::Violation { witness } = &report.verdict else { panic!("{report:?}") };
+    let LinearizabilityVerdict::Violation { witness } = &report.verdict else {
+        panic!("{report:?}")
+    };
     assert_eq!(witness.operations, [10, 11, 12]);
     history.operations.pop();
     assert_eq!(check(&history, SearchBudget::default()).is_linearizable(), Some(true));
@@ -366,18 +530,39 @@ fn sequential(calls: &[RegisterCall]) -> Vec<OperationRow> {
 #[test]
 fn truncated_timeline_keeps_the_breaking_operation() {
     let mut calls: Vec<RegisterCall> = (0..60).map(|at| RegisterCall::Put(at / 20)).collect();
-    calls.insert(30, RegisterCall::CasMismatch { expected: Some(9), new: 9, found: None });
+    calls.insert(
+        30,
+        RegisterCall::CasMismatch {
+            expected: Some(9),
+            new: 9,
+            found: None,
+        },
+    );
     calls.push(RegisterCall::Get(Some(0)));
     let rows = sequential(&calls);
     let witness = witness_of(&rows);
     let culprit = rows.len() as u32 - 1;
-    let WitnessReason::NoLinearization { breaking_operation, .. } = &witness.reason else { panic!("{witness:?}") };
+    let WitnessReason::NoLinearization { breaking_operation, .. } = &witness.reason else {
+        panic!("{witness:?}")
+    };
     assert_eq!(*breaking_operation, Some(culprit));
-    assert!(witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS, "{witness:?}");
-    assert!(witness.explanation.starts_with(&format!("client {} read 0", culprit % 3)), "{}", witness.explanation);
+    assert!(
+        witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS,
+        "{witness:?}"
+    );
+    assert!(
+        witness
+            .explanation
+            .starts_with(&format!("client {} read 0", culprit % 3)),
+        "{}",
+        witness.explanation
+    );
     let columns: ColumnarHistory = rows.into_iter().collect();
     let gaps = |text: &str| -> usize {
-        text.split("... ").skip(1).map(|gap| gap.split(' ').next().unwrap().parse::<usize>().unwrap()).sum()
+        text.split("... ")
+            .skip(1)
+            .map(|gap| gap.split(' ').next().unwrap().parse::<usize>().unwrap())
+            .sum()
     };
     let omitted = witness.operations.len() - explain::TimelineDetail::MAX_OPERATIONS;
     // If the breaking operation is unknown, the timeline shows the last response. If the breaking operation comes
@@ -389,7 +574,11 @@ fn truncated_timeline_keeps_the_breaking_operation() {
         }
         let diagram = explain::witness_timeline(&columns, &witness, 200, false, explain::TimelineDetail::Core);
         let bars = diagram.lines().filter(|line| line.starts_with("client")).count();
-        assert_eq!((bars, gaps(&diagram)), (explain::TimelineDetail::MAX_OPERATIONS, omitted), "{diagram}");
+        assert_eq!(
+            (bars, gaps(&diagram)),
+            (explain::TimelineDetail::MAX_OPERATIONS, omitted),
+            "{diagram}"
+        );
         assert!(diagram.lines().last().unwrap().contains(last), "{diagram}");
     }
     let diagram = explain::witness_timeline(&columns, &witness, 200, false, explain::TimelineDetail::Core);
@@ -407,13 +596,19 @@ fn truncated_timeline_keeps_the_breaking_operation() {
 /// With repeated values, a witness can start at a read that reveals the state.
 #[test]
 fn witness_starts_at_the_last_read_that_fixes_the_state() {
-    let mut calls: Vec<RegisterCall> =
-        (0..40).flat_map(|at| [RegisterCall::Put(at % 3), RegisterCall::Get(Some(at % 3))]).collect();
+    let mut calls: Vec<RegisterCall> = (0..40)
+        .flat_map(|at| [RegisterCall::Put(at % 3), RegisterCall::Get(Some(at % 3))])
+        .collect();
     calls.extend([RegisterCall::Put(1), RegisterCall::Get(Some(2))]);
     let rows = sequential(&calls);
     let witness = witness_of(&rows);
     let last = rows.len() as u32;
-    let WitnessReason::NoLinearization { since, breaking_operation, .. } = &witness.reason else {
+    let WitnessReason::NoLinearization {
+        since,
+        breaking_operation,
+        ..
+    } = &witness.reason
+    else {
         panic!("{witness:?}")
     };
     assert_eq!((*since, *breaking_operation), (Some(last - 5), Some(last - 1)));
@@ -429,9 +624,16 @@ fn witness_starts_at_the_last_read_that_fixes_the_state() {
 
 #[test]
 fn explanation_ignores_repeated_values_outside_the_witness() {
-    let witness = witness_of(&sequential(&[RegisterCall::Put(1), RegisterCall::Put(1), RegisterCall::Get(Some(8))]));
+    let witness = witness_of(&sequential(&[
+        RegisterCall::Put(1),
+        RegisterCall::Put(1),
+        RegisterCall::Get(Some(8)),
+    ]));
     assert_eq!(witness.operations, [2]);
-    assert_eq!(witness.explanation, "client 2 read 8 (from 20 ns to 25 ns), but no client ever wrote 8 to k7.");
+    assert_eq!(
+        witness.explanation,
+        "client 2 read 8 (from 20 ns to 25 ns), but no client ever wrote 8 to k7."
+    );
     // Values repeat, but not among the operations of the witness.
     let witness = witness_of(&sequential(&[
         RegisterCall::Put(1),
@@ -440,17 +642,28 @@ fn explanation_ignores_repeated_values_outside_the_witness() {
         RegisterCall::Put(3),
         RegisterCall::Get(Some(2)),
     ]));
-    assert!(witness.explanation.contains("but 3 had replaced it"), "{}", witness.explanation);
+    assert!(
+        witness.explanation.contains("but 3 had replaced it"),
+        "{}",
+        witness.explanation
+    );
 }
 
 /// The search quickly finds that the last read cannot be linearized. Checking the history without that read exceeds any
 /// budget, so the witness cannot be shortened.
 #[test]
 fn whole_history_witness_is_dated_at_the_last_response() {
-    let mut rows: Vec<OperationRow> =
-        (0..40).map(|at| row(at, at, RegisterCall::Put(at.into()), 0, 100 + u64::from(at))).collect();
-    rows.extend([row(40, 40, RegisterCall::Put(7), 0, NEVER_NS), row(41, 41, RegisterCall::Get(Some(99)), 0, 10)]);
-    rows.extend([row(42, 42, RegisterCall::Get(Some(7)), 0, 200), row(43, 43, RegisterCall::Get(None), 300, 310)]);
+    let mut rows: Vec<OperationRow> = (0..40)
+        .map(|at| row(at, at, RegisterCall::Put(at.into()), 0, 100 + u64::from(at)))
+        .collect();
+    rows.extend([
+        row(40, 40, RegisterCall::Put(7), 0, NEVER_NS),
+        row(41, 41, RegisterCall::Get(Some(99)), 0, 10),
+    ]);
+    rows.extend([
+        row(42, 42, RegisterCall::Get(Some(7)), 0, 200),
+        row(43, 43, RegisterCall::Get(None), 300, 310),
+    ]);
     let columns: ColumnarHistory = rows.into_iter().collect();
     let report = check_columns(&columns, CheckOptions::default());
     let witness = report.witnesses().next().unwrap();
@@ -467,7 +680,17 @@ fn whole_history_witness_is_dated_at_the_last_response() {
 fn verifier_distinguishes_exhausted_budget_from_invalid_witness() {
     let mut rows = vec![row(0, 0, RegisterCall::Put(3), 0, 1)];
     rows.extend((1..60).map(|at| row(at, at, RegisterCall::Put(u64::from(at % 2)), 10, 100)));
-    rows.push(row(60, 60, RegisterCall::CasMismatch { expected: Some(9), new: 9, found: None }, 2, 3));
+    rows.push(row(
+        60,
+        60,
+        RegisterCall::CasMismatch {
+            expected: Some(9),
+            new: 9,
+            found: None,
+        },
+        2,
+        3,
+    ));
     rows.push(row(61, 61, RegisterCall::Get(Some(3)), 200, 210));
     let columns: ColumnarHistory = rows.into_iter().collect();
     let report = check_columns(&columns, CheckOptions::default());
@@ -497,13 +720,25 @@ mod generated {
     #[test]
     fn valid_histories_pass_and_stale_histories_fail_with_certificates() {
         for (seed, mix) in (0..12).zip(
-            [OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes, OperationMix::Creates]
-                .into_iter()
-                .cycle(),
+            [
+                OperationMix::ReadWrite,
+                OperationMix::Cas,
+                OperationMix::Deletes,
+                OperationMix::Creates,
+            ]
+            .into_iter()
+            .cycle(),
         ) {
             for stale in [false, true] {
-                let columns =
-                    generate_history(GeneratorConfig { mix, stale, clients: 5 + 9 * seed as usize, ..BASE }, seed);
+                let columns = generate_history(
+                    GeneratorConfig {
+                        mix,
+                        stale,
+                        clients: 5 + 9 * seed as usize,
+                        ..BASE
+                    },
+                    seed,
+                );
                 let report = check_columns(&columns, CheckOptions::default());
                 assert_eq!(report.is_linearizable(), Some(!stale), "{mix:?}, seed {seed}");
                 verify::verify_report(&columns, &report)
@@ -517,11 +752,26 @@ mod generated {
     #[test]
     fn cas_expecting_absence_needs_no_budget() {
         for stale in [false, true] {
-            let config =
-                GeneratorConfig { operations: 20_000, clients: 50, keys: 1, mix: OperationMix::Creates, stale, ..BASE };
+            let config = GeneratorConfig {
+                operations: 20_000,
+                clients: 50,
+                keys: 1,
+                mix: OperationMix::Creates,
+                stale,
+                ..BASE
+            };
             let columns = generate_history(config, 1);
-            let budget = SearchBudget { steps: 0, memory_bytes: 0 };
-            let report = check_columns(&columns, CheckOptions { budget, ..CheckOptions::default() });
+            let budget = SearchBudget {
+                steps: 0,
+                memory_bytes: 0,
+            };
+            let report = check_columns(
+                &columns,
+                CheckOptions {
+                    budget,
+                    ..CheckOptions::default()
+                },
+            );
             assert_eq!((report.is_linearizable(), report.keys[0].steps), (Some(!stale), 0));
             verify::verify_report(&columns, &report).unwrap();
         }
@@ -530,14 +780,24 @@ mod generated {
     #[test]
     fn few_distinct_values_are_searched_in_few_steps() {
         for seed in 0..20 {
-            let config =
-                GeneratorConfig { operations: 170, clients: 5, keys: 1, unknown_ppm: 150_000, values: Some(5), ..BASE };
+            let config = GeneratorConfig {
+                operations: 170,
+                clients: 5,
+                keys: 1,
+                unknown_ppm: 150_000,
+                values: Some(5),
+                ..BASE
+            };
             let columns = generate_history(config, seed);
             let report = check_columns(&columns, CheckOptions::default());
             assert_eq!(report.is_linearizable(), Some(true), "seed {seed}");
             // Seed 8 needs more steps.
             let max_steps = if seed == 8 { 7_000 } else { 5_000 };
-            assert!(report.keys[0].steps < max_steps, "seed {seed} took {} steps", report.keys[0].steps);
+            assert!(
+                report.keys[0].steps < max_steps,
+                "seed {seed} took {} steps",
+                report.keys[0].steps
+            );
             verify::verify_report(&columns, &report).unwrap();
         }
     }
@@ -558,8 +818,17 @@ mod generated {
         for seed in 0..40 {
             let columns = generate_history(GeneratorConfig { stale: true, ..config }, seed);
             let report = check_columns(&columns, CheckOptions::default());
-            let Some(witness) = report.witnesses().next() else { continue };
-            let WitnessReason::NoLinearization { breaking_operation, until_ns, .. } = witness.reason else { continue };
+            let Some(witness) = report.witnesses().next() else {
+                continue;
+            };
+            let WitnessReason::NoLinearization {
+                breaking_operation,
+                until_ns,
+                ..
+            } = witness.reason
+            else {
+                continue;
+            };
             let Some(breaking_operation) = breaking_operation else {
                 unnamed.push(seed);
                 continue;
@@ -571,7 +840,11 @@ mod generated {
             );
             long += u32::from(witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS);
             let make_pending = |row: OperationRow| match row.id == breaking_operation || row.end_ns > until_ns {
-                true => OperationRow { completion: CompletionType::Info, end_ns: NEVER_NS, ..row },
+                true => OperationRow {
+                    completion: CompletionType::Info,
+                    end_ns: NEVER_NS,
+                    ..row
+                },
                 false => row,
             };
             let invoked = columns.rows().filter(|row| row.start_ns <= until_ns);
@@ -588,8 +861,23 @@ mod generated {
 
     #[test]
     fn result_is_independent_of_thread_count() {
-        let columns = generate_history(GeneratorConfig { stale: true, keys: 20, ..BASE }, 3);
-        let with = |jobs| check_columns(&columns, CheckOptions { jobs, ..CheckOptions::default() });
+        let columns = generate_history(
+            GeneratorConfig {
+                stale: true,
+                keys: 20,
+                ..BASE
+            },
+            3,
+        );
+        let with = |jobs| {
+            check_columns(
+                &columns,
+                CheckOptions {
+                    jobs,
+                    ..CheckOptions::default()
+                },
+            )
+        };
         assert_eq!(with(1), with(4));
     }
 
@@ -597,14 +885,21 @@ mod generated {
     fn corrupted_certificates_are_rejected() {
         let columns = generate_history(BASE, 1);
         let report = check_columns(&columns, CheckOptions::default());
-        let KeyVerdict::Linearizable { order: Some(order) } = &report.keys[0].verdict else { panic!("{report:?}") };
+        let KeyVerdict::Linearizable { order: Some(order) } = &report.keys[0].verdict else {
+            panic!("{report:?}")
+        };
         let key = report.keys[0].key.0;
         verify::verify_linearization(&columns, key, order).unwrap();
         let mut swapped = order.clone();
         swapped.swap(10, 400);
         verify::verify_linearization(&columns, key, &swapped).unwrap_err();
         let mut short = order.clone();
-        short.remove(order.iter().position(|id| columns.row(*id as usize).completion == CompletionType::Ok).unwrap());
+        short.remove(
+            order
+                .iter()
+                .position(|id| columns.row(*id as usize).completion == CompletionType::Ok)
+                .unwrap(),
+        );
         verify::verify_linearization(&columns, key, &short).unwrap_err();
         let mut duplicated = order.clone();
         duplicated.push(order[0]);
@@ -612,9 +907,13 @@ mod generated {
 
         let valid = columns;
         let columns = generate_history(GeneratorConfig { stale: true, ..BASE }, 1);
-        let stale = (0..columns.len()).find(|at| columns.row(*at) != valid.row(*at)).expect("one read should be stale");
+        let stale = (0..columns.len())
+            .find(|at| columns.row(*at) != valid.row(*at))
+            .expect("one read should be stale");
         let report = check_columns(&columns, CheckOptions::default());
-        let LinearizabilityVerdict::Violation { witness } = report.verdict else { panic!("{report:?}") };
+        let LinearizabilityVerdict::Violation { witness } = report.verdict else {
+            panic!("{report:?}")
+        };
         verify::verify_witness(&columns, &witness).unwrap();
         let mut incomplete = (*witness).clone();
         incomplete.operations.retain(|id| *id != columns.ids[stale]);

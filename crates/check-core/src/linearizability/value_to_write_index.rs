@@ -9,8 +9,15 @@ pub(super) const NO_INDEX: u32 = u32::MAX;
 /// recent entries in the CPU cache. Otherwise, the map is a hash table with open addressing.
 #[derive(Debug)]
 pub(super) enum ValueIndex {
-    Dense { min: u64, table: Vec<u32> },
-    Hashed { shift: u32, values: Vec<u64>, indices: Vec<u32> },
+    Dense {
+        min: u64,
+        table: Vec<u32>,
+    },
+    Hashed {
+        shift: u32,
+        values: Vec<u64>,
+        indices: Vec<u32>,
+    },
 }
 
 impl ValueIndex {
@@ -18,7 +25,10 @@ impl ValueIndex {
     pub(crate) fn new(count: usize, min: u64, max: u64) -> ValueIndex {
         let spread = max.saturating_sub(min);
         if spread <= 4 * count as u64 + 64 {
-            ValueIndex::Dense { min, table: vec![NO_INDEX; spread as usize + 1] }
+            ValueIndex::Dense {
+                min,
+                table: vec![NO_INDEX; spread as usize + 1],
+            }
         } else {
             let slots = (2 * count).next_power_of_two().max(4);
             ValueIndex::Hashed {
@@ -51,7 +61,11 @@ impl ValueIndex {
         match self {
             ValueIndex::Dense { min, table } => {
                 let offset = value.wrapping_sub(*min);
-                if offset < table.len() as u64 { table[offset as usize] } else { NO_INDEX }
+                if offset < table.len() as u64 {
+                    table[offset as usize]
+                } else {
+                    NO_INDEX
+                }
             }
             ValueIndex::Hashed { shift, values, indices } => indices[probe(*shift, values, indices, value)],
         }
@@ -79,9 +93,22 @@ mod tests {
             let values: Vec<u64> = (3..60).map(|value| value * stride).collect();
             let mut index = ValueIndex::new(values.len(), values[0], *values.last().unwrap());
             assert_eq!(matches!(index, ValueIndex::Dense { .. }), stride == 1);
-            assert!(values.iter().zip(0..).all(|(value, number)| index.insert(*value, number).is_none()));
-            assert!(values.iter().zip(0..).all(|(value, number)| index.get(*value) == number));
-            assert_eq!((index.insert(values[5], 99), index.get(values[5] + 1000 * stride)), (Some(5), NO_INDEX));
+            assert!(
+                values
+                    .iter()
+                    .zip(0..)
+                    .all(|(value, number)| index.insert(*value, number).is_none())
+            );
+            assert!(
+                values
+                    .iter()
+                    .zip(0..)
+                    .all(|(value, number)| index.get(*value) == number)
+            );
+            assert_eq!(
+                (index.insert(values[5], 99), index.get(values[5] + 1000 * stride)),
+                (Some(5), NO_INDEX)
+            );
         }
     }
 }

@@ -136,7 +136,11 @@ impl ChainLifetime {
     }
 
     fn operations(&self) -> impl Iterator<Item = u32> + '_ {
-        self.writes.iter().copied().chain(self.first_completed).chain(self.last_invoked)
+        self.writes
+            .iter()
+            .copied()
+            .chain(self.first_completed)
+            .chain(self.last_invoked)
     }
 }
 
@@ -145,35 +149,59 @@ impl WitnessReason {
     pub(super) fn map_operations(self, map: &impl Fn(u32) -> u32) -> WitnessReason {
         let all = |operations: Vec<u32>| -> Vec<u32> { operations.into_iter().map(map).collect() };
         match self {
-            WitnessReason::Impossible { operation } => WitnessReason::Impossible { operation: map(operation) },
-            WitnessReason::NeverWritten { operation } => WitnessReason::NeverWritten { operation: map(operation) },
-            WitnessReason::Fork { writer, cas } => WitnessReason::Fork { writer: writer.map(map), cas: cas.map(map) },
+            WitnessReason::Impossible { operation } => WitnessReason::Impossible {
+                operation: map(operation),
+            },
+            WitnessReason::NeverWritten { operation } => WitnessReason::NeverWritten {
+                operation: map(operation),
+            },
+            WitnessReason::Fork { writer, cas } => WitnessReason::Fork {
+                writer: writer.map(map),
+                cas: cas.map(map),
+            },
             WitnessReason::Circular { cas } => WitnessReason::Circular { cas: all(cas) },
-            WitnessReason::OutOfOrder { later, earlier, writes } => {
-                WitnessReason::OutOfOrder { later: map(later), earlier: map(earlier), writes: all(writes) }
-            }
-            WitnessReason::Overlap { first, second } => {
-                WitnessReason::Overlap { first: first.map_operations(map), second: second.map_operations(map) }
-            }
-            WitnessReason::WithinLifetime { lifetime, operation } => {
-                WitnessReason::WithinLifetime { lifetime: lifetime.map_operations(map), operation: map(operation) }
-            }
-            WitnessReason::TooFewDeletes { needs, deletes, lifetimes } => WitnessReason::TooFewDeletes {
+            WitnessReason::OutOfOrder { later, earlier, writes } => WitnessReason::OutOfOrder {
+                later: map(later),
+                earlier: map(earlier),
+                writes: all(writes),
+            },
+            WitnessReason::Overlap { first, second } => WitnessReason::Overlap {
+                first: first.map_operations(map),
+                second: second.map_operations(map),
+            },
+            WitnessReason::WithinLifetime { lifetime, operation } => WitnessReason::WithinLifetime {
+                lifetime: lifetime.map_operations(map),
+                operation: map(operation),
+            },
+            WitnessReason::TooFewDeletes {
+                needs,
+                deletes,
+                lifetimes,
+            } => WitnessReason::TooFewDeletes {
                 needs: needs
                     .into_iter()
-                    .map(|need| RequiredDelete { read: map(need.read), after: need.after.map_operations(map) })
+                    .map(|need| RequiredDelete {
+                        read: map(need.read),
+                        after: need.after.map_operations(map),
+                    })
                     .collect(),
                 deletes: all(deletes),
-                lifetimes: lifetimes.into_iter().map(|lifetime| lifetime.map_operations(map)).collect(),
+                lifetimes: lifetimes
+                    .into_iter()
+                    .map(|lifetime| lifetime.map_operations(map))
+                    .collect(),
             },
-            WitnessReason::NoLinearization { operations, since, breaking_operation, until_ns } => {
-                WitnessReason::NoLinearization {
-                    operations: all(operations),
-                    since: since.map(map),
-                    breaking_operation: breaking_operation.map(map),
-                    until_ns,
-                }
-            }
+            WitnessReason::NoLinearization {
+                operations,
+                since,
+                breaking_operation,
+                until_ns,
+            } => WitnessReason::NoLinearization {
+                operations: all(operations),
+                since: since.map(map),
+                breaking_operation: breaking_operation.map(map),
+                until_ns,
+            },
         }
     }
 
@@ -194,9 +222,11 @@ impl WitnessReason {
                 let chains = needs.iter().flat_map(|need| ends(&need.after));
                 reads.chain(chains).chain(deletes.iter().copied()).collect()
             }
-            WitnessReason::NoLinearization { since, breaking_operation, .. } => {
-                breaking_operation.iter().chain(since).copied().collect()
-            }
+            WitnessReason::NoLinearization {
+                since,
+                breaking_operation,
+                ..
+            } => breaking_operation.iter().chain(since).copied().collect(),
         }
     }
 
@@ -213,7 +243,11 @@ impl WitnessReason {
             WitnessReason::WithinLifetime { lifetime, operation } => {
                 lifetime.operations().chain([*operation]).collect()
             }
-            WitnessReason::TooFewDeletes { needs, deletes, lifetimes } => {
+            WitnessReason::TooFewDeletes {
+                needs,
+                deletes,
+                lifetimes,
+            } => {
                 let needs = needs.iter().flat_map(|need| need.after.operations().chain([need.read]));
                 needs
                     .chain(deletes.iter().copied())

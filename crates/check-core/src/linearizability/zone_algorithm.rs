@@ -130,13 +130,28 @@ fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflic
     let mut clusters = Vec::with_capacity(writes + 1);
     clusters.push(blank);
     let mut index = ValueIndex::new(writes, min, max);
-    for (at, operation) in operations.iter().enumerate().filter(|(_, operation)| operation.writes_value()) {
+    for (at, operation) in operations
+        .iter()
+        .enumerate()
+        .filter(|(_, operation)| operation.writes_value())
+    {
         if index.insert(operation.written, clusters.len() as u32).is_some() {
             return Ok(None);
         }
-        clusters.push(Cluster { writer: at as u32, took_effect: !operation.effect.is_optional(), ..blank });
+        clusters.push(Cluster {
+            writer: at as u32,
+            took_effect: !operation.effect.is_optional(),
+            ..blank
+        });
     }
-    Ok(Some(ZoneLayout { clusters, index, forward: Vec::new(), backward: Vec::new(), has_deletes, has_creates: false }))
+    Ok(Some(ZoneLayout {
+        clusters,
+        index,
+        forward: Vec::new(),
+        backward: Vec::new(),
+        has_deletes,
+        has_creates: false,
+    }))
 }
 
 impl ZoneLayout {
@@ -175,16 +190,18 @@ impl ZoneLayout {
     pub(crate) fn bounds(&self, operations: &[PackedOp], zone: Zone) -> ChainLifetime {
         let (mut first, mut last) = ((NEVER, NO_INDEX), (0, NO_INDEX));
         for (_, cluster) in self.chain(zone.head) {
-            for (end, operation) in
-                [(end_of(operations, cluster.writer), cluster.writer), (cluster.earliest_end, cluster.earliest_reader)]
-            {
+            for (end, operation) in [
+                (end_of(operations, cluster.writer), cluster.writer),
+                (cluster.earliest_end, cluster.earliest_reader),
+            ] {
                 if end < first.0 {
                     first = (end, operation);
                 }
             }
-            for (start, operation) in
-                [(start_of(operations, cluster.writer), cluster.writer), (cluster.latest_start, cluster.latest_reader)]
-            {
+            for (start, operation) in [
+                (start_of(operations, cluster.writer), cluster.writer),
+                (cluster.latest_start, cluster.latest_reader),
+            ] {
                 if start > last.0 {
                     last = (start, operation);
                 }
@@ -192,7 +209,11 @@ impl ZoneLayout {
         }
         let writes = self.links(operations, first.1, last.1);
         let operation = |at: u32| (at != NO_INDEX).then_some(at);
-        ChainLifetime { writes, first_completed: operation(first.1), last_invoked: operation(last.1) }
+        ChainLifetime {
+            writes,
+            first_completed: operation(first.1),
+            last_invoked: operation(last.1),
+        }
     }
 
     /// Returns the chain's writes between the clusters of two operations, in chain order. [`NO_INDEX`] denotes the
@@ -215,16 +236,26 @@ impl ZoneLayout {
             None
         };
         let (first, second) = (cluster_of(first), cluster_of(second));
-        path_between(first, second).or_else(|| path_between(second, first)).unwrap_or_default()
+        path_between(first, second)
+            .or_else(|| path_between(second, first))
+            .unwrap_or_default()
     }
 }
 
 fn end_of(operations: &[PackedOp], writer: u32) -> EventTime {
-    if writer == NO_INDEX { 1 } else { operations[writer as usize].end }
+    if writer == NO_INDEX {
+        1
+    } else {
+        operations[writer as usize].end
+    }
 }
 
 fn start_of(operations: &[PackedOp], writer: u32) -> EventTime {
-    if writer == NO_INDEX { 0 } else { operations[writer as usize].start }
+    if writer == NO_INDEX {
+        0
+    } else {
+        operations[writer as usize].start
+    }
 }
 
 /// Assigns each acknowledged observation to its cluster, and marks the writes that must have taken effect.
@@ -234,7 +265,9 @@ fn assign_reads(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), 
         if !operation.effect.observes() || operation.effect.is_optional() {
             continue;
         }
-        let Some(seen) = layout.observed(operation) else { continue };
+        let Some(seen) = layout.observed(operation) else {
+            continue;
+        };
         if seen == NO_INDEX {
             return Err(Conflict::NeverWritten { operation: at as u32 });
         }
@@ -278,7 +311,9 @@ fn assign_reads(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), 
 /// Links each cas that took effect to the value that it replaced. Values are unique, so each can be replaced only once.
 fn link_chains(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
     for at in 1..layout.clusters.len() as u32 {
-        let Cluster { writer, took_effect, .. } = layout.clusters[at as usize];
+        let Cluster {
+            writer, took_effect, ..
+        } = layout.clusters[at as usize];
         let operation = &operations[writer as usize];
         if !took_effect || !operation.effect.observes() {
             continue;
@@ -296,7 +331,10 @@ fn link_chains(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), C
             let first = layout.clusters[previous_cas as usize].writer;
             let source = layout.clusters[source as usize].writer;
             let writer_of = (source != NO_INDEX).then_some(source);
-            return Err(Conflict::Fork { writer: writer_of, cas: [first, writer] });
+            return Err(Conflict::Fork {
+                writer: writer_of,
+                cas: [first, writer],
+            });
         }
     }
     Ok(())
@@ -327,12 +365,21 @@ fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(),
                     end_of(operations, cluster.writer),
                     cluster.writer,
                 ),
-                (cluster.latest_start, cluster.latest_reader, cluster.earliest_end, cluster.earliest_reader),
+                (
+                    cluster.latest_start,
+                    cluster.latest_reader,
+                    cluster.earliest_end,
+                    cluster.earliest_reader,
+                ),
             ];
             for (start, invoked, end, completed) in groups {
                 if end < latest {
                     let writes = layout.links(operations, latest_operation, completed);
-                    return Err(Conflict::OutOfOrder { later: completed, earlier: latest_operation, writes });
+                    return Err(Conflict::OutOfOrder {
+                        later: completed,
+                        earlier: latest_operation,
+                        writes,
+                    });
                 }
                 if start >= latest {
                     (latest, latest_operation) = (start, invoked);
@@ -342,8 +389,16 @@ fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(),
             current = cluster.next;
         }
         match earliest < latest {
-            true => forward.push(Zone { low: earliest, high: latest, head }),
-            false => backward.push(Zone { low: latest, high: earliest, head }),
+            true => forward.push(Zone {
+                low: earliest,
+                high: latest,
+                head,
+            }),
+            false => backward.push(Zone {
+                low: latest,
+                high: earliest,
+                head,
+            }),
         }
     }
     if walked < effective {

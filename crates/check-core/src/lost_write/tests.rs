@@ -15,7 +15,13 @@ fn operation(id: u32, op: Op, span: (u64, u64), status: OperationStatus) -> Oper
 }
 
 fn ok(outcome: Response) -> OperationStatus {
-    OperationStatus::Ok { outcome, by: Some(Acknowledger { node: HostId(1), term: 1 }) }
+    OperationStatus::Ok {
+        outcome,
+        by: Some(Acknowledger {
+            node: HostId(1),
+            term: 1,
+        }),
+    }
 }
 
 fn put(value: u64) -> (Op, OperationStatus) {
@@ -27,7 +33,14 @@ fn get(value: Option<u64>) -> (Op, OperationStatus) {
 }
 
 fn cas(expected: Option<u64>, new: u64) -> (Op, OperationStatus) {
-    (Op::Cas { key: KEY, expected, new }, ok(Response::Swapped))
+    (
+        Op::Cas {
+            key: KEY,
+            expected,
+            new,
+        },
+        ok(Response::Swapped),
+    )
 }
 
 fn delete() -> (Op, OperationStatus) {
@@ -44,7 +57,9 @@ fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
     let operation = |(id, (start, end, (op, status))): (usize, &(u64, u64, (Op, OperationStatus)))| {
         operation(id as u32, *op, (*start, *end), *status)
     };
-    let mut history = History { operations: operations.iter().enumerate().map(operation).collect() };
+    let mut history = History {
+        operations: operations.iter().enumerate().map(operation).collect(),
+    };
     history.sort();
     let pair = |violation: Violation| [violation.certificate.operations[0], violation.certificate.operations[1]];
     check(&history, OperationNames::PutGet).into_iter().map(pair).collect()
@@ -52,40 +67,74 @@ fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
 
 #[test]
 fn put_is_lost_if_an_older_value_is_read_later() {
-    assert_eq!(losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]), [[1, 2]]);
+    assert_eq!(
+        losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]),
+        [[1, 2]]
+    );
     // The put of 1 is indeterminate, so only the first read shows that 1 was written before 2.
     assert_eq!(
-        losses(&[(0, 1, unknown(put(1))), (2, 3, get(Some(1))), (4, 5, put(2)), (6, 7, get(Some(1)))]),
+        losses(&[
+            (0, 1, unknown(put(1))),
+            (2, 3, get(Some(1))),
+            (4, 5, put(2)),
+            (6, 7, get(Some(1)))
+        ]),
         [[2, 3]]
     );
 }
 
 #[test]
 fn concurrent_or_overwritten_put_is_not_lost() {
-    assert_eq!(losses(&[(0, 3, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]), [] as [[u32; 2]; 0]);
+    assert_eq!(
+        losses(&[(0, 3, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]),
+        [] as [[u32; 2]; 0]
+    );
     assert!(losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, put(3)), (6, 7, get(Some(3)))]).is_empty());
     assert!(losses(&[(0, 1, unknown(put(1))), (2, 3, put(2)), (4, 5, get(Some(1)))]).is_empty());
 }
 
 #[test]
 fn stale_read_is_not_a_lost_write() {
-    let stale = [(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1))), (6, 7, get(Some(2)))];
+    let stale = [
+        (0, 1, put(1)),
+        (2, 3, put(2)),
+        (4, 5, get(Some(1))),
+        (6, 7, get(Some(2))),
+    ];
     assert!(losses(&stale).is_empty());
-    let stale_then_descendant = [(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1))), (6, 7, cas(Some(2), 3))];
+    let stale_then_descendant = [
+        (0, 1, put(1)),
+        (2, 3, put(2)),
+        (4, 5, get(Some(1))),
+        (6, 7, cas(Some(2), 3)),
+    ];
     assert!(losses(&stale_then_descendant).is_empty());
 }
 
 #[test]
 fn unobserved_branch_of_a_cas_fork_is_lost() {
-    let fork = [(0, 1, put(1)), (2, 9, cas(Some(1), 2)), (2, 9, cas(Some(1), 3)), (10, 11, get(Some(3)))];
+    let fork = [
+        (0, 1, put(1)),
+        (2, 9, cas(Some(1), 2)),
+        (2, 9, cas(Some(1), 3)),
+        (10, 11, get(Some(3))),
+    ];
     assert_eq!(losses(&fork), [[1, 3]]);
-    let chain = [(0, 1, put(1)), (2, 9, cas(Some(1), 2)), (2, 9, cas(Some(2), 3)), (10, 11, get(Some(3)))];
+    let chain = [
+        (0, 1, put(1)),
+        (2, 9, cas(Some(1), 2)),
+        (2, 9, cas(Some(2), 3)),
+        (10, 11, get(Some(3))),
+    ];
     assert!(losses(&chain).is_empty());
 }
 
 #[test]
 fn delete_is_lost_if_the_value_reappears() {
-    assert_eq!(losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, get(Some(1)))]), [[1, 2]]);
+    assert_eq!(
+        losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, get(Some(1)))]),
+        [[1, 2]]
+    );
     assert!(losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, put(2)), (6, 7, get(Some(2)))]).is_empty());
     assert!(
         losses(&[(0, 4, put(1)), (2, 3, delete()), (5, 6, get(Some(1)))]).is_empty(),
@@ -95,20 +144,40 @@ fn delete_is_lost_if_the_value_reappears() {
 
 #[test]
 fn observed_delete_is_not_lost_unless_another_delete_explains_the_read() {
-    let stale = [(0, 1, put(1)), (2, 3, delete()), (4, 5, get(Some(1))), (6, 7, get(None))];
+    let stale = [
+        (0, 1, put(1)),
+        (2, 3, delete()),
+        (4, 5, get(Some(1))),
+        (6, 7, get(None)),
+    ];
     assert!(losses(&stale).is_empty());
     let by_another = |seen_at| {
-        losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, get(Some(1))), (6, 7, delete()), (seen_at, 9, get(None))])
+        losses(&[
+            (0, 1, put(1)),
+            (2, 3, delete()),
+            (4, 5, get(Some(1))),
+            (6, 7, delete()),
+            (seen_at, 9, get(None)),
+        ])
     };
     assert_eq!(by_another(8), [[1, 2]]);
-    assert_eq!(by_another(6), [[1, 2]], "the read is invoked at the same time as the second delete");
+    assert_eq!(
+        by_another(6),
+        [[1, 2]],
+        "the read is invoked at the same time as the second delete"
+    );
     assert!(by_another(5).is_empty(), "the read is invoked before the second delete");
 }
 
 /// All writes are concurrent, so only their values reveal their order.
 #[test]
 fn lineage_detects_loss_among_concurrent_writes() {
-    let fork = [(0, 9, put(1)), (0, 9, cas(Some(1), 2)), (0, 9, cas(Some(1), 3)), (10, 11, get(Some(3)))];
+    let fork = [
+        (0, 9, put(1)),
+        (0, 9, cas(Some(1), 2)),
+        (0, 9, cas(Some(1), 3)),
+        (10, 11, get(Some(3))),
+    ];
     assert_eq!(losses(&fork), [[1, 3]]);
     let backwards = [
         (0, 9, cas(Some(3), 4)),
@@ -127,30 +196,62 @@ fn lineage_detects_loss_among_concurrent_writes() {
 #[test]
 fn absence_proves_loss_only_if_no_delete_explains_it() {
     assert_eq!(losses(&[(0, 1, put(1)), (2, 3, get(None))]), [[0, 1]]);
-    assert!(losses(&[(0, 1, put(1)), (0, 2, delete()), (3, 4, get(None))]).is_empty(), "concurrent delete");
-    assert!(losses(&[(2, 3, put(1)), (0, 1, unknown(delete())), (4, 5, get(None))]).is_empty(), "a late delete");
-    assert_eq!(losses(&[(0, 1, delete()), (2, 3, put(1)), (4, 5, get(None))]), [[1, 2]], "a delete too early");
-    assert_eq!(losses(&[(0, 1, put(1)), (4, 5, get(None)), (6, 7, delete())]), [[0, 1]], "a delete too late");
+    assert!(
+        losses(&[(0, 1, put(1)), (0, 2, delete()), (3, 4, get(None))]).is_empty(),
+        "concurrent delete"
+    );
+    assert!(
+        losses(&[(2, 3, put(1)), (0, 1, unknown(delete())), (4, 5, get(None))]).is_empty(),
+        "a late delete"
+    );
+    assert_eq!(
+        losses(&[(0, 1, delete()), (2, 3, put(1)), (4, 5, get(None))]),
+        [[1, 2]],
+        "a delete too early"
+    );
+    assert_eq!(
+        losses(&[(0, 1, put(1)), (4, 5, get(None)), (6, 7, delete())]),
+        [[0, 1]],
+        "a delete too late"
+    );
 }
 
 #[test]
 fn cas_from_absence_proves_earlier_write_lost() {
-    assert_eq!(losses(&[(0, 1, put(1)), (2, 3, cas(None, 2)), (4, 5, get(Some(2)))]), [[0, 1]]);
-    assert_eq!(losses(&[(0, 1, put(1)), (0, 3, cas(None, 2)), (4, 5, get(Some(2)))]), [[0, 2]]);
-    assert!(losses(&[(0, 1, put(1)), (0, 3, delete()), (2, 3, cas(None, 2)), (4, 5, get(Some(2)))]).is_empty());
+    assert_eq!(
+        losses(&[(0, 1, put(1)), (2, 3, cas(None, 2)), (4, 5, get(Some(2)))]),
+        [[0, 1]]
+    );
+    assert_eq!(
+        losses(&[(0, 1, put(1)), (0, 3, cas(None, 2)), (4, 5, get(Some(2)))]),
+        [[0, 2]]
+    );
+    assert!(
+        losses(&[
+            (0, 1, put(1)),
+            (0, 3, delete()),
+            (2, 3, cas(None, 2)),
+            (4, 5, get(Some(2)))
+        ])
+        .is_empty()
+    );
 }
 
 /// Returns whether lag explains that n2 reads 17 after n1 has acknowledged 21. `first_writer` has acknowledged 17, and
 /// the operations `later` follow, each at a node.
 fn lag_explains(first_writer: u16, later: &[(u16, (Op, OperationStatus))]) -> bool {
     let start = [(first_writer, put(17)), (1, put(21)), (2, get(Some(17)))];
-    let operations = (0..).zip(start.iter().chain(later)).map(|(id, &(node, (op, mut status)))| {
-        if let OperationStatus::Ok { by: Some(by), .. } = &mut status {
-            by.node = HostId(node);
-        }
-        operation(id, op, (2 * u64::from(id), 2 * u64::from(id) + 1), status)
-    });
-    let history = History { operations: operations.collect() };
+    let operations = (0..)
+        .zip(start.iter().chain(later))
+        .map(|(id, &(node, (op, mut status)))| {
+            if let OperationStatus::Ok { by: Some(by), .. } = &mut status {
+                by.node = HostId(node);
+            }
+            operation(id, op, (2 * u64::from(id), 2 * u64::from(id) + 1), status)
+        });
+    let history = History {
+        operations: operations.collect(),
+    };
     may_be_stale_read(&check(&history, OperationNames::PutGet)[0], &history)
 }
 
@@ -158,14 +259,32 @@ fn lag_explains(first_writer: u16, later: &[(u16, (Op, OperationStatus))]) -> bo
 fn lagging_replica_is_told_from_a_lost_write() {
     let other_key = (Op::Put { key: Key(8), value: 1 }, ok(Response::Done));
     assert!(lag_explains(1, &[(1, put(30))]));
-    assert!(lag_explains(1, &[(1, unknown(put(30))), (2, get(Some(30)))]), "a delayed write replaces the value");
-    assert!(lag_explains(2, &[(2, put(30))]), "n2 accepts writes again once it has caught up");
+    assert!(
+        lag_explains(1, &[(1, unknown(put(30))), (2, get(Some(30)))]),
+        "a delayed write replaces the value"
+    );
+    assert!(
+        lag_explains(2, &[(2, put(30))]),
+        "n2 accepts writes again once it has caught up"
+    );
     assert!(lag_explains(1, &[]), "n2 lags until the end");
-    assert!(!lag_explains(1, &[(2, other_key)]), "n2 has taken over, and the key keeps its old value");
+    assert!(
+        !lag_explains(1, &[(2, other_key)]),
+        "n2 has taken over, and the key keeps its old value"
+    );
     assert!(!lag_explains(1, &[(2, put(30))]), "n2 has taken over");
-    assert!(!lag_explains(2, &[(2, other_key), (2, get(Some(17))), (2, put(30))]), "n2 has a later write");
-    assert!(!lag_explains(1, &[(1, get(Some(17))), (1, put(30))]), "n1 lacks the write too");
-    assert!(!lag_explains(2, &[(2, cas(Some(17), 30))]), "a write builds on the old value");
+    assert!(
+        !lag_explains(2, &[(2, other_key), (2, get(Some(17))), (2, put(30))]),
+        "n2 has a later write"
+    );
+    assert!(
+        !lag_explains(1, &[(1, get(Some(17))), (1, put(30))]),
+        "n1 lacks the write too"
+    );
+    assert!(
+        !lag_explains(2, &[(2, cas(Some(17), 30))]),
+        "a write builds on the old value"
+    );
 }
 
 #[test]
@@ -202,7 +321,12 @@ fn random_history(seed: u64) -> History {
             4 => delete(),
             5 => {
                 let (op, _) = cas(Some(99), 98);
-                (op, ok(Response::Mismatch { found: some_value(below(count + 1)) }))
+                (
+                    op,
+                    ok(Response::Mismatch {
+                        found: some_value(below(count + 1)),
+                    }),
+                )
             }
             _ => get(some_value(below(count + 1))),
         };
@@ -222,10 +346,20 @@ fn linearizable_history_has_no_lost_writes() {
         let history = random_history(seed);
         let lost = check(&history, OperationNames::PutGet);
         let legal = brute_force(&ColumnarHistory::from(&history));
-        assert!(!legal || lost.is_empty(), "seed {seed}: {lost:?}\n{:#?}", history.operations);
+        assert!(
+            !legal || lost.is_empty(),
+            "seed {seed}: {lost:?}\n{:#?}",
+            history.operations
+        );
         linearizable_histories += u32::from(legal);
         with_lost_write += u32::from(!lost.is_empty());
     }
-    assert!(linearizable_histories > 10_000, "only {linearizable_histories} histories were linearizable");
-    assert!(with_lost_write > 10_000, "only {with_lost_write} histories had a lost write");
+    assert!(
+        linearizable_histories > 10_000,
+        "only {linearizable_histories} histories were linearizable"
+    );
+    assert!(
+        with_lost_write > 10_000,
+        "only {with_lost_write} histories had a lost write"
+    );
 }

@@ -43,7 +43,11 @@ pub(crate) struct ValueFamilies<'a> {
 }
 
 fn effective_end_ns(operation: &Operation) -> u64 {
-    if operation.status == OperationStatus::Info { NEVER } else { operation.end_ns }
+    if operation.status == OperationStatus::Info {
+        NEVER
+    } else {
+        operation.end_ns
+    }
 }
 
 impl<'a> ValueFamilies<'a> {
@@ -110,7 +114,10 @@ impl<'a> ValueFamilies<'a> {
         let mut order = Vec::with_capacity(self.nodes.len());
         for index in 0..self.nodes.len() {
             let expected = match self.nodes[index].writer.op {
-                Op::Cas { expected: Some(expected), .. } => expected,
+                Op::Cas {
+                    expected: Some(expected),
+                    ..
+                } => expected,
                 _ => {
                     order.push(index);
                     continue;
@@ -179,7 +186,11 @@ impl<'a> ValueFamilies<'a> {
 
     /// Returns the earliest operation that proves that the acknowledged `write` was lost.
     pub(crate) fn proof_of_loss(&self, write: &Operation) -> Option<&'a Operation> {
-        let own = write.op.written_value().and_then(|value| self.by_value.get(&value)).copied();
+        let own = write
+            .op
+            .written_value()
+            .and_then(|value| self.by_value.get(&value))
+            .copied();
         let visible_until = write.end_ns.max(match own {
             Some(own) => self.nodes[own].last_seen,
             None => self.absence_seen_after(write),
@@ -188,30 +199,47 @@ impl<'a> ValueFamilies<'a> {
             return None;
         }
         let value_observers = self.nodes.iter().enumerate().flat_map(|(index, node)| {
-            let after = node.observers.partition_point(|observer| observer.start_ns <= visible_until);
-            node.observers[after..].iter().take(1).map(move |observer| (index, *observer))
+            let after = node
+                .observers
+                .partition_point(|observer| observer.start_ns <= visible_until);
+            node.observers[after..]
+                .iter()
+                .take(1)
+                .map(move |observer| (index, *observer))
         });
-        let value_observers =
-            value_observers.filter(|(index, _)| self.proves(write, own, *index)).map(|(_, observer)| observer);
+        let value_observers = value_observers
+            .filter(|(index, _)| self.proves(write, own, *index))
+            .map(|(_, observer)| observer);
         let absence_observers = self.absences_after(visible_until).iter().copied();
         let absence_observers =
             absence_observers.filter(|observer| own.is_some() && !self.delete_fits(write.start_ns, observer.end_ns));
-        value_observers.chain(absence_observers).min_by_key(|observer| (observer.start_ns, observer.id))
+        value_observers
+            .chain(absence_observers)
+            .min_by_key(|observer| (observer.start_ns, observer.id))
     }
 
     /// Returns `true` if `observer` found a state that cannot follow `write`. Assumes that it was invoked after `write`
     /// was last visible.
     pub(crate) fn misses(&self, write: &Operation, observer: &Operation) -> bool {
-        let own = write.op.written_value().and_then(|value| self.by_value.get(&value)).copied();
+        let own = write
+            .op
+            .written_value()
+            .and_then(|value| self.by_value.get(&value))
+            .copied();
         match observer.observed_value().flatten() {
-            Some(value) => self.by_value.get(&value).is_some_and(|seen| self.proves(write, own, *seen)),
+            Some(value) => self
+                .by_value
+                .get(&value)
+                .is_some_and(|seen| self.proves(write, own, *seen)),
             None => own.is_some() && !self.delete_fits(write.start_ns, observer.end_ns),
         }
     }
 
     /// Returns `false` if `write` is certainly not lost. This filter takes only O(log n) time.
     fn may_be_lost(&self, write: &Operation, own: Option<usize>, visible_until: u64) -> bool {
-        let older = self.by_lineage_end.partition_point(|(lineage_end, _)| *lineage_end < write.start_ns);
+        let older = self
+            .by_lineage_end
+            .partition_point(|(lineage_end, _)| *lineage_end < write.start_ns);
         if older > 0 && self.by_lineage_end[older - 1].1 > visible_until {
             return true;
         }
@@ -224,7 +252,11 @@ impl<'a> ValueFamilies<'a> {
                 return true;
             }
         }
-        own.is_some() && self.from_absence.iter().any(|root| self.family_seen[root] > visible_until)
+        own.is_some()
+            && self
+                .from_absence
+                .iter()
+                .any(|root| self.family_seen[root] > visible_until)
     }
 
     /// Returns `true` if observing node `seen` proves that `write` was lost. Assumes that the observing operation was

@@ -59,7 +59,11 @@ impl CommitQuorum {
     fn nodes_where(&self, cluster: &ClusterState, condition: impl Fn(&ReplicaState) -> bool) -> HostSet {
         let current = self.hosts.iter().map(|host| (host, cluster.node(host)));
         let wiped = self.wiped.iter().map(|(host, replica)| (*host, replica));
-        current.chain(wiped).filter(|(_, replica)| condition(replica)).map(|(host, _)| host).collect()
+        current
+            .chain(wiped)
+            .filter(|(_, replica)| condition(replica))
+            .map(|(host, _)| host)
+            .collect()
     }
 
     /// Returns the newest configuration in the log or snapshot of `host`, and its index.
@@ -90,26 +94,43 @@ impl CommitQuorum {
     /// If `host` is a leader, returns the last entry of its term that a quorum holds.
     fn last_committable(&self, host: HostId, cluster: &ClusterState) -> Option<LogPosition> {
         let node = cluster.node(host);
-        let (leader, _) = node.vote.filter(|(leader, is_elected)| *is_elected && leader.node == host)?;
+        let (leader, _) = node
+            .vote
+            .filter(|(leader, is_elected)| *is_elected && leader.node == host)?;
         self.active_configuration(host, cluster)?;
         let own = node.log.iter().rev().take_while(|(_, entry)| entry.leader == leader);
-        own.map(|(&index, _)| LogPosition { term: leader.term, leader: host, index })
-            .find(|at| self.missing_quorum(host, *at, cluster).is_none())
+        own.map(|(&index, _)| LogPosition {
+            term: leader.term,
+            leader: host,
+            index,
+        })
+        .find(|at| self.missing_quorum(host, *at, cluster).is_none())
     }
 
     fn record_configuration(&mut self, host: HostId, at: LogPosition, voters: Vec<HostSet>) {
         // A node that activates configurations on append reports them before it applies them.
         let host_set = HostSet::singleton(host);
         let is_applied = self.applied.get(&host) == Some(&at);
-        let (applied, appended) = if is_applied { (Some(host_set), HostSet::EMPTY) } else { (None, host_set) };
+        let (applied, appended) = if is_applied {
+            (Some(host_set), HostSet::EMPTY)
+        } else {
+            (None, host_set)
+        };
         let known = self.configurations.entry(at.index).or_default();
         match known.iter_mut().find(|known| known.leader == at.into()) {
             Some(known) => {
-                known.voters.extend(Vec::from_iter(voters.into_iter().filter(|set| !known.voters.contains(set))));
+                known.voters.extend(Vec::from_iter(
+                    voters.into_iter().filter(|set| !known.voters.contains(set)),
+                ));
                 known.applied = known.applied.zip(applied).map(|(nodes, node)| nodes.union(node));
                 known.appended = known.appended.union(appended);
             }
-            None => known.push(Configuration { leader: at.into(), voters, applied, appended }),
+            None => known.push(Configuration {
+                leader: at.into(),
+                voters,
+                applied,
+                appended,
+            }),
         }
     }
 
@@ -166,23 +187,37 @@ impl Property for CommitQuorum {
                 self.forget(event.host, ..=upto.index);
                 None
             }
-            EventKind::Vote { term, candidate, committed } => {
-                self.committable.extend(self.last_committable(event.host, before).map(|at| (event.host, at)));
+            EventKind::Vote {
+                term,
+                candidate,
+                committed,
+            } => {
+                self.committable
+                    .extend(self.last_committable(event.host, before).map(|at| (event.host, at)));
                 self.unknown_votes = self.unknown_votes.difference(HostSet::singleton(event.host));
                 if !committed || candidate != event.host {
                     return None;
                 }
                 let winner = LeaderId { term, node: candidate };
-                self.check_election(event, winner, before).or_else(|| self.check_winner_is_voter(event, winner, before))
+                self.check_election(event, winner, before)
+                    .or_else(|| self.check_winner_is_voter(event, winner, before))
             }
             EventKind::Commit { upto } => {
-                if before.committed.last_key_value().is_some_and(|(known, _)| *known >= upto.index) {
+                if before
+                    .committed
+                    .last_key_value()
+                    .is_some_and(|(known, _)| *known >= upto.index)
+                {
                     return None;
                 }
                 let Some((holders, lacking)) = self.missing_quorum(event.host, upto, before) else {
                     let earlier = self.committable.get(&event.host);
                     let is_late = earlier.is_some_and(|last| last.term == upto.term && last.index >= upto.index);
-                    return if is_late { None } else { current_term_commit::check(event, upto, before) };
+                    return if is_late {
+                        None
+                    } else {
+                        current_term_commit::check(event, upto, before)
+                    };
                 };
 
                 let finding = MinorityCommit {
@@ -192,7 +227,13 @@ impl Property for CommitQuorum {
                     holders,
                     voters: lacking,
                 };
-                Some(violation(CheckName::CommitQuorum, event, &[event.host], &[upto.term], finding))
+                Some(violation(
+                    CheckName::CommitQuorum,
+                    event,
+                    &[event.host],
+                    &[upto.term],
+                    finding,
+                ))
             }
             _ => None,
         }
@@ -244,7 +285,16 @@ mod tests {
             let elected = |term| [(3, vote(term, 1, false)), (1, vote(term, 1, true))];
             let (initial, entry) = ((1, members(0, &[1, 2, 3], &[])), (1, append(at(1, 1, 1), 1)));
             let commit = (1, EventKind::Commit { upto: at(1, 1, 1) });
-            violated(&[&[initial][..], &elected(1), &[entry, first, second], &elected(3), &[commit]].concat())
+            violated(
+                &[
+                    &[initial][..],
+                    &elected(1),
+                    &[entry, first, second],
+                    &elected(3),
+                    &[commit],
+                ]
+                .concat(),
+            )
         };
         let (replicated, deposed) = ((2, append(at(1, 1, 1), 1)), (1, vote(2, 3, false)));
         assert_eq!(violated_by([replicated, deposed]), []);
@@ -258,7 +308,12 @@ mod tests {
             let steps = [
                 (1, members(0, &[1, 2], &[])),
                 (1, members(1, &[1], &[])),
-                (1, EventKind::FoundLog { last: Some(at(1, 1, recovered)) }),
+                (
+                    1,
+                    EventKind::FoundLog {
+                        last: Some(at(1, 1, recovered)),
+                    },
+                ),
                 (1, append(next, 2)),
                 (1, EventKind::Commit { upto: next }),
             ];
@@ -273,8 +328,14 @@ mod tests {
         let commit = EventKind::Commit { upto: at(1, 1, 1) };
         let initial = members(0, &[1, 2, 3], &[]);
 
-        assert_eq!(violated(&[(1, initial), (1, entry), (2, entry), (2, EventKind::Wipe), (1, commit)]), []);
-        assert_eq!(violated(&[(1, initial), (1, entry), (2, EventKind::Wipe), (1, commit)]), [CheckName::CommitQuorum]);
+        assert_eq!(
+            violated(&[(1, initial), (1, entry), (2, entry), (2, EventKind::Wipe), (1, commit)]),
+            []
+        );
+        assert_eq!(
+            violated(&[(1, initial), (1, entry), (2, EventKind::Wipe), (1, commit)]),
+            [CheckName::CommitQuorum]
+        );
     }
 
     #[test]
@@ -298,20 +359,59 @@ mod tests {
     fn apply_time_configuration_binds_only_nodes_that_applied_it() {
         let initial = |holder| (holder, members(0, &[1, 2, 3, 4], &[]));
         let initial_appends = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, append(at(1, 1, 2), 2))];
-        let applied = |node| [(node, apply(at(1, 1, 1), 1)), (node, members(1, &[1, 2], &[1, 2, 3, 4]))];
+        let applied = |node| {
+            [
+                (node, apply(at(1, 1, 1), 1)),
+                (node, members(1, &[1, 2], &[1, 2, 3, 4])),
+            ]
+        };
         let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
-        let log = [&[initial(1)][..], &initial_appends(1), &initial_appends(3), &initial_appends(4)].concat();
+        let log = [
+            &[initial(1)][..],
+            &initial_appends(1),
+            &initial_appends(3),
+            &initial_appends(4),
+        ]
+        .concat();
         assert_eq!(
             violated(&[&log[..], &applied(2), &[commit(2)]].concat()),
             [],
             "n2 has applied the configuration, but n1 has not"
         );
         let after = [&log[..], &applied(2), &[commit(1)], &applied(1)].concat();
-        assert_eq!(violated(&[&after[..], &[commit(2)]].concat()), [CheckName::CommitQuorum]);
-        let restarted = [(1, EventKind::Crash), (1, EventKind::Start), (1, EventKind::Restored { upto: None })];
-        let found = [(1, EventKind::FoundLog { last: Some(at(1, 1, 2)) }), commit(2)];
-        assert_eq!(violated(&[&after[..], &restarted, &found].concat()), [], "n1 must apply the configuration again");
-        let restored = [restarted[0], restarted[1], (1, EventKind::Restored { upto: Some(at(1, 1, 1)) })];
+        assert_eq!(
+            violated(&[&after[..], &[commit(2)]].concat()),
+            [CheckName::CommitQuorum]
+        );
+        let restarted = [
+            (1, EventKind::Crash),
+            (1, EventKind::Start),
+            (1, EventKind::Restored { upto: None }),
+        ];
+        let found = [
+            (
+                1,
+                EventKind::FoundLog {
+                    last: Some(at(1, 1, 2)),
+                },
+            ),
+            commit(2),
+        ];
+        assert_eq!(
+            violated(&[&after[..], &restarted, &found].concat()),
+            [],
+            "n1 must apply the configuration again"
+        );
+        let restored = [
+            restarted[0],
+            restarted[1],
+            (
+                1,
+                EventKind::Restored {
+                    upto: Some(at(1, 1, 1)),
+                },
+            ),
+        ];
         assert_eq!(
             violated(&[&after[..], &restored, &found].concat()),
             [CheckName::CommitQuorum],
@@ -323,7 +423,12 @@ mod tests {
     fn conflicting_configurations_resolve_to_local_or_committed_entry() {
         let configured = |leader, voters: &[u16]| {
             let voters = voters.iter().map(|node| n(*node)).collect();
-            EventKind::Members { at: leader, voters, joint: HostSet::EMPTY, learners: HostSet::EMPTY }
+            EventKind::Members {
+                at: leader,
+                voters,
+                joint: HostSet::EMPTY,
+                learners: HostSet::EMPTY,
+            }
         };
         let (lost, surviving) = (at(1, 1, 2), at(2, 3, 2));
         let both = [
@@ -340,48 +445,110 @@ mod tests {
         );
         // n2 installs a snapshot that covers the configuration, then appends an entry of its own term.
         let last = at(2, 3, 3);
-        let taken = [(2, append(surviving, 2)), (3, append(last, 3)), (2, append(last, 3)), commit(3)];
-        let snapshot = (2, EventKind::SnapshotInstalled { upto: Some(last), payload: 0 });
+        let taken = [
+            (2, append(surviving, 2)),
+            (3, append(last, 3)),
+            (2, append(last, 3)),
+            commit(3),
+        ];
+        let snapshot = (
+            2,
+            EventKind::SnapshotInstalled {
+                upto: Some(last),
+                payload: 0,
+            },
+        );
         let next = at(3, 2, 4);
-        let after = [snapshot, (2, append(next, 4)), (3, append(next, 4)), (2, EventKind::Commit { upto: next })];
+        let after = [
+            snapshot,
+            (2, append(next, 4)),
+            (3, append(next, 4)),
+            (2, EventKind::Commit { upto: next }),
+        ];
         assert_eq!(
             violated(&[&both[..], &taken, &after].concat()),
             [],
             "n2 uses the committed configuration, which excludes n4 and n5"
         );
-        let snapshot = (1, EventKind::SnapshotInstalled { upto: Some(last), payload: 0 });
-        let after = [snapshot, (2, append(next, 4)), (3, append(next, 4)), (1, EventKind::Commit { upto: next })];
+        let snapshot = (
+            1,
+            EventKind::SnapshotInstalled {
+                upto: Some(last),
+                payload: 0,
+            },
+        );
+        let after = [
+            snapshot,
+            (2, append(next, 4)),
+            (3, append(next, 4)),
+            (1, EventKind::Commit { upto: next }),
+        ];
         let steps_with_snapshot = [&both[..], &taken, &after].concat();
-        assert_eq!(violated(&steps_with_snapshot), [], "the snapshot replaced the configuration that n1 had appended");
+        assert_eq!(
+            violated(&steps_with_snapshot),
+            [],
+            "the snapshot replaced the configuration that n1 had appended"
+        );
     }
 
     /// Models openraft 0.10: n1 adds n4 and n5 before the configuration entry is durable on its own disk.
     #[test]
     fn appended_configuration_is_active_before_it_is_durable() {
-        let initial = [(1, members(0, &[1, 2, 3], &[])), (2, append(at(1, 1, 1), 1)), (3, append(at(1, 1, 1), 1))];
+        let initial = [
+            (1, members(0, &[1, 2, 3], &[])),
+            (2, append(at(1, 1, 1), 1)),
+            (3, append(at(1, 1, 1), 1)),
+        ];
         let changed = (1, members(2, &[1, 2, 3, 4, 5], &[]));
         let commit = [(1, EventKind::Commit { upto: at(1, 1, 1) })];
         let is_sound = |between: &[_]| violated(&[&initial[..], between, &commit].concat()).is_empty();
         assert!(is_sound(&[]));
         assert!(!is_sound(&[changed]), "two of five is not a majority");
-        assert!(is_sound(&[changed, (1, EventKind::Truncate { from: 2 })]), "the configuration was truncated");
-        let restart = [(1, EventKind::Crash), (1, EventKind::Start), (1, EventKind::FoundLog { last: None })];
-        assert!(is_sound(&[&[changed][..], &restart].concat()), "the configuration was never durable");
+        assert!(
+            is_sound(&[changed, (1, EventKind::Truncate { from: 2 })]),
+            "the configuration was truncated"
+        );
+        let restart = [
+            (1, EventKind::Crash),
+            (1, EventKind::Start),
+            (1, EventKind::FoundLog { last: None }),
+        ];
+        assert!(
+            is_sound(&[&[changed][..], &restart].concat()),
+            "the configuration was never durable"
+        );
     }
 
     #[test]
     fn recovered_entries_count_until_overwritten() {
         let start = |last: u64| {
-            [(2, EventKind::Crash), (2, EventKind::Start), (2, EventKind::FoundLog { last: Some(at(1, 1, last)) })]
+            [
+                (2, EventKind::Crash),
+                (2, EventKind::Start),
+                (
+                    2,
+                    EventKind::FoundLog {
+                        last: Some(at(1, 1, last)),
+                    },
+                ),
+            ]
         };
         let initial_appends = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, members(1, &[1, 2, 3], &[]))];
-        let commit = [(1, append(at(1, 1, 2), 2)), (1, EventKind::Commit { upto: at(1, 1, 2) })];
+        let commit = [
+            (1, append(at(1, 1, 2), 2)),
+            (1, EventKind::Commit { upto: at(1, 1, 2) }),
+        ];
         let steps = |last| [&initial_appends(1)[..], &initial_appends(2), &start(last), &commit].concat();
         assert_eq!(violated(&steps(2)), []);
         assert_eq!(violated(&steps(1)), [CheckName::CommitQuorum]);
-        let truncated =
-            [&initial_appends(1)[..], &initial_appends(2), &start(2), &[(2, EventKind::Truncate { from: 2 })], &commit]
-                .concat();
+        let truncated = [
+            &initial_appends(1)[..],
+            &initial_appends(2),
+            &start(2),
+            &[(2, EventKind::Truncate { from: 2 })],
+            &commit,
+        ]
+        .concat();
         assert_eq!(violated(&truncated), [CheckName::CommitQuorum]);
     }
 
@@ -389,15 +556,36 @@ mod tests {
     fn node_uses_newest_configuration_in_its_log_or_snapshot() {
         let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
         let initial = [(1, members(0, &[1, 2, 3], &[])), (1, append(at(1, 1, 1), 1))];
-        assert_eq!(violated(&[&initial[..], &[commit(1)]].concat()), [CheckName::CommitQuorum]);
-        let elsewhere = [(2, append(at(1, 1, 1), 1)), (2, append(at(1, 1, 2), 2)), (2, members(2, &[4, 5], &[]))];
+        assert_eq!(
+            violated(&[&initial[..], &[commit(1)]].concat()),
+            [CheckName::CommitQuorum]
+        );
+        let elsewhere = [
+            (2, append(at(1, 1, 1), 1)),
+            (2, append(at(1, 1, 2), 2)),
+            (2, members(2, &[4, 5], &[])),
+        ];
         assert_eq!(
             violated(&[&initial[..], &elsewhere, &[commit(1)]].concat()),
             [],
             "n1 does not know about n4 and n5"
         );
-        let snapshot = (1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 3)), payload: 0 });
-        let after = [snapshot, (1, append(at(1, 1, 4), 4)), (2, append(at(1, 1, 4), 4)), commit(4)];
-        assert_eq!(violated(&[&initial[..], &elsewhere, &after].concat()), [CheckName::CommitQuorum]);
+        let snapshot = (
+            1,
+            EventKind::SnapshotInstalled {
+                upto: Some(at(1, 1, 3)),
+                payload: 0,
+            },
+        );
+        let after = [
+            snapshot,
+            (1, append(at(1, 1, 4), 4)),
+            (2, append(at(1, 1, 4), 4)),
+            commit(4),
+        ];
+        assert_eq!(
+            violated(&[&initial[..], &elsewhere, &after].concat()),
+            [CheckName::CommitQuorum]
+        );
     }
 }

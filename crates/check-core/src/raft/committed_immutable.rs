@@ -56,9 +56,11 @@ impl Property for CommittedImmutable {
         }
         match event.kind {
             EventKind::Commit { upto } => {
-                before.newly_committed(event.host, upto).find_map(|(index, leader, payload)| {
-                    check_same_entry(event, before, index, leader, payload, LogAction::Commit)
-                })
+                before
+                    .newly_committed(event.host, upto)
+                    .find_map(|(index, leader, payload)| {
+                        check_same_entry(event, before, index, leader, payload, LogAction::Commit)
+                    })
             }
             EventKind::ApplyEntry { at, payload, .. } => {
                 check_same_entry(event, before, at.index, at.into(), Some(payload), LogAction::Apply)
@@ -76,7 +78,14 @@ impl Property for CommittedImmutable {
                     return Some(violation);
                 }
                 let had_conflict = may_conflict_with_committed(before, event.host, last + 1);
-                self.uncovered.insert(event.host, Truncation { last, had_conflict, violation });
+                self.uncovered.insert(
+                    event.host,
+                    Truncation {
+                        last,
+                        had_conflict,
+                        violation,
+                    },
+                );
                 None
             }
             EventKind::Append { at, payload, .. } => {
@@ -136,16 +145,26 @@ fn check_removal(event: &Event, before: &ClusterState, from: u64, action: LogAct
     let node = before.node(event.host);
     let mut removed = node.log.range(from..).filter_map(|(index, held)| {
         let known = before.committed.get(index)?;
-        let is_behind =
-            node.vote.zip(known.committed_under).is_some_and(|((leader, _), committed_under)| leader < committed_under);
+        let is_behind = node
+            .vote
+            .zip(known.committed_under)
+            .is_some_and(|((leader, _), committed_under)| leader < committed_under);
         (known.leader == held.leader && !is_behind).then_some((*index, known))
     });
     let (index, known) = removed.next()?;
     let last = removed.next_back().map_or(index, |(last, _)| last);
-    let finding =
-        CommittedEntryChange::Removed { time: Seconds(event.t_ns), node: event.host, action, index, known: *known };
+    let finding = CommittedEntryChange::Removed {
+        time: Seconds(event.t_ns),
+        node: event.host,
+        action,
+        index,
+        known: *known,
+    };
     let (nodes, terms) = ([event.host, known.reported_by], [known.leader.term]);
-    Some((last, violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding)))
+    Some((
+        last,
+        violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding),
+    ))
 }
 
 /// An action that contradicts an entry which is known to be committed.
@@ -158,7 +177,14 @@ enum CommittedEntryChange {
         .known.leader,
         Seconds(.known.at_ns)
     )]
-    Replaced { node: HostId, action: LogAction, index: u64, leader: LeaderId, time: Seconds, known: CommittedEntry },
+    Replaced {
+        node: HostId,
+        action: LogAction,
+        index: u64,
+        leader: LeaderId,
+        time: Seconds,
+        known: CommittedEntry,
+    },
     #[error(
         "at {time}, {node} {action} {}'s entry of term {} at index {index}, although {} knew that this entry was \
          committed as of {}",
@@ -167,7 +193,13 @@ enum CommittedEntryChange {
         .known.reported_by,
         Seconds(.known.at_ns)
     )]
-    Removed { time: Seconds, node: HostId, action: LogAction, index: u64, known: CommittedEntry },
+    Removed {
+        time: Seconds,
+        node: HostId,
+        action: LogAction,
+        index: u64,
+        known: CommittedEntry,
+    },
 }
 
 impl Finding for CommittedEntryChange {}
@@ -216,7 +248,13 @@ mod tests {
         steps.extend([(3, append(at(0, 3, 1), 9)), (3, EventKind::Truncate { from: 1 })]);
         steps.extend([
             (2, EventKind::Commit { upto: at(1, 1, 1) }),
-            (2, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 1)), payload: None }),
+            (
+                2,
+                EventKind::SnapshotBuilt {
+                    upto: Some(at(1, 1, 1)),
+                    payload: None,
+                },
+            ),
         ]);
         steps.push((2, EventKind::Purge { upto: at(1, 1, 1) }));
         assert_eq!(violated(&steps), []);
@@ -246,12 +284,20 @@ mod tests {
     fn earlier_leader_may_overwrite_entry_outside_commit_quorum() {
         let truncates = |term, candidate| {
             let entry = append(at(1, 1, 1), 1);
-            let committed =
-                [(2, entry), (3, entry), (2, vote(3, 2, true)), (2, EventKind::Commit { upto: at(1, 1, 1) })];
+            let committed = [
+                (2, entry),
+                (3, entry),
+                (2, vote(3, 2, true)),
+                (2, EventKind::Commit { upto: at(1, 1, 1) }),
+            ];
             is_violated(
                 &[
                     &committed[..],
-                    &[(3, vote(term, candidate, true)), (3, EventKind::Truncate { from: 1 }), (3, EventKind::Crash)],
+                    &[
+                        (3, vote(term, candidate, true)),
+                        (3, EventKind::Truncate { from: 1 }),
+                        (3, EventKind::Crash),
+                    ],
                 ]
                 .concat(),
             )
@@ -262,10 +308,16 @@ mod tests {
 
     #[test]
     fn snapshot_may_replace_entries_not_locally_known_as_committed() {
-        let snapshot = |index| EventKind::SnapshotInstalled { upto: Some(at(1, 1, index)), payload: 0 };
+        let snapshot = |index| EventKind::SnapshotInstalled {
+            upto: Some(at(1, 1, index)),
+            payload: 0,
+        };
         let steps = |node, index| {
-            let replaced =
-                vec![(node, EventKind::Truncate { from: 1 }), (3, EventKind::Start), (node, snapshot(index))];
+            let replaced = vec![
+                (node, EventKind::Truncate { from: 1 }),
+                (3, EventKind::Start),
+                (node, snapshot(index)),
+            ];
             [two_entries_first_committed(), replaced].concat()
         };
         assert_eq!(violated(&steps(2, 1)), []);
@@ -289,10 +341,22 @@ mod tests {
             is_violated(&steps)
         };
         let (conflicting, matching) = (at(2, 3, 2), at(1, 1, 2));
-        assert!(!is_violated_by(conflicting, EventKind::SnapshotInstalled { upto: Some(conflicting), payload: 0 }));
+        assert!(!is_violated_by(
+            conflicting,
+            EventKind::SnapshotInstalled {
+                upto: Some(conflicting),
+                payload: 0
+            }
+        ));
         assert!(!is_violated_by(conflicting, EventKind::Crash));
-        assert!(is_violated_by(conflicting, append(at(1, 1, 1), 1)), "there was no snapshot");
-        assert!(is_violated_by(matching, EventKind::Crash), "the node may have been part of the quorum");
+        assert!(
+            is_violated_by(conflicting, append(at(1, 1, 1), 1)),
+            "there was no snapshot"
+        );
+        assert!(
+            is_violated_by(matching, EventKind::Crash),
+            "the node may have been part of the quorum"
+        );
     }
 
     #[test]
@@ -302,8 +366,14 @@ mod tests {
             apply(at(2, 3, 1), 1),
             apply(at(1, 1, 1), 5),
             EventKind::Purge { upto: at(2, 3, 1) },
-            EventKind::SnapshotBuilt { upto: Some(at(2, 3, 1)), payload: None },
-            EventKind::SnapshotInstalled { upto: Some(at(2, 3, 1)), payload: 0 },
+            EventKind::SnapshotBuilt {
+                upto: Some(at(2, 3, 1)),
+                payload: None,
+            },
+            EventKind::SnapshotInstalled {
+                upto: Some(at(2, 3, 1)),
+                payload: 0,
+            },
         ] {
             let mut steps = two_entries_first_committed();
             steps.push((3, step));

@@ -17,8 +17,19 @@ pub(super) fn check(event: &Event, upto: LogPosition, before: &ClusterState) -> 
     if !is_elected || leader.node != event.host || !(1..leader.term).contains(&upto.term) {
         return None;
     }
-    let finding = EarlierTermCommit { leader, index: upto.index, term: upto.term, time: Seconds(event.t_ns) };
-    Some(violation(CheckName::CommitQuorum, event, &[event.host], &[leader.term], finding))
+    let finding = EarlierTermCommit {
+        leader,
+        index: upto.index,
+        term: upto.term,
+        time: Seconds(event.t_ns),
+    };
+    Some(violation(
+        CheckName::CommitQuorum,
+        event,
+        &[event.host],
+        &[leader.term],
+        finding,
+    ))
 }
 
 /// A commit that ends at an entry from before the leader's term.
@@ -42,12 +53,23 @@ mod tests {
     #[test]
     fn leader_commits_old_entries_only_with_its_own() {
         let violated_by = |commits: &[(u16, EventKind)]| {
-            let log = [(1, append(at(1, 2, 1), 10)), (1, vote(3, 1, true)), (1, append(at(3, 1, 2), 20))];
+            let log = [
+                (1, append(at(1, 2, 1), 10)),
+                (1, vote(3, 1, true)),
+                (1, append(at(3, 1, 2), 20)),
+            ];
             violated(&[&log, commits].concat())
         };
-        let (old, own) = (EventKind::Commit { upto: at(1, 2, 1) }, EventKind::Commit { upto: at(3, 1, 2) });
+        let (old, own) = (
+            EventKind::Commit { upto: at(1, 2, 1) },
+            EventKind::Commit { upto: at(3, 1, 2) },
+        );
         assert_eq!(violated_by(&[(1, old)]), [CheckName::CommitQuorum]);
         assert_eq!(violated_by(&[(1, own)]), []);
-        assert_eq!(violated_by(&[(2, old), (1, old)]), [], "the entry was already committed");
+        assert_eq!(
+            violated_by(&[(2, old), (1, old)]),
+            [],
+            "the entry was already committed"
+        );
     }
 }

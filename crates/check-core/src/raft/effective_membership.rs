@@ -71,7 +71,9 @@ pub(super) fn check(trace: &Trace) -> Option<Violation> {
     let tree = LazyCell::new(|| LogTree::from_trace(trace));
 
     trace.events.iter().find_map(|event| {
-        let EventKind::EffectiveMembers { last, index, voters } = event.kind else { return None };
+        let EventKind::EffectiveMembers { last, index, voters } = event.kind else {
+            return None;
+        };
         let (latest_index, latest_voters) = tree.latest_configuration(last)?;
         if index == latest_index && voters == latest_voters {
             return None;
@@ -120,7 +122,14 @@ mod tests {
             (2, append(at(1, 1, 1), 1)),
             (1, members(2, &[1, 2], &[])),
             (1, append(at(1, 1, 2), 2)),
-            (3, EventKind::EffectiveMembers { last, index, voters: voters.iter().copied().map(n).collect() }),
+            (
+                3,
+                EventKind::EffectiveMembers {
+                    last,
+                    index,
+                    voters: voters.iter().copied().map(n).collect(),
+                },
+            ),
             (2, append(at(2, 2, 2), 3)),
         ];
         !violated(&steps).contains(&CheckName::Membership)

@@ -65,13 +65,28 @@ fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<
         return None;
     }
 
-    let finding = ElectionViolation::DeposedLeader { node: event.host, time: Seconds(event.t_ns), accepted };
-    Some(violation(CheckName::ElectionSafety, event, &[event.host, accepted.node], &[term, accepted.term], finding))
+    let finding = ElectionViolation::DeposedLeader {
+        node: event.host,
+        time: Seconds(event.t_ns),
+        accepted,
+    };
+    Some(violation(
+        CheckName::ElectionSafety,
+        event,
+        &[event.host, accepted.node],
+        &[term, accepted.term],
+        finding,
+    ))
 }
 
 impl Property for ElectionSafety {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        if let EventKind::Role { role: Role::Leader, term: term @ 1.., .. } = event.kind {
+        if let EventKind::Role {
+            role: Role::Leader,
+            term: term @ 1..,
+            ..
+        } = event.kind
+        {
             return check_leader_role(event, term, before);
         }
         if event.kind == EventKind::Wipe {
@@ -79,12 +94,23 @@ impl Property for ElectionSafety {
             self.campaigned.retain(|leader| leader.node != event.host);
         }
 
-        let EventKind::Vote { term, candidate, committed } = event.kind else { return None };
+        let EventKind::Vote {
+            term,
+            candidate,
+            committed,
+        } = event.kind
+        else {
+            return None;
+        };
         let leader = LeaderId { term, node: candidate };
         if !committed {
             self.record_grant(event, leader);
         }
-        self.participation.entry(event.host).or_default().entry(leader).or_insert(event.t_ns);
+        self.participation
+            .entry(event.host)
+            .or_default()
+            .entry(leader)
+            .or_insert(event.t_ns);
         if committed {
             // A follower commits its vote only after the leader has, so any committed vote shows that the leader won.
             self.won.insert(leader);
@@ -99,16 +125,26 @@ impl Property for ElectionSafety {
                 time: Seconds(event.t_ns),
                 campaign_time: Seconds(*again_ns),
             };
-            return Some(violation(CheckName::ElectionSafety, event, &[candidate], &[term], finding));
+            return Some(violation(
+                CheckName::ElectionSafety,
+                event,
+                &[candidate],
+                &[term],
+                finding,
+            ));
         }
         if self.regressions.is_empty() {
             return None;
         }
         let both_won = |r: &&VoteRegression| self.won.contains(&r.higher) && self.won.contains(&r.granted);
         let regression = self.regressions.iter().find(both_won)?;
-        let finding = ElectionViolation::ElectedOutOfOrder { regression: *regression };
-        let (nodes, terms) =
-            ([regression.higher.node, regression.granted.node], [regression.higher.term, regression.granted.term]);
+        let finding = ElectionViolation::ElectedOutOfOrder {
+            regression: *regression,
+        };
+        let (nodes, terms) = (
+            [regression.higher.node, regression.granted.node],
+            [regression.higher.term, regression.granted.term],
+        );
         Some(violation(CheckName::ElectionSafety, event, &nodes, &terms, finding))
     }
 }
@@ -117,12 +153,21 @@ impl Property for ElectionSafety {
 #[derive(Debug, thiserror::Error)]
 enum ElectionViolation {
     #[error("{node} acted as leader at {time}, although it had accepted the leader {accepted}")]
-    DeposedLeader { node: HostId, time: Seconds, accepted: LeaderId },
+    DeposedLeader {
+        node: HostId,
+        time: Seconds,
+        accepted: LeaderId,
+    },
     #[error(
         "{candidate} won term {term} at {time} in a second campaign (started at {campaign_time}) with a leader ID \
          that it had already used"
     )]
-    ReusedLeaderId { candidate: HostId, term: u64, time: Seconds, campaign_time: Seconds },
+    ReusedLeaderId {
+        candidate: HostId,
+        term: u64,
+        time: Seconds,
+        campaign_time: Seconds,
+    },
     #[error(
         "{} took part in the election of {} at {}, but at {} voted for {}, which has a lower leader ID; as a result, \
          both candidates were elected",
@@ -150,7 +195,11 @@ mod tests {
     #[test]
     fn node_that_follows_another_leader_must_not_act_as_leader() {
         let violated_in = |term| {
-            let role = EventKind::Role { role: Role::Leader, scope: schism_trace::KeyScope::All, term };
+            let role = EventKind::Role {
+                role: Role::Leader,
+                scope: schism_trace::KeyScope::All,
+                term,
+            };
             violated(&[(1, append(at(1, 1, 1), 1)), (1, vote(2, 2, true)), (1, role)])
         };
         assert_eq!(violated_in(2), [CheckName::ElectionSafety]);
@@ -211,7 +260,10 @@ mod tests {
             (1, vote(1, 1, true)),
         ];
         assert!(violates_election_safety(&steps));
-        assert!(!violates_election_safety(&steps[..7]), "a lower campaign that never wins is harmless");
+        assert!(
+            !violates_election_safety(&steps[..7]),
+            "a lower campaign that never wins is harmless"
+        );
     }
 
     /// Only n1's vote regresses, and n1 never granted its vote to n3. Following a leader counts as participating in its
@@ -244,7 +296,13 @@ mod tests {
         assert!(!violates_election_safety(&once));
         assert!(violates_election_safety(&twice));
         let [campaign, _, victory] = once;
-        assert!(violates_election_safety(&[campaign, campaign, victory]), "votes from two campaigns");
-        assert!(violates_election_safety(&[victory, campaign, victory]), "a campaign after a victory");
+        assert!(
+            violates_election_safety(&[campaign, campaign, victory]),
+            "votes from two campaigns"
+        );
+        assert!(
+            violates_election_safety(&[victory, campaign, victory]),
+            "a campaign after a victory"
+        );
     }
 }

@@ -20,7 +20,14 @@ pub(crate) struct ExactlyOnce {
 
 impl Property for ExactlyOnce {
     fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
-        let EventKind::Apply { request_id, entry: Some(at), .. } = event.kind else { return None };
+        let EventKind::Apply {
+            request_id,
+            entry: Some(at),
+            ..
+        } = event.kind
+        else {
+            return None;
+        };
         let index = at.index;
         let (first, by) = *self.effects.entry(request_id).or_insert((index, event.host));
         if first == index {
@@ -34,7 +41,13 @@ impl Property for ExactlyOnce {
             first_index: first,
             first_node: by,
         };
-        Some(violation(CheckName::ExactlyOnce, event, &[event.host, by], &[], finding))
+        Some(violation(
+            CheckName::ExactlyOnce,
+            event,
+            &[event.host, by],
+            &[],
+            finding,
+        ))
     }
 }
 
@@ -63,8 +76,22 @@ mod tests {
 
     fn effect(node: u16, index: u64, sequence: u64) -> [(u16, EventKind); 2] {
         let (request_id, at) = (RequestId { session: 1, sequence }, at(1, 1, index));
-        let applied = EventKind::ApplyEntry { at, payload: index, command: Some(request_id) };
-        [(node, applied), (node, EventKind::Apply { request_id, key: Key(0), entry: Some(at) })]
+        let applied = EventKind::ApplyEntry {
+            at,
+            payload: index,
+            command: Some(request_id),
+        };
+        [
+            (node, applied),
+            (
+                node,
+                EventKind::Apply {
+                    request_id,
+                    key: Key(0),
+                    entry: Some(at),
+                },
+            ),
+        ]
     }
 
     fn is_violated(steps: &[&[(u16, EventKind)]]) -> bool {
@@ -75,7 +102,10 @@ mod tests {
     fn command_takes_effect_through_one_entry_on_all_nodes() {
         assert!(!is_violated(&[&effect(1, 1, 1), &effect(2, 1, 1), &effect(1, 2, 2)]));
         let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
-        assert!(!is_violated(&[&effect(1, 1, 1), &restart, &effect(1, 1, 1)]), "the effect was not persisted");
+        assert!(
+            !is_violated(&[&effect(1, 1, 1), &restart, &effect(1, 1, 1)]),
+            "the effect was not persisted"
+        );
         assert!(is_violated(&[&effect(1, 1, 1), &effect(1, 2, 1)]), "twice on one node");
         let retry = [(2, apply(at(1, 1, 1), 1))];
         assert!(

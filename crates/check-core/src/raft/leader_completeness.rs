@@ -22,7 +22,14 @@ pub(crate) struct LeaderCompleteness {
 
 impl Property for LeaderCompleteness {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        let EventKind::Vote { term, candidate, committed: true } = event.kind else { return None };
+        let EventKind::Vote {
+            term,
+            candidate,
+            committed: true,
+        } = event.kind
+        else {
+            return None;
+        };
         let leader = LeaderId { term, node: candidate };
         if candidate != event.host || !self.won.insert(leader) {
             return None;
@@ -31,11 +38,21 @@ impl Property for LeaderCompleteness {
         // Entries covered by the snapshot cannot be compared.
         let from = winner.covered.map_or(0, |covered| covered.index + 1);
         let missing = before.committed.range(from..).find(|(index, entry)| {
-            entry.committed_under.is_some_and(|committed_under| committed_under < leader)
-                && winner.log.get(index).map_or(!winner.may_hold(**index), |held| held.leader != entry.leader)
+            entry
+                .committed_under
+                .is_some_and(|committed_under| committed_under < leader)
+                && winner
+                    .log
+                    .get(index)
+                    .map_or(!winner.may_hold(**index), |held| held.leader != entry.leader)
         });
         let (index, entry) = missing?;
-        let finding = IncompleteLeader { leader, time: Seconds(event.t_ns), index: *index, known: *entry };
+        let finding = IncompleteLeader {
+            leader,
+            time: Seconds(event.t_ns),
+            index: *index,
+            known: *entry,
+        };
         let (nodes, terms) = ([candidate, entry.leader.node], [term, entry.leader.term]);
         Some(violation(CheckName::LeaderCompleteness, event, &nodes, &terms, finding))
     }
@@ -97,7 +114,13 @@ mod tests {
     fn leader_with_entry_in_log_or_snapshot_passes() {
         let mut steps = committed_in_term_1();
         steps.extend([(2, vote(2, 2, false)), (2, vote(2, 2, true))]);
-        steps.push((3, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 1)), payload: 0 }));
+        steps.push((
+            3,
+            EventKind::SnapshotInstalled {
+                upto: Some(at(1, 1, 1)),
+                payload: 0,
+            },
+        ));
         steps.extend([(3, vote(3, 3, false)), (3, vote(3, 3, true))]);
         steps.push((4, vote(3, 3, true))); // a follower need not hold the entry
         assert_eq!(violated(&steps), []);
@@ -105,8 +128,11 @@ mod tests {
 
     #[test]
     fn entries_committed_under_same_leader_are_exempt() {
-        let learned =
-            [(2, vote(1, 1, true)), (2, append(at(1, 1, 1), 7)), (2, EventKind::Commit { upto: at(1, 1, 1) })];
+        let learned = [
+            (2, vote(1, 1, true)),
+            (2, append(at(1, 1, 1), 7)),
+            (2, EventKind::Commit { upto: at(1, 1, 1) }),
+        ];
         assert_eq!(violated(&[&learned[..], &[(1, vote(1, 1, true))]].concat()), []);
     }
 
@@ -125,6 +151,9 @@ mod tests {
         let early = [(3, append(at(1, 1, 1), 7)), (3, vote(1, 1, true)), (3, commit)];
         let won = [(2, vote(2, 2, true))];
         assert_eq!(violated(&[&late[..], &won].concat()), []);
-        assert_eq!(violated(&[&late[..], &early, &won].concat()), [CheckName::LeaderCompleteness]);
+        assert_eq!(
+            violated(&[&late[..], &early, &won].concat()),
+            [CheckName::LeaderCompleteness]
+        );
     }
 }

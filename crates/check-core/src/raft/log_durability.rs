@@ -22,7 +22,11 @@ pub(crate) struct LogDurability {
 
 impl Property for LogDurability {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        let durable = before.node(event.host).log.last_key_value().map(|(index, entry)| (*index, entry.leader));
+        let durable = before
+            .node(event.host)
+            .log
+            .last_key_value()
+            .map(|(index, entry)| (*index, entry.leader));
         match event.kind {
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
                 self.installed.insert(event.host, upto.index);
@@ -101,7 +105,13 @@ fn check_log_end(
         index,
         leader,
     };
-    Some(violation(CheckName::LogDurability, event, &[event.host], &[leader.term], finding))
+    Some(violation(
+        CheckName::LogDurability,
+        event,
+        &[event.host],
+        &[leader.term],
+        finding,
+    ))
 }
 
 /// Data that a node lost, or would have lost in a power loss.
@@ -111,12 +121,23 @@ enum DurabilityViolation {
         "{node} would have lost state in a power loss at {time}: it would have recovered only up to index {applied}, \
          but had {action} up to index {index}"
     )]
-    StateNotDurable { node: HostId, time: Seconds, applied: u64, action: Compaction, index: u64 },
+    StateNotDurable {
+        node: HostId,
+        time: Seconds,
+        applied: u64,
+        action: Compaction,
+        index: u64,
+    },
     #[error(
         "{node} recovered a log up to index {recovered} without making it durable: only entries up to index \
          {surviving} would have survived a power loss at {time}"
     )]
-    RecoveredLogNotDurable { node: HostId, recovered: u64, surviving: u64, time: Seconds },
+    RecoveredLogNotDurable {
+        node: HostId,
+        recovered: u64,
+        surviving: u64,
+        time: Seconds,
+    },
     #[error(
         "{node} {action} {} at the end of its log at {time}, losing index {index} from {leader}, which was durable",
         .recovered.map_or("nothing".to_owned(), format_entry)
@@ -157,8 +178,12 @@ mod tests {
     use super::*;
 
     fn is_lost(found: Option<LogPosition>) -> bool {
-        let log =
-            [(1, append(at(1, 1, 1), 1)), (1, append(at(2, 2, 2), 2)), (1, EventKind::Crash), (1, EventKind::Start)];
+        let log = [
+            (1, append(at(1, 1, 1), 1)),
+            (1, append(at(2, 2, 2), 2)),
+            (1, EventKind::Crash),
+            (1, EventKind::Start),
+        ];
         violated(&[&log[..], &[(1, EventKind::FoundLog { last: found })]].concat()) == [CheckName::LogDurability]
     }
 
@@ -176,46 +201,118 @@ mod tests {
     #[test]
     fn truncation_may_be_lost_and_purged_entries_need_not_be_recovered() {
         let truncated = |last: EventKind| {
-            let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2)), (1, EventKind::Truncate { from: 2 })];
+            let log = [
+                (1, append(at(1, 1, 1), 1)),
+                (1, append(at(1, 1, 2), 2)),
+                (1, EventKind::Truncate { from: 2 }),
+            ];
             [&log[..], &[(1, EventKind::Start), (1, last)]].concat()
         };
         for index in [1, 2] {
-            assert_eq!(violated(&truncated(EventKind::FoundLog { last: Some(at(1, 1, index)) })), []);
+            assert_eq!(
+                violated(&truncated(EventKind::FoundLog {
+                    last: Some(at(1, 1, index))
+                })),
+                []
+            );
         }
-        assert_eq!(violated(&truncated(EventKind::FoundLog { last: None })), [CheckName::LogDurability]);
-        let built = (1, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 1)), payload: None });
-        let steps = [(1, append(at(1, 1, 1), 1)), built, (1, EventKind::Purge { upto: at(1, 1, 1) })];
-        assert_eq!(violated(&[&steps[..], &[(1, EventKind::FoundLog { last: None })]].concat()), []);
+        assert_eq!(
+            violated(&truncated(EventKind::FoundLog { last: None })),
+            [CheckName::LogDurability]
+        );
+        let built = (
+            1,
+            EventKind::SnapshotBuilt {
+                upto: Some(at(1, 1, 1)),
+                payload: None,
+            },
+        );
+        let steps = [
+            (1, append(at(1, 1, 1), 1)),
+            built,
+            (1, EventKind::Purge { upto: at(1, 1, 1) }),
+        ];
+        assert_eq!(
+            violated(&[&steps[..], &[(1, EventKind::FoundLog { last: None })]].concat()),
+            []
+        );
     }
 
     #[test]
     fn entry_that_would_not_survive_power_loss_is_a_violation() {
         let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
-        let surviving_log =
-            |last| [&log[..], &[(1, EventKind::SurvivingLog { term: 0, candidate: n(0), last })]].concat();
+        let surviving_log = |last| {
+            [
+                &log[..],
+                &[(
+                    1,
+                    EventKind::SurvivingLog {
+                        term: 0,
+                        candidate: n(0),
+                        last,
+                    },
+                )],
+            ]
+            .concat()
+        };
         assert_eq!(violated(&surviving_log(Some(at(1, 1, 2)))), []);
         assert_eq!(violated(&surviving_log(Some(at(1, 1, 1)))), [CheckName::LogDurability]);
     }
 
     #[test]
     fn recovered_log_must_be_durable() {
-        let found = (1, EventKind::FoundLog { last: Some(at(1, 1, 2)) });
-        let surviving_log =
-            |index| (1, EventKind::SurvivingLog { term: 0, candidate: n(0), last: Some(at(1, 1, index)) });
+        let found = (
+            1,
+            EventKind::FoundLog {
+                last: Some(at(1, 1, 2)),
+            },
+        );
+        let surviving_log = |index| {
+            (
+                1,
+                EventKind::SurvivingLog {
+                    term: 0,
+                    candidate: n(0),
+                    last: Some(at(1, 1, index)),
+                },
+            )
+        };
         assert_eq!(violated(&[found, surviving_log(2)]), []);
         assert_eq!(violated(&[found, surviving_log(1)]), [CheckName::LogDurability]);
-        assert_eq!(violated(&[found, (1, EventKind::Truncate { from: 2 }), surviving_log(1)]), []);
+        assert_eq!(
+            violated(&[found, (1, EventKind::Truncate { from: 2 }), surviving_log(1)]),
+            []
+        );
     }
 
     #[test]
     fn persisted_state_covers_purged_entries_and_installed_snapshots() {
-        let state = |purged, applied| (1, EventKind::SurvivingState { purged, applied, state: 0 });
+        let state = |purged, applied| {
+            (
+                1,
+                EventKind::SurvivingState {
+                    purged,
+                    applied,
+                    state: 0,
+                },
+            )
+        };
         assert_eq!(violated(&[state(3, 3)]), []);
         assert_eq!(violated(&[state(3, 2)]), [CheckName::LogDurability]);
-        let installed = (1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 5)), payload: 0 });
+        let installed = (
+            1,
+            EventKind::SnapshotInstalled {
+                upto: Some(at(1, 1, 5)),
+                payload: 0,
+            },
+        );
         assert_eq!(violated(&[installed, state(0, 5)]), []);
         assert_eq!(violated(&[installed, state(0, 4)]), [CheckName::LogDurability]);
-        assert_eq!(violated(&[installed, (2, state(0, 4).1)]), [], "the state belongs to another node");
+        assert_eq!(
+            violated(&[installed, (2, state(0, 4).1)]),
+            [],
+            "the state belongs to another node"
+        );
     }
 
     #[test]
@@ -227,6 +324,10 @@ mod tests {
         let again = [&log[..], &[log[0], found(at(1, 1, 1))]].concat();
         assert_eq!(violated(&again), [CheckName::LogDurability]);
         let twice = [&log[..], &[found(at(1, 1, 2)), found(at(1, 1, 1))]].concat();
-        assert_eq!(violated(&twice), [CheckName::LogDurability], "a recovered entry must not disappear");
+        assert_eq!(
+            violated(&twice),
+            [CheckName::LogDurability],
+            "a recovered entry must not disappear"
+        );
     }
 }

@@ -37,10 +37,18 @@ impl Property for LogMatching {
             _ => return None,
         };
         let leader = LeaderId::from(at);
-        let previous = at.index.checked_sub(1).and_then(|index| before.node(event.host).leader_at(index));
+        let previous = at
+            .index
+            .checked_sub(1)
+            .and_then(|index| before.node(event.host).leader_at(index));
         let seen = self.seen.entry(at.index).or_default();
         let Some(first) = seen.iter_mut().find(|seen| seen.leader == leader) else {
-            seen.push(SeenEntry { leader, payload, previous, by: event.host });
+            seen.push(SeenEntry {
+                leader,
+                payload,
+                previous,
+                by: event.host,
+            });
             return None;
         };
         let nodes = [first.by, event.host];
@@ -64,7 +72,13 @@ impl Property for LogMatching {
                     theirs,
                     ours,
                 };
-                Some(violation(CheckName::LogMatching, event, &nodes, &[theirs.term, ours.term], finding))
+                Some(violation(
+                    CheckName::LogMatching,
+                    event,
+                    &nodes,
+                    &[theirs.term, ours.term],
+                    finding,
+                ))
             }
             (None, Some(_)) => {
                 first.previous = previous;
@@ -78,12 +92,25 @@ impl Property for LogMatching {
 /// Checks that the entries which remain after a snapshot follow its last entry (Raft paper, section 7).
 fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
     let log = &before.node(event.host).log;
-    let own =
-        log.get(&upto.index).filter(|own| own.leader != upto.into() && log.contains_key(&(upto.index + 1)))?.leader;
+    let own = log
+        .get(&upto.index)
+        .filter(|own| own.leader != upto.into() && log.contains_key(&(upto.index + 1)))?
+        .leader;
 
     let node = event.host;
-    let finding = LogMismatch::Snapshot { node, index: upto.index, time: Seconds(event.t_ns), own };
-    Some(violation(CheckName::LogMatching, event, &[node], &[own.term, upto.term], finding))
+    let finding = LogMismatch::Snapshot {
+        node,
+        index: upto.index,
+        time: Seconds(event.t_ns),
+        own,
+    };
+    Some(violation(
+        CheckName::LogMatching,
+        event,
+        &[node],
+        &[own.term, upto.term],
+        finding,
+    ))
 }
 
 /// A violation of log matching.
@@ -92,17 +119,35 @@ enum LogMismatch {
     #[error(
         "{first_node} and {node} hold different entries at index {index} from the same leader, {leader}, as of {time}"
     )]
-    Payload { first_node: HostId, node: HostId, index: u64, leader: LeaderId, time: Seconds },
+    Payload {
+        first_node: HostId,
+        node: HostId,
+        index: u64,
+        leader: LeaderId,
+        time: Seconds,
+    },
     #[error(
         "{first_node} and {node} agree on index {index} (from {leader}), but their preceding entries are from \
          {theirs} and {ours}"
     )]
-    Predecessor { first_node: HostId, node: HostId, index: u64, leader: LeaderId, theirs: LeaderId, ours: LeaderId },
+    Predecessor {
+        first_node: HostId,
+        node: HostId,
+        index: u64,
+        leader: LeaderId,
+        theirs: LeaderId,
+        ours: LeaderId,
+    },
     #[error(
         "{node} kept its entries after index {index} at {time}, although its entry there, from {own}, conflicts with \
          a snapshot"
     )]
-    Snapshot { node: HostId, index: u64, time: Seconds, own: LeaderId },
+    Snapshot {
+        node: HostId,
+        index: u64,
+        time: Seconds,
+        own: LeaderId,
+    },
 }
 
 impl Finding for LogMismatch {}
@@ -116,7 +161,10 @@ mod tests {
     fn entries_may_remain_only_after_a_snapshot_that_they_follow() {
         let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
         let is_allowed = |upto| violated(&[log[0], log[1], (1, EventKind::Purge { upto })]).is_empty();
-        assert_eq!([at(1, 1, 1), at(2, 2, 1), at(2, 2, 2)].map(is_allowed), [true, false, true]);
+        assert_eq!(
+            [at(1, 1, 1), at(2, 2, 1), at(2, 2, 2)].map(is_allowed),
+            [true, false, true]
+        );
     }
 
     #[test]
@@ -126,7 +174,13 @@ mod tests {
             (2, append(at(2, 2, 1), 2)),
             (1, EventKind::Truncate { from: 1 }),
             (1, append(at(2, 2, 1), 2)),
-            (3, EventKind::SnapshotInstalled { upto: Some(at(2, 2, 1)), payload: 0 }),
+            (
+                3,
+                EventKind::SnapshotInstalled {
+                    upto: Some(at(2, 2, 1)),
+                    payload: 0,
+                },
+            ),
             (1, append(at(2, 2, 2), 3)),
             (3, append(at(2, 2, 2), 3)),
         ];
@@ -135,7 +189,10 @@ mod tests {
 
     #[test]
     fn two_payloads_from_one_leader_at_one_index_are_detected() {
-        assert_eq!(violated(&[(1, append(at(1, 1, 1), 1)), (2, append(at(1, 1, 1), 2))]), [CheckName::LogMatching]);
+        assert_eq!(
+            violated(&[(1, append(at(1, 1, 1), 1)), (2, append(at(1, 1, 1), 2))]),
+            [CheckName::LogMatching]
+        );
     }
 
     #[test]
@@ -154,7 +211,13 @@ mod tests {
         let steps = [
             (1, append(at(1, 1, 1), 1)),
             (1, append(at(3, 3, 2), 5)),
-            (2, EventKind::SnapshotInstalled { upto: Some(at(2, 2, 1)), payload: 0 }),
+            (
+                2,
+                EventKind::SnapshotInstalled {
+                    upto: Some(at(2, 2, 1)),
+                    payload: 0,
+                },
+            ),
             (2, append(at(3, 3, 2), 5)),
         ];
         assert_eq!(violated(&steps), [CheckName::LogMatching]);
@@ -167,7 +230,11 @@ mod tests {
         let unknown = (3, append(at(3, 3, 2), 5));
         let first_node = [unknown, (1, append(at(1, 1, 1), 1)), (1, append(at(3, 3, 2), 5))];
         assert_eq!(violated(&first_node), []);
-        let conflicting = [&first_node[..], &[(2, append(at(2, 2, 1), 2)), (2, append(at(3, 3, 2), 5))]].concat();
+        let conflicting = [
+            &first_node[..],
+            &[(2, append(at(2, 2, 1), 2)), (2, append(at(3, 3, 2), 5))],
+        ]
+        .concat();
         assert_eq!(violated(&conflicting), [CheckName::LogMatching]);
         let unknown_last = [&first_node[1..], &[unknown]].concat();
         assert_eq!(violated(&unknown_last), []);

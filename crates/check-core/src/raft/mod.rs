@@ -69,7 +69,10 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         });
         cluster.apply(event);
     }
-    if violations.iter().all(|violation| violation.check != CheckName::Membership) {
+    if violations
+        .iter()
+        .all(|violation| violation.check != CheckName::Membership)
+    {
         violations.extend(effective_membership::check(trace));
     }
     violations.sort_by_key(|violation: &Violation| violation.check);
@@ -109,8 +112,10 @@ fn is_raft_event(kind: &EventKind) -> bool {
 /// Creates a violation that occurred at `event`.
 fn violation(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], finding: impl Finding) -> Violation {
     let mut violation = Violation::from_event(check, event, nodes, terms, finding);
-    violation.certificate.is_latent =
-        matches!(event.kind, EventKind::SurvivingLog { .. } | EventKind::SurvivingState { .. });
+    violation.certificate.is_latent = matches!(
+        event.kind,
+        EventKind::SurvivingLog { .. } | EventKind::SurvivingState { .. }
+    );
     violation
 }
 
@@ -128,39 +133,68 @@ mod testing {
 
     /// Returns the position `index`, created by `leader` in `term`.
     pub(crate) fn at(term: u64, leader: u16, index: u64) -> LogPosition {
-        LogPosition { term, leader: n(leader), index }
+        LogPosition {
+            term,
+            leader: n(leader),
+            index,
+        }
     }
 
     /// Creates an event for a saved vote.
     pub(crate) fn vote(term: u64, candidate: u16, committed: bool) -> EventKind {
-        EventKind::Vote { term, candidate: n(candidate), committed }
+        EventKind::Vote {
+            term,
+            candidate: n(candidate),
+            committed,
+        }
     }
 
     /// Creates an event for an appended entry.
     pub(crate) fn append(at: LogPosition, payload: u64) -> EventKind {
-        EventKind::Append { at, payload, command: None }
+        EventKind::Append {
+            at,
+            payload,
+            command: None,
+        }
     }
 
     /// Creates an event for an applied entry.
     pub(crate) fn apply(at: LogPosition, payload: u64) -> EventKind {
-        EventKind::ApplyEntry { at, payload, command: None }
+        EventKind::ApplyEntry {
+            at,
+            payload,
+            command: None,
+        }
     }
 
     /// Creates an event for the initial configuration, or for one that n1 appended in term 1.
     pub(crate) fn members(index: u64, voters: &[u16], joint: &[u16]) -> EventKind {
         let set = |nodes: &[u16]| nodes.iter().map(|node| n(*node)).collect();
         let at = if index == 0 { at(0, 0, 0) } else { at(1, 1, index) };
-        EventKind::Members { at, voters: set(voters), joint: set(joint), learners: HostSet::EMPTY }
+        EventKind::Members {
+            at,
+            voters: set(voters),
+            joint: set(joint),
+            learners: HostSet::EMPTY,
+        }
     }
 
     /// Creates a trace from `(node, event kind)` pairs.
     pub(crate) fn trace(steps: &[(u16, EventKind)]) -> Trace {
-        crate::test_trace(5, (1..).zip(steps).map(|(ms, (host, kind))| (ms * 1_000_000, *host, *kind)))
+        crate::test_trace(
+            5,
+            (1..)
+                .zip(steps)
+                .map(|(ms, (host, kind))| (ms * 1_000_000, *host, *kind)),
+        )
     }
 
     /// Returns the checks that the events violate.
     pub(crate) fn violated(steps: &[(u16, EventKind)]) -> Vec<CheckName> {
-        check(&trace(steps)).into_iter().map(|violation| violation.check).collect()
+        check(&trace(steps))
+            .into_iter()
+            .map(|violation| violation.check)
+            .collect()
     }
 }
 
@@ -172,7 +206,14 @@ mod tests {
     #[test]
     fn trace_without_raft_events_has_no_violations() {
         assert!(check(&Trace::default()).is_empty());
-        assert!(check(&trace(&[(1, EventKind::Start), (1, EventKind::Crash), (1, EventKind::Start)])).is_empty());
+        assert!(
+            check(&trace(&[
+                (1, EventKind::Start),
+                (1, EventKind::Crash),
+                (1, EventKind::Start)
+            ]))
+            .is_empty()
+        );
     }
 
     /// Covers two elections, replication, replacement of a conflicting suffix, a snapshot, a crash and a re-apply.
@@ -185,42 +226,85 @@ mod tests {
         for node in [1, 2] {
             steps.push((node, append(at(1, 1, 1), 10)));
         }
-        steps.extend([(1, EventKind::Commit { upto: at(1, 1, 1) }), (1, apply(at(1, 1, 1), 10))]);
+        steps.extend([
+            (1, EventKind::Commit { upto: at(1, 1, 1) }),
+            (1, apply(at(1, 1, 1), 10)),
+        ]);
         // n1 appends index 2 locally and is partitioned. n2 takes over in term 2.
         steps.push((1, append(at(1, 1, 2), 20)));
         steps.extend([(2, vote(2, 2, false)), (3, vote(2, 2, false)), (2, vote(2, 2, true))]);
-        steps.extend([(3, append(at(1, 1, 1), 10)), (2, append(at(2, 2, 2), 21)), (3, append(at(2, 2, 2), 21))]);
+        steps.extend([
+            (3, append(at(1, 1, 1), 10)),
+            (2, append(at(2, 2, 2), 21)),
+            (3, append(at(2, 2, 2), 21)),
+        ]);
         steps.extend([(3, vote(2, 2, true)), (2, EventKind::Commit { upto: at(2, 2, 2) })]);
         // n1 rejoins, and its conflicting suffix is replaced.
-        steps.extend([(1, vote(2, 2, true)), (1, EventKind::Truncate { from: 2 }), (1, append(at(2, 2, 2), 21))]);
+        steps.extend([
+            (1, vote(2, 2, true)),
+            (1, EventKind::Truncate { from: 2 }),
+            (1, append(at(2, 2, 2), 21)),
+        ]);
         for node in all {
             if node != 1 {
                 steps.push((node, apply(at(1, 1, 1), 10)));
             }
-            steps.extend([(node, EventKind::Commit { upto: at(2, 2, 2) }), (node, apply(at(2, 2, 2), 21))]);
+            steps.extend([
+                (node, EventKind::Commit { upto: at(2, 2, 2) }),
+                (node, apply(at(2, 2, 2), 21)),
+            ]);
         }
         // n2 takes a snapshot, purges its log, crashes, and resumes as the same leader.
-        steps.push((2, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 1)), payload: None }));
+        steps.push((
+            2,
+            EventKind::SnapshotBuilt {
+                upto: Some(at(1, 1, 1)),
+                payload: None,
+            },
+        ));
         steps.push((2, EventKind::Purge { upto: at(1, 1, 1) }));
-        steps.extend([(2, EventKind::Crash), (2, EventKind::Start), (2, apply(at(2, 2, 2), 21))]);
+        steps.extend([
+            (2, EventKind::Crash),
+            (2, EventKind::Start),
+            (2, apply(at(2, 2, 2), 21)),
+        ]);
         for node in all {
             steps.push((node, append(at(2, 2, 3), 30)));
         }
-        steps.extend([(2, EventKind::Commit { upto: at(2, 2, 3) }), (2, apply(at(2, 2, 3), 30))]);
+        steps.extend([
+            (2, EventKind::Commit { upto: at(2, 2, 3) }),
+            (2, apply(at(2, 2, 3), 30)),
+        ]);
         assert_eq!(violated(&steps), []);
     }
 
     #[test]
     fn latent_violations_are_marked() {
-        let check_with =
-            |last: EventKind| check(&trace(&[(1, vote(2, 2, false)), (1, append(at(1, 1, 1), 1)), (1, last)]));
-        let survives = EventKind::SurvivingLog { term: 1, candidate: n(1), last: None };
-        for (last, is_latent) in
-            [(survives, true), (EventKind::FoundLog { last: None }, false), (vote(1, 1, false), false)]
-        {
+        let check_with = |last: EventKind| {
+            check(&trace(&[
+                (1, vote(2, 2, false)),
+                (1, append(at(1, 1, 1), 1)),
+                (1, last),
+            ]))
+        };
+        let survives = EventKind::SurvivingLog {
+            term: 1,
+            candidate: n(1),
+            last: None,
+        };
+        for (last, is_latent) in [
+            (survives, true),
+            (EventKind::FoundLog { last: None }, false),
+            (vote(1, 1, false), false),
+        ] {
             let violations = check_with(last);
             assert!(!violations.is_empty());
-            assert!(violations.iter().all(|violation| violation.certificate.is_latent == is_latent), "{violations:?}");
+            assert!(
+                violations
+                    .iter()
+                    .all(|violation| violation.certificate.is_latent == is_latent),
+                "{violations:?}"
+            );
         }
     }
 
@@ -231,7 +315,11 @@ mod tests {
         let (other, promise, lower) = (apply(at(0, 0, 1), 11), vote(2, 1, false), vote(1, 2, false));
         assert_eq!(
             violated(&[(1, apply(at(0, 0, 1), 10)), (2, other), (1, promise), (1, lower)]),
-            [CheckName::StateMachineSafety, CheckName::CommittedImmutable, CheckName::Monotonic]
+            [
+                CheckName::StateMachineSafety,
+                CheckName::CommittedImmutable,
+                CheckName::Monotonic
+            ]
         );
     }
 }

@@ -31,13 +31,28 @@ impl Monotonic {
 impl Property for Monotonic {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         match event.kind {
-            EventKind::Vote { term, candidate, committed } => {
+            EventKind::Vote {
+                term,
+                candidate,
+                committed,
+            } => {
                 let (leader, was_committed) = before.node(event.host).vote?;
                 let has_regressed = (term, candidate, committed) < (leader.term, leader.node, was_committed);
                 has_regressed.then(|| {
-                    let finding =
-                        Regression::Vote { node: event.host, candidate, term, time: Seconds(event.t_ns), leader };
-                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], finding)
+                    let finding = Regression::Vote {
+                        node: event.host,
+                        candidate,
+                        term,
+                        time: Seconds(event.t_ns),
+                        leader,
+                    };
+                    violation(
+                        CheckName::Monotonic,
+                        event,
+                        &[event.host],
+                        &[leader.term, term],
+                        finding,
+                    )
                 })
             }
             EventKind::SurvivingLog { term, candidate, .. } => {
@@ -46,8 +61,18 @@ impl Property for Monotonic {
                 let has_regressed =
                     term < leader.term || term == leader.term && !was_committed && candidate < leader.node;
                 has_regressed.then(|| {
-                    let finding = Regression::VoteNotDurable { node: event.host, leader, time: Seconds(event.t_ns) };
-                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], finding)
+                    let finding = Regression::VoteNotDurable {
+                        node: event.host,
+                        leader,
+                        time: Seconds(event.t_ns),
+                    };
+                    violation(
+                        CheckName::Monotonic,
+                        event,
+                        &[event.host],
+                        &[leader.term, term],
+                        finding,
+                    )
                 })
             }
             EventKind::Commit { upto } => {
@@ -68,7 +93,13 @@ impl Property for Monotonic {
 }
 
 fn regression(event: &Event, kind: IndexKind, last: u64, now: u64) -> Violation {
-    let finding = Regression::Index { kind, node: event.host, last, now, time: Seconds(event.t_ns) };
+    let finding = Regression::Index {
+        kind,
+        node: event.host,
+        last,
+        now,
+        time: Seconds(event.t_ns),
+    };
     violation(CheckName::Monotonic, event, &[event.host], &[], finding)
 }
 
@@ -79,11 +110,27 @@ enum Regression {
         "the vote of {node} went backwards: it voted for {candidate} in term {term} at {time}, after it had voted for \
          {leader}"
     )]
-    Vote { node: HostId, candidate: HostId, term: u64, time: Seconds, leader: LeaderId },
+    Vote {
+        node: HostId,
+        candidate: HostId,
+        term: u64,
+        time: Seconds,
+        leader: LeaderId,
+    },
     #[error("{node} would have lost its vote for {leader} after a power loss at {time}")]
-    VoteNotDurable { node: HostId, leader: LeaderId, time: Seconds },
+    VoteNotDurable {
+        node: HostId,
+        leader: LeaderId,
+        time: Seconds,
+    },
     #[error("the {kind} of {node} went from {last} to {now} at {time}")]
-    Index { kind: IndexKind, node: HostId, last: u64, now: u64, time: Seconds },
+    Index {
+        kind: IndexKind,
+        node: HostId,
+        last: u64,
+        now: u64,
+        time: Seconds,
+    },
 }
 
 impl Finding for Regression {}
@@ -113,16 +160,33 @@ mod tests {
         let steps = |middle: &[(u16, EventKind)], last| [&[commit(2)][..], middle, &[last]].concat();
         assert!(!regresses(&steps(&restart, commit(1))));
         assert!(regresses(&steps(&[], commit(1))));
-        assert!(!regresses(&steps(&[], commit(2))), "repeating the commit index is not a regression");
+        assert!(
+            !regresses(&steps(&[], commit(2))),
+            "repeating the commit index is not a regression"
+        );
 
         let apply = |index| (1, apply(at(1, 1, index), index));
         let steps = |middle: &[(u16, EventKind)], last| [&[apply(1), apply(2)][..], middle, &[last]].concat();
         assert!(!regresses(&steps(&restart, apply(1))));
         assert!(regresses(&steps(&[], apply(1))));
-        assert!(regresses(&steps(&[], apply(2))), "an entry was applied twice in one incarnation");
-        let snapshot = |index| (1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, index)), payload: 0 });
+        assert!(
+            regresses(&steps(&[], apply(2))),
+            "an entry was applied twice in one incarnation"
+        );
+        let snapshot = |index| {
+            (
+                1,
+                EventKind::SnapshotInstalled {
+                    upto: Some(at(1, 1, index)),
+                    payload: 0,
+                },
+            )
+        };
         assert!(!regresses(&steps(&[], snapshot(5))));
-        assert!(!regresses(&steps(&[], snapshot(2))), "the snapshot ends at the applied index");
+        assert!(
+            !regresses(&steps(&[], snapshot(2))),
+            "the snapshot ends at the applied index"
+        );
         assert!(regresses(&steps(&[], snapshot(1))));
     }
 
@@ -130,7 +194,10 @@ mod tests {
     fn vote_must_not_regress_across_restart() {
         let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
         let steps = |last| [&[(1, vote(2, 2, true))][..], &restart, &[(1, last)]].concat();
-        assert!(!regresses(&steps(vote(2, 3, false))), "a higher leader ID in the same term");
+        assert!(
+            !regresses(&steps(vote(2, 3, false))),
+            "a higher leader ID in the same term"
+        );
         assert!(!regresses(&steps(vote(2, 2, true))));
         assert!(regresses(&steps(vote(2, 2, false))));
         assert!(regresses(&steps(vote(2, 1, true))));
@@ -139,7 +206,16 @@ mod tests {
 
     #[test]
     fn vote_that_would_not_survive_power_loss_is_a_violation() {
-        let surviving = |term, candidate| (1, EventKind::SurvivingLog { term, candidate: n(candidate), last: None });
+        let surviving = |term, candidate| {
+            (
+                1,
+                EventKind::SurvivingLog {
+                    term,
+                    candidate: n(candidate),
+                    last: None,
+                },
+            )
+        };
         let granted = |surviving_log| regresses(&[(1, vote(2, 2, false)), surviving_log]);
         assert!(!granted(surviving(2, 2)));
         assert!(!granted(surviving(2, 3)), "the write of a newer vote is in flight");

@@ -40,7 +40,9 @@ pub fn summarize_nodes(events: &[Event], nodes: HostSet) -> BTreeMap<HostId, Nod
     let mut cluster = ClusterState::default();
 
     for event in events {
-        let Some(summary) = summaries.get_mut(&event.host) else { continue };
+        let Some(summary) = summaries.get_mut(&event.host) else {
+            continue;
+        };
         cluster.apply(event);
         match event.kind {
             EventKind::Start => summary.is_running = true,
@@ -61,7 +63,13 @@ pub fn summarize_nodes(events: &[Event], nodes: HostSet) -> BTreeMap<HostId, Nod
         summary.vote = replica.vote.map(|(candidate, _)| (candidate.term, candidate.node));
         summary.snapshot_index = replica.covered.map(|covered| covered.index);
         for (&index, entry) in &replica.log {
-            summary.log.insert(index, StoredEntry { at: entry.leader.position(index), payload: entry.payload });
+            summary.log.insert(
+                index,
+                StoredEntry {
+                    at: entry.leader.position(index),
+                    payload: entry.payload,
+                },
+            );
         }
     }
     summaries

@@ -42,7 +42,12 @@ pub(crate) struct ReadIndex {
 
 impl ReadIndex {
     fn record_request(&mut self, event: &Event, request_id: RequestId, operation: Option<u32>) {
-        let before = self.highest.iter().rev().flatten().find(|write| write.at_ns < event.t_ns);
+        let before = self
+            .highest
+            .iter()
+            .rev()
+            .flatten()
+            .find(|write| write.at_ns < event.t_ns);
         if let Some(before) = before {
             self.requests.entry(request_id).or_insert((*before, operation));
         }
@@ -51,7 +56,11 @@ impl ReadIndex {
     fn check_acknowledgement(&mut self, event: &Event, request_id: RequestId, term: u64) -> Option<Violation> {
         if let Some(index) = self.effects.get(&request_id) {
             if self.highest[1].is_none_or(|highest| highest.index < *index) {
-                let next = AcknowledgedWrite { index: *index, by: event.host, at_ns: event.t_ns };
+                let next = AcknowledgedWrite {
+                    index: *index,
+                    by: event.host,
+                    at_ns: event.t_ns,
+                };
                 self.highest = [self.highest[1], Some(next)];
             }
             return None;
@@ -69,7 +78,13 @@ impl ReadIndex {
             write_index: required.index,
             write_time: Seconds(required.at_ns),
         };
-        let mut found = violation(CheckName::ReadIndex, event, &[event.host, required.by], &[term], finding);
+        let mut found = violation(
+            CheckName::ReadIndex,
+            event,
+            &[event.host, required.by],
+            &[term],
+            finding,
+        );
         found.certificate.operations.extend(operation);
         Some(found)
     }
@@ -79,9 +94,15 @@ impl Property for ReadIndex {
     fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
         let node = event.host;
         match event.kind {
-            EventKind::Invoke { request_id, operation, .. } => self.record_request(event, request_id, Some(operation)),
+            EventKind::Invoke {
+                request_id, operation, ..
+            } => self.record_request(event, request_id, Some(operation)),
             EventKind::LocalRead { request_id, .. } => self.record_request(event, request_id, None),
-            EventKind::Apply { request_id, entry: Some(at), .. } => {
+            EventKind::Apply {
+                request_id,
+                entry: Some(at),
+                ..
+            } => {
                 self.effects.entry(request_id).or_insert(at.index);
             }
             EventKind::ApplyEntry { at, .. } => drop(self.applied.insert(node, at.index)),
@@ -130,22 +151,57 @@ mod tests {
     }
 
     fn invoke(session: u64) -> (u16, EventKind) {
-        (CLIENT, EventKind::Invoke { operation: session as u32, client: 0, request_id: request_id_for(session) })
+        (
+            CLIENT,
+            EventKind::Invoke {
+                operation: session as u32,
+                client: 0,
+                request_id: request_id_for(session),
+            },
+        )
     }
 
     fn acknowledge(node: u16, session: u64) -> (u16, EventKind) {
-        (node, EventKind::Acknowledge { request_id: request_id_for(session), key: Key(session as u32), term: 1 })
+        (
+            node,
+            EventKind::Acknowledge {
+                request_id: request_id_for(session),
+                key: Key(session as u32),
+                term: 1,
+            },
+        )
     }
 
     fn lead(node: u16) -> (u16, EventKind) {
-        (node, EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: 1 })
+        (
+            node,
+            EventKind::Role {
+                role: Role::Leader,
+                scope: KeyScope::All,
+                term: 1,
+            },
+        )
     }
 
     /// Returns the events in which the command of `session` takes effect at `index`.
     fn effect(node: u16, session: u64, index: u64) -> [(u16, EventKind); 2] {
         let (request_id, at) = (request_id_for(session), at(1, 1, index));
-        let applied = EventKind::ApplyEntry { at, payload: index, command: Some(request_id) };
-        [(node, applied), (node, EventKind::Apply { request_id, key: Key(session as u32), entry: Some(at) })]
+        let applied = EventKind::ApplyEntry {
+            at,
+            payload: index,
+            command: Some(request_id),
+        };
+        [
+            (node, applied),
+            (
+                node,
+                EventKind::Apply {
+                    request_id,
+                    key: Key(session as u32),
+                    entry: Some(at),
+                },
+            ),
+        ]
     }
 
     fn is_stale(steps: &[&[(u16, EventKind)]]) -> bool {
@@ -154,19 +210,40 @@ mod tests {
 
     #[test]
     fn read_reflects_earlier_acknowledged_writes_to_any_key() {
-        let write = [&[lead(1), lead(2), invoke(1)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
-        assert!(is_stale(&[&write, &[invoke(2), acknowledge(2, 2)]]), "n2 has applied nothing");
+        let write = [
+            &[lead(1), lead(2), invoke(1)][..],
+            &effect(1, 1, 1),
+            &[acknowledge(1, 1)],
+        ]
+        .concat();
+        assert!(
+            is_stale(&[&write, &[invoke(2), acknowledge(2, 2)]]),
+            "n2 has applied nothing"
+        );
         assert!(!is_stale(&[&write, &[invoke(2), acknowledge(1, 2)]]));
         assert!(
             !is_stale(&[&write, &[invoke(2)], &effect(2, 1, 1), &[acknowledge(2, 2)]]),
             "n2 waited until it had applied the write"
         );
-        let overlapping =
-            [&[lead(1), lead(2), invoke(2), invoke(1)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
-        assert!(!is_stale(&[&overlapping, &[acknowledge(2, 2)]]), "the read started before the write was acknowledged");
-        assert!(!is_stale(&[&write[1..], &[invoke(2), acknowledge(3, 2)]]), "n3 was never leader");
+        let overlapping = [
+            &[lead(1), lead(2), invoke(2), invoke(1)][..],
+            &effect(1, 1, 1),
+            &[acknowledge(1, 1)],
+        ]
+        .concat();
+        assert!(
+            !is_stale(&[&overlapping, &[acknowledge(2, 2)]]),
+            "the read started before the write was acknowledged"
+        );
+        assert!(
+            !is_stale(&[&write[1..], &[invoke(2), acknowledge(3, 2)]]),
+            "n3 was never leader"
+        );
         let twice = [&write[..], &[lead(3), acknowledge(3, 1), invoke(2), acknowledge(2, 2)]].concat();
-        let found = check(&trace(&twice)).into_iter().find(|found| found.check == CheckName::ReadIndex).unwrap();
+        let found = check(&trace(&twice))
+            .into_iter()
+            .find(|found| found.check == CheckName::ReadIndex)
+            .unwrap();
         assert_eq!(found.certificate.nodes, [n(2), n(1)], "n1 acknowledged the write first");
     }
 
@@ -178,35 +255,76 @@ mod tests {
             &[acknowledge(1, 1), (1, EventKind::Crash), (1, EventKind::Start)],
         ];
         let (write, restored) = (write.concat(), |upto| (1, EventKind::Restored { upto }));
-        assert!(is_stale(&[&write, &[restored(None), lead(1), invoke(2), acknowledge(1, 2)]]));
-        assert!(!is_stale(&[&write, &[restored(Some(at(1, 1, 1))), lead(1), invoke(2), acknowledge(1, 2)]]));
-        let installed = (1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 1)), payload: 0 });
-        assert!(!is_stale(&[&write, &[restored(None), lead(1), installed, invoke(2), acknowledge(1, 2)]]));
+        assert!(is_stale(&[
+            &write,
+            &[restored(None), lead(1), invoke(2), acknowledge(1, 2)]
+        ]));
+        assert!(!is_stale(&[
+            &write,
+            &[restored(Some(at(1, 1, 1))), lead(1), invoke(2), acknowledge(1, 2)]
+        ]));
+        let installed = (
+            1,
+            EventKind::SnapshotInstalled {
+                upto: Some(at(1, 1, 1)),
+                payload: 0,
+            },
+        );
+        assert!(!is_stale(&[
+            &write,
+            &[restored(None), lead(1), installed, invoke(2), acknowledge(1, 2)]
+        ]));
     }
 
     #[test]
     fn only_writes_acknowledged_strictly_earlier_are_required() {
-        let first = [&[lead(1), lead(2), invoke(1), invoke(2)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
+        let first = [
+            &[lead(1), lead(2), invoke(1), invoke(2)][..],
+            &effect(1, 1, 1),
+            &[acknowledge(1, 1)],
+        ]
+        .concat();
         let both = [&first[..], &effect(1, 2, 2), &effect(2, 1, 1), &[acknowledge(1, 2)]].concat();
         let read = [invoke(3), acknowledge(2, 3)];
         assert!(is_stale(&[&both, &read]), "n2 has not applied the second write");
         let is_stale_if_concurrent = |writes: &[(u16, EventKind)]| {
             let mut trace = trace(&[writes, &read].concat());
             trace.events[writes.len()].t_ns = trace.events[writes.len() - 1].t_ns;
-            check(&trace).iter().any(|violation| violation.check == CheckName::ReadIndex)
+            check(&trace)
+                .iter()
+                .any(|violation| violation.check == CheckName::ReadIndex)
         };
         assert!(!is_stale_if_concurrent(&both), "n2 has applied the first write");
         assert!(!is_stale_if_concurrent(&first));
         let second_alone = [&first[..], &effect(1, 2, 2), &[acknowledge(1, 2)]].concat();
-        assert!(is_stale_if_concurrent(&second_alone), "n2 has not applied the first write either");
+        assert!(
+            is_stale_if_concurrent(&second_alone),
+            "n2 has not applied the first write either"
+        );
     }
 
     #[test]
     fn local_reads_follow_the_same_rule() {
-        let write = [&[lead(1), lead(2), invoke(1)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
-        let local_read = (2, EventKind::LocalRead { request_id: request_id_for(2), key: Key(9) });
+        let write = [
+            &[lead(1), lead(2), invoke(1)][..],
+            &effect(1, 1, 1),
+            &[acknowledge(1, 1)],
+        ]
+        .concat();
+        let local_read = (
+            2,
+            EventKind::LocalRead {
+                request_id: request_id_for(2),
+                key: Key(9),
+            },
+        );
         assert!(is_stale(&[&write, &[local_read, acknowledge(2, 2)]]));
-        let restarted = [(2, EventKind::Crash), (2, EventKind::Start), local_read, acknowledge(2, 2)];
+        let restarted = [
+            (2, EventKind::Crash),
+            (2, EventKind::Start),
+            local_read,
+            acknowledge(2, 2),
+        ];
         assert!(!is_stale(&[&write, &restarted]), "this process was never leader");
     }
 }

@@ -37,8 +37,15 @@ struct Configuration<'a> {
 
 /// Checks the membership changes in a sorted trace. Examines none if the nodes report no roles.
 pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationReport {
-    if !trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. })) {
-        return ReconfigurationReport { settled_changes: 0, violation: None };
+    if !trace
+        .events
+        .iter()
+        .any(|event| matches!(event.kind, EventKind::Role { .. }))
+    {
+        return ReconfigurationReport {
+            settled_changes: 0,
+            violation: None,
+        };
     }
 
     let configurations = list_configurations(trace);
@@ -47,7 +54,9 @@ pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationRe
     let mut violation = None;
 
     for (position, configuration) in configurations.iter().enumerate().skip(1) {
-        let replaced_ns = configurations.get(position + 1).map_or(u64::MAX, |next| next.event.t_ns);
+        let replaced_ns = configurations
+            .get(position + 1)
+            .map_or(u64::MAX, |next| next.event.t_ns);
         let settled_ns = configuration.event.t_ns + params.settle_ns..replaced_ns.min(params.healthy_until_ns);
         if settled_ns.is_empty() {
             continue;
@@ -60,7 +69,10 @@ pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationRe
     }
 
     let violation = violation.or_else(|| check_promotions(trace, &configurations));
-    ReconfigurationReport { settled_changes, violation }
+    ReconfigurationReport {
+        settled_changes,
+        violation,
+    }
 }
 
 fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
@@ -68,12 +80,21 @@ fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
     let mut latest = None;
 
     for event in &trace.events {
-        if let EventKind::Members { at, voters, joint, learners } = event.kind
+        if let EventKind::Members {
+            at,
+            voters,
+            joint,
+            learners,
+        } = event.kind
             && latest < Some(at)
         {
             latest = Some(at);
             let voters = voters.union(joint);
-            configurations.push(Configuration { event, voters, members: voters.union(learners) });
+            configurations.push(Configuration {
+                event,
+                voters,
+                members: voters.union(learners),
+            });
         }
     }
     configurations
@@ -111,8 +132,16 @@ fn check_replication(
         return None;
     }
 
-    let node = configuration.members.iter().find(|node| last_stored_index(trace, *node, deadline_ns) < index)?;
-    let problem = Disruption::LaggingMember { node, index, holder: first.host, time: Seconds(first.t_ns) };
+    let node = configuration
+        .members
+        .iter()
+        .find(|node| last_stored_index(trace, *node, deadline_ns) < index)?;
+    let problem = Disruption::LaggingMember {
+        node,
+        index,
+        holder: first.host,
+        time: Seconds(first.t_ns),
+    };
     Some(configuration.violation(deadline_ns, &[node, first.host], problem))
 }
 
@@ -127,11 +156,24 @@ fn check_promotions(trace: &Trace, configurations: &[Configuration]) -> Option<V
         }
 
         for node in new.voters.difference(old.voters).iter() {
-            let Some(missed) = missed_indices.remove(&node) else { continue };
+            let Some(missed) = missed_indices.remove(&node) else {
+                continue;
+            };
             let stored = last_stored_index(trace, node, now_ns);
             if stored < missed {
-                let finding = ReconfigurationViolation::EarlyPromotion { node, time: Seconds(now_ns), stored, missed };
-                return Some(violation(CheckName::Reconfiguration, new.event, &[node, new.event.host], &[], finding));
+                let finding = ReconfigurationViolation::EarlyPromotion {
+                    node,
+                    time: Seconds(now_ns),
+                    stored,
+                    missed,
+                };
+                return Some(violation(
+                    CheckName::Reconfiguration,
+                    new.event,
+                    &[node, new.event.host],
+                    &[],
+                    finding,
+                ));
             }
         }
     }
@@ -174,7 +216,10 @@ impl Configuration<'_> {
             at_ns: Some(at_ns),
             ..Certificate::default()
         };
-        Violation { check: CheckName::Reconfiguration, certificate }
+        Violation {
+            check: CheckName::Reconfiguration,
+            certificate,
+        }
     }
 }
 
@@ -185,9 +230,19 @@ enum ReconfigurationViolation {
         "{node} became a voter at {time} with entries up to index {stored}, although index {missed} was committed \
          before it joined (section 4.2.1)"
     )]
-    EarlyPromotion { node: HostId, time: Seconds, stored: u64, missed: u64 },
+    EarlyPromotion {
+        node: HostId,
+        time: Seconds,
+        stored: u64,
+        missed: u64,
+    },
     #[error("the members were {members} from {since}, but at {time}, {problem}")]
-    Unsettled { members: HostSet, since: Seconds, time: Seconds, problem: Disruption },
+    Unsettled {
+        members: HostSet,
+        since: Seconds,
+        time: Seconds,
+        problem: Disruption,
+    },
 }
 
 impl Finding for ReconfigurationViolation {}
@@ -202,7 +257,12 @@ enum Disruption {
     #[error("{node} was deposed without a fault (section 4.2.3)")]
     DeposedLeader { node: HostId },
     #[error("{node} still lacked index {index}, which {holder} had at {time} (section 4.2.1)")]
-    LaggingMember { node: HostId, index: u64, holder: HostId, time: Seconds },
+    LaggingMember {
+        node: HostId,
+        index: u64,
+        holder: HostId,
+        time: Seconds,
+    },
 }
 
 #[cfg(test)]
@@ -213,29 +273,56 @@ mod tests {
     type Step = (u64, u16, EventKind);
 
     fn position(index: u64) -> LogPosition {
-        LogPosition { term: 1, leader: HostId(1), index }
+        LogPosition {
+            term: 1,
+            leader: HostId(1),
+            index,
+        }
     }
 
     fn voters(index: u64, nodes: &[u16]) -> EventKind {
         let voters = nodes.iter().copied().map(HostId).collect();
-        EventKind::Members { at: position(index), voters, joint: HostSet::EMPTY, learners: HostSet::EMPTY }
+        EventKind::Members {
+            at: position(index),
+            voters,
+            joint: HostSet::EMPTY,
+            learners: HostSet::EMPTY,
+        }
     }
 
     fn role(role: Role) -> EventKind {
-        EventKind::Role { role, scope: KeyScope::All, term: 1 }
+        EventKind::Role {
+            role,
+            scope: KeyScope::All,
+            term: 1,
+        }
     }
 
     fn append(index: u64) -> EventKind {
-        EventKind::Append { at: position(index), payload: 0, command: None }
+        EventKind::Append {
+            at: position(index),
+            payload: 0,
+            command: None,
+        }
     }
 
     /// Checks a run in which n1 removes n3 at time 10, and `steps` follow. A fault starts at time 100.
     fn problem_after(steps: &[Step]) -> Option<String> {
-        let start = [(0, 1, voters(0, &[1, 2, 3])), (1, 1, role(Role::Leader)), (10, 1, voters(1, &[1, 2]))];
+        let start = [
+            (0, 1, voters(0, &[1, 2, 3])),
+            (1, 1, role(Role::Leader)),
+            (10, 1, voters(1, &[1, 2])),
+        ];
         let end = [(200, 1, EventKind::Final { state: 0 })];
         let trace = crate::test_trace(3, [&start, steps, &end].concat());
 
-        let report = check(&trace, &ReconfigurationParams { settle_ns: 10, healthy_until_ns: 100 });
+        let report = check(
+            &trace,
+            &ReconfigurationParams {
+                settle_ns: 10,
+                healthy_until_ns: 100,
+            },
+        );
         assert!(report.settled_changes > 0);
         report.violation.map(|violation| violation.certificate.to_string())
     }
@@ -253,19 +340,39 @@ mod tests {
     #[test]
     fn cluster_that_reports_no_roles_is_not_examined() {
         let trace = crate::test_trace(3, vec![(0, 1, voters(0, &[1, 2, 3])), (10, 1, voters(1, &[1, 2]))]);
-        let report = check(&trace, &ReconfigurationParams { settle_ns: 10, healthy_until_ns: 100 });
-        assert_eq!(report, ReconfigurationReport { settled_changes: 0, violation: None });
+        let report = check(
+            &trace,
+            &ReconfigurationParams {
+                settle_ns: 10,
+                healthy_until_ns: 100,
+            },
+        );
+        assert_eq!(
+            report,
+            ReconfigurationReport {
+                settled_changes: 0,
+                violation: None
+            }
+        );
     }
 
     #[test]
     fn only_a_fault_may_depose_the_leader() {
-        assert!(problem_after(&[(99, 1, role(Role::Follower))]).unwrap().contains("n1 was deposed"));
+        assert!(
+            problem_after(&[(99, 1, role(Role::Follower))])
+                .unwrap()
+                .contains("n1 was deposed")
+        );
         assert_eq!(problem_after(&[(100, 1, role(Role::Follower))]), None);
     }
 
     #[test]
     fn every_member_must_receive_entries() {
-        assert!(problem_after(&[(30, 1, append(2))]).unwrap().contains("n2 still lacked index 2"));
+        assert!(
+            problem_after(&[(30, 1, append(2))])
+                .unwrap()
+                .contains("n2 still lacked index 2")
+        );
         assert_eq!(problem_after(&[(30, 1, append(2)), (35, 2, append(2))]), None);
     }
 
@@ -273,7 +380,11 @@ mod tests {
     fn new_voter_must_have_caught_up() {
         let commit = (110, 1, EventKind::Commit { upto: position(5) });
         let promotion = (130, 1, voters(6, &[1, 2, 3]));
-        assert!(problem_after(&[commit, (120, 3, append(4)), promotion]).unwrap().contains("n3 became a voter"));
+        assert!(
+            problem_after(&[commit, (120, 3, append(4)), promotion])
+                .unwrap()
+                .contains("n3 became a voter")
+        );
         assert_eq!(problem_after(&[commit, (120, 3, append(5)), promotion]), None);
     }
 }

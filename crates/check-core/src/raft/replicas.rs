@@ -17,7 +17,11 @@ pub(crate) struct LeaderId {
 impl LeaderId {
     /// Returns the position of this leader's entry at `index`.
     pub(crate) fn position(self, index: u64) -> LogPosition {
-        LogPosition { term: self.term, leader: self.node, index }
+        LogPosition {
+            term: self.term,
+            leader: self.node,
+            index,
+        }
     }
 }
 
@@ -29,7 +33,10 @@ impl fmt::Display for LeaderId {
 
 impl From<LogPosition> for LeaderId {
     fn from(at: LogPosition) -> Self {
-        LeaderId { term: at.term, node: at.leader }
+        LeaderId {
+            term: at.term,
+            node: at.leader,
+        }
     }
 }
 
@@ -69,7 +76,10 @@ impl ReplicaState {
     /// Returns the leader of the entry at `index`, if the entry is in the log or is the last one covered by a snapshot
     /// or purge.
     pub(crate) fn leader_at(&self, index: u64) -> Option<LeaderId> {
-        let covered = self.covered.filter(|covered| covered.index == index).map(LeaderId::from);
+        let covered = self
+            .covered
+            .filter(|covered| covered.index == index)
+            .map(LeaderId::from);
         self.log.get(&index).map(|entry| entry.leader).or(covered)
     }
 
@@ -94,8 +104,12 @@ impl ReplicaState {
 
     /// Returns the term and index of the last entry, which voters compare, or zeros if there is none.
     pub(crate) fn last_term_and_index(&self) -> (u64, u64) {
-        let last = self.log.last_key_value().map(|(index, entry)| (entry.leader.term, *index));
-        last.or(self.covered.map(|covered| (covered.term, covered.index))).unwrap_or_default()
+        let last = self
+            .log
+            .last_key_value()
+            .map(|(index, entry)| (entry.leader.term, *index));
+        last.or(self.covered.map(|covered| (covered.term, covered.index)))
+            .unwrap_or_default()
     }
 
     fn cover(&mut self, upto: LogPosition) {
@@ -140,24 +154,36 @@ impl ClusterState {
     /// Returns the highest entry known to be committed.
     pub(crate) fn last_committed(&self) -> Option<LogPosition> {
         let (&index, entry) = self.committed.last_key_value()?;
-        Some(LogPosition { term: entry.leader.term, leader: entry.leader.node, index })
+        Some(LogPosition {
+            term: entry.leader.term,
+            leader: entry.leader.node,
+            index,
+        })
     }
 
     /// Returns the term of the entry that `replica` has at `index`, in its log or as a committed entry in its snapshot.
     pub(crate) fn term_at(&self, replica: &ReplicaState, index: u64) -> Option<u64> {
-        let compacted = || self.committed.get(&index).filter(|_| replica.covers(index)).map(|entry| entry.leader);
+        let compacted = || {
+            self.committed
+                .get(&index)
+                .filter(|_| replica.covers(index))
+                .map(|entry| entry.leader)
+        };
         replica.leader_at(index).or_else(compacted).map(|leader| leader.term)
     }
 
     /// Returns whether `replica` has an entry with the index and term of `at`.
     pub(crate) fn holds(&self, replica: &ReplicaState, at: LogPosition) -> bool {
-        self.term_at(replica, at.index).map_or(replica.covers(at.index), |term| term == at.term)
+        self.term_at(replica, at.index)
+            .map_or(replica.covers(at.index), |term| term == at.term)
     }
 
     /// Returns the number of entries that two replicas share, given that log matching holds.
     pub(crate) fn common_prefix(&self, a: &ReplicaState, b: &ReplicaState) -> u64 {
         let shorter = a.last_term_and_index().1.min(b.last_term_and_index().1);
-        (1..=shorter).rfind(|index| self.term_at(a, *index) == self.term_at(b, *index)).unwrap_or(0)
+        (1..=shorter)
+            .rfind(|index| self.term_at(a, *index) == self.term_at(b, *index))
+            .unwrap_or(0)
     }
 
     /// Sets the snapshot with which `host` restarted, which may be older than the one that it had in memory.
@@ -179,9 +205,16 @@ impl ClusterState {
         let node = self.node(host);
         let from = node.reported + 1;
         let known = (from <= upto.index).then(|| node.log.range(from..upto.index));
-        let known = known.into_iter().flatten().map(|(index, entry)| (*index, entry.leader, Some(entry.payload)));
+        let known = known
+            .into_iter()
+            .flatten()
+            .map(|(index, entry)| (*index, entry.leader, Some(entry.payload)));
         let leader = LeaderId::from(upto);
-        let payload = node.log.get(&upto.index).filter(|entry| entry.leader == leader).map(|entry| entry.payload);
+        let payload = node
+            .log
+            .get(&upto.index)
+            .filter(|entry| entry.leader == leader)
+            .map(|entry| entry.payload);
         known.chain(std::iter::once((upto.index, leader, payload)))
     }
 
@@ -208,12 +241,19 @@ impl ClusterState {
         }
         let node = &mut self.nodes[index];
         match event.kind {
-            EventKind::Vote { term, candidate, committed } => {
+            EventKind::Vote {
+                term,
+                candidate,
+                committed,
+            } => {
                 node.vote = Some((LeaderId { term, node: candidate }, committed));
             }
             EventKind::Append { at, payload, .. } => {
                 // Overwriting an entry also discards all later entries.
-                let entry = LogEntry { leader: at.into(), payload };
+                let entry = LogEntry {
+                    leader: at.into(),
+                    payload,
+                };
                 if node.log.last_key_value().is_some_and(|(last, _)| *last >= at.index)
                     && node.log.get(&at.index) != Some(&entry)
                 {
@@ -258,7 +298,13 @@ impl ClusterState {
         payload: Option<u64>,
         committed_under: Option<LeaderId>,
     ) {
-        let new = CommittedEntry { leader, payload, committed_under, reported_by: event.host, at_ns: event.t_ns };
+        let new = CommittedEntry {
+            leader,
+            payload,
+            committed_under,
+            reported_by: event.host,
+            at_ns: event.t_ns,
+        };
         let known = self.committed.entry(index).or_insert(new);
         if known.leader == leader {
             known.payload = known.payload.or(payload);

@@ -42,18 +42,31 @@ pub(crate) struct SnapshotAgreement {
 
 /// Returns the map key for a committed index. Applied entries are committed, so the index alone identifies them.
 fn committed_position(index: u64) -> LogPosition {
-    LogPosition { term: 0, leader: HostId::WORLD, index }
+    LogPosition {
+        term: 0,
+        leader: HostId::WORLD,
+        index,
+    }
 }
 
 impl Property for SnapshotAgreement {
     fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
         let (last, content, location, terms) = match event.kind {
-            EventKind::SnapshotBuilt { upto: Some(upto), payload: Some(payload) } => {
-                (Some(committed_position(upto.index)), payload, StateLocation::Snapshot, vec![upto.term])
-            }
-            EventKind::SurvivingState { applied, state, .. } => {
-                ((applied > 0).then(|| committed_position(applied)), state, StateLocation::Disk, Vec::new())
-            }
+            EventKind::SnapshotBuilt {
+                upto: Some(upto),
+                payload: Some(payload),
+            } => (
+                Some(committed_position(upto.index)),
+                payload,
+                StateLocation::Snapshot,
+                vec![upto.term],
+            ),
+            EventKind::SurvivingState { applied, state, .. } => (
+                (applied > 0).then(|| committed_position(applied)),
+                state,
+                StateLocation::Disk,
+                Vec::new(),
+            ),
             EventKind::State { at, state } => (Some(at), state, StateLocation::Memory, vec![at.term]),
             _ => return None,
         };
@@ -103,22 +116,67 @@ mod tests {
 
     #[test]
     fn snapshots_at_equal_positions_must_be_equal() {
-        let built = |node, index, payload| (node, EventKind::SnapshotBuilt { upto: Some(at(1, 1, index)), payload });
-        assert_eq!(violated(&[built(1, 5, Some(7)), built(2, 5, Some(7)), built(2, 6, Some(8))]), []);
-        assert_eq!(violated(&[built(1, 5, Some(7)), built(2, 5, Some(8))]), [CheckName::SnapshotAgreement]);
-        assert_eq!(violated(&[built(1, 5, Some(7)), built(2, 5, None)]), [], "not offered for comparison");
+        let built = |node, index, payload| {
+            (
+                node,
+                EventKind::SnapshotBuilt {
+                    upto: Some(at(1, 1, index)),
+                    payload,
+                },
+            )
+        };
+        assert_eq!(
+            violated(&[built(1, 5, Some(7)), built(2, 5, Some(7)), built(2, 6, Some(8))]),
+            []
+        );
+        assert_eq!(
+            violated(&[built(1, 5, Some(7)), built(2, 5, Some(8))]),
+            [CheckName::SnapshotAgreement]
+        );
+        assert_eq!(
+            violated(&[built(1, 5, Some(7)), built(2, 5, None)]),
+            [],
+            "not offered for comparison"
+        );
         let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
         let again = |payload| [&[built(1, 5, Some(7))][..], &restart, &[built(1, 5, Some(payload))]].concat();
         assert_eq!(violated(&again(7)), []);
-        assert_eq!(violated(&again(8)), [CheckName::SnapshotAgreement], "two incarnations of one node");
+        assert_eq!(
+            violated(&again(8)),
+            [CheckName::SnapshotAgreement],
+            "two incarnations of one node"
+        );
     }
 
     #[test]
     fn disk_states_at_equal_applied_index_must_be_equal() {
-        let surviving = |node, applied, state| (node, EventKind::SurvivingState { purged: 0, applied, state });
-        assert_eq!(violated(&[surviving(1, 5, 7), surviving(2, 5, 7), surviving(2, 6, 8)]), []);
-        assert_eq!(violated(&[surviving(1, 5, 7), surviving(2, 5, 8)]), [CheckName::SnapshotAgreement]);
-        let built = |payload| (1, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 5)), payload: Some(payload) });
+        let surviving = |node, applied, state| {
+            (
+                node,
+                EventKind::SurvivingState {
+                    purged: 0,
+                    applied,
+                    state,
+                },
+            )
+        };
+        assert_eq!(
+            violated(&[surviving(1, 5, 7), surviving(2, 5, 7), surviving(2, 6, 8)]),
+            []
+        );
+        assert_eq!(
+            violated(&[surviving(1, 5, 7), surviving(2, 5, 8)]),
+            [CheckName::SnapshotAgreement]
+        );
+        let built = |payload| {
+            (
+                1,
+                EventKind::SnapshotBuilt {
+                    upto: Some(at(1, 1, 5)),
+                    payload: Some(payload),
+                },
+            )
+        };
         assert_eq!(violated(&[surviving(1, 5, 7), built(7)]), []);
         assert_eq!(
             violated(&[surviving(1, 5, 7), built(8)]),
@@ -130,21 +188,45 @@ mod tests {
             [CheckName::SnapshotAgreement],
             "no entries applied"
         );
-        let first = (1, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 0)), payload: Some(8) });
-        assert_eq!(violated(&[surviving(1, 0, 7), first]), [], "a snapshot also includes the membership");
+        let first = (
+            1,
+            EventKind::SnapshotBuilt {
+                upto: Some(at(1, 1, 0)),
+                payload: Some(8),
+            },
+        );
+        assert_eq!(
+            violated(&[surviving(1, 0, 7), first]),
+            [],
+            "a snapshot also includes the membership"
+        );
         let is_latent = |steps: &[_]| check(&trace(steps))[0].certificate.is_latent;
-        assert!(is_latent(&[surviving(1, 5, 7), surviving(2, 5, 8)]), "harmless without a power loss");
+        assert!(
+            is_latent(&[surviving(1, 5, 7), surviving(2, 5, 8)]),
+            "harmless without a power loss"
+        );
         assert!(!is_latent(&[built(8), surviving(1, 5, 7)]), "the snapshot may be sent");
     }
 
     #[test]
     fn nodes_with_the_same_last_update_hold_the_same_state() {
-        let holds = |node, term, state| (node, EventKind::State { at: at(term, 1, 5), state });
+        let holds = |node, term, state| {
+            (
+                node,
+                EventKind::State {
+                    at: at(term, 1, 5),
+                    state,
+                },
+            )
+        };
         assert_eq!(
             violated(&[holds(1, 1, 7), holds(2, 1, 7), holds(3, 2, 8)]),
             [],
             "a different update with the same index"
         );
-        assert_eq!(violated(&[holds(1, 1, 7), holds(2, 1, 8)]), [CheckName::SnapshotAgreement]);
+        assert_eq!(
+            violated(&[holds(1, 1, 7), holds(2, 1, 8)]),
+            [CheckName::SnapshotAgreement]
+        );
     }
 }

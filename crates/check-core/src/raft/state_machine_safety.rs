@@ -59,7 +59,13 @@ impl StateMachineSafety {
             index: upto.index,
             max_applied: machine.max_applied,
         };
-        Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[upto.term], finding))
+        Some(violation(
+            CheckName::StateMachineSafety,
+            event,
+            &[event.host],
+            &[upto.term],
+            finding,
+        ))
     }
 }
 
@@ -89,9 +95,18 @@ impl Property for StateMachineSafety {
             _ => return None,
         };
         if machine.skips(at.index) {
-            let finding =
-                ApplyViolation::SkippedEntries { node: event.host, index: at.index, time: Seconds(event.t_ns) };
-            return Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[at.term], finding));
+            let finding = ApplyViolation::SkippedEntries {
+                node: event.host,
+                index: at.index,
+                time: Seconds(event.t_ns),
+            };
+            return Some(violation(
+                CheckName::StateMachineSafety,
+                event,
+                &[event.host],
+                &[at.term],
+                finding,
+            ));
         }
         machine.last = Some(at.index);
         machine.max_applied = machine.max_applied.max(at.index);
@@ -121,7 +136,12 @@ enum ApplyViolation {
         "{node} started at {time} with a state machine at index {index}, but had never applied an index above \
          {max_applied}"
     )]
-    RestoredAhead { node: HostId, time: Seconds, index: u64, max_applied: u64 },
+    RestoredAhead {
+        node: HostId,
+        time: Seconds,
+        index: u64,
+        max_applied: u64,
+    },
     #[error("{node} applied index {index} at {time} without applying all preceding entries")]
     SkippedEntries { node: HostId, index: u64, time: Seconds },
     #[error(
@@ -152,7 +172,11 @@ mod tests {
 
     #[test]
     fn reapplying_after_restart_is_legal() {
-        let once = [(1, apply(at(1, 1, 1), 1)), (1, apply(at(1, 1, 2), 2)), (2, apply(at(1, 1, 1), 1))];
+        let once = [
+            (1, apply(at(1, 1, 1), 1)),
+            (1, apply(at(1, 1, 2), 2)),
+            (2, apply(at(1, 1, 1), 1)),
+        ];
         let mut again = once.to_vec();
         again.extend([(1, EventKind::Crash), (1, EventKind::Start)]);
         again.extend(once);
@@ -164,42 +188,85 @@ mod tests {
         let resume = |from: EventKind, at_index| [(1, from), (1, apply(at(1, 1, at_index), 1))];
         assert!(violates_state_machine_safety(&resume(apply(at(1, 1, 1), 1), 3)));
         assert!(!violates_state_machine_safety(&resume(apply(at(1, 1, 1), 1), 2)));
-        assert!(violates_state_machine_safety(&[(1, apply(at(1, 1, 2), 1))]), "the first entry was skipped");
-        let installed = EventKind::SnapshotInstalled { upto: Some(at(1, 1, 7)), payload: 0 };
+        assert!(
+            violates_state_machine_safety(&[(1, apply(at(1, 1, 2), 1))]),
+            "the first entry was skipped"
+        );
+        let installed = EventKind::SnapshotInstalled {
+            upto: Some(at(1, 1, 7)),
+            payload: 0,
+        };
         assert!(!violates_state_machine_safety(&resume(installed, 8)));
         assert!(violates_state_machine_safety(&resume(installed, 9)));
-        let mut restarted = vec![(1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 7)), payload: 0 })];
+        let mut restarted = vec![(
+            1,
+            EventKind::SnapshotInstalled {
+                upto: Some(at(1, 1, 7)),
+                payload: 0,
+            },
+        )];
         restarted.extend([(1, apply(at(1, 1, 8), 1)), (1, EventKind::Crash), (1, EventKind::Start)]);
         let again = |index| [&restarted[..], &[(1, apply(at(1, 1, index), 1))]].concat();
         assert!(!violates_state_machine_safety(&again(8)));
-        assert!(violates_state_machine_safety(&again(9)), "entries after the snapshot were only in memory");
+        assert!(
+            violates_state_machine_safety(&again(9)),
+            "entries after the snapshot were only in memory"
+        );
     }
 
     #[test]
     fn persistent_state_machine_resumes_from_an_index_that_it_applied() {
         let restart = |claims: u64, next: u64| {
-            let restored = EventKind::Restored { upto: Some(at(1, 1, claims)) };
-            let first =
-                [(1, apply(at(1, 1, 1), 1)), (1, apply(at(1, 1, 2), 2)), (1, EventKind::Crash), (1, EventKind::Start)];
+            let restored = EventKind::Restored {
+                upto: Some(at(1, 1, claims)),
+            };
+            let first = [
+                (1, apply(at(1, 1, 1), 1)),
+                (1, apply(at(1, 1, 2), 2)),
+                (1, EventKind::Crash),
+                (1, EventKind::Start),
+            ];
             [&first[..], &[(1, restored), (1, apply(at(1, 1, next), next))]].concat()
         };
         assert!(!violates_state_machine_safety(&restart(2, 3)));
-        assert!(!violates_state_machine_safety(&restart(1, 2)), "unsynced state may be lost");
-        assert!(violates_state_machine_safety(&restart(1, 3)), "lost entries must be reapplied");
-        assert!(violates_state_machine_safety(&restart(3, 4)), "index 3 was never applied");
-        let snapshot = (2, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 3)), payload: None });
+        assert!(
+            !violates_state_machine_safety(&restart(1, 2)),
+            "unsynced state may be lost"
+        );
+        assert!(
+            violates_state_machine_safety(&restart(1, 3)),
+            "lost entries must be reapplied"
+        );
+        assert!(
+            violates_state_machine_safety(&restart(3, 4)),
+            "index 3 was never applied"
+        );
+        let snapshot = (
+            2,
+            EventKind::SnapshotBuilt {
+                upto: Some(at(1, 1, 3)),
+                payload: None,
+            },
+        );
         assert!(
             !violates_state_machine_safety(&[&[snapshot][..], &restart(3, 4)].concat()),
             "n1 received n2's snapshot"
         );
-        assert!(violates_state_machine_safety(&[&[snapshot][..], &restart(4, 5)].concat()));
+        assert!(violates_state_machine_safety(
+            &[&[snapshot][..], &restart(4, 5)].concat()
+        ));
     }
 
     #[test]
     fn node_may_start_from_a_snapshot_that_its_sender_never_finished_writing() {
         let applied_by_leader = (2, apply(at(1, 2, 1), 1));
         let committed = (1, EventKind::Commit { upto: at(1, 2, 1) });
-        let restored = (1, EventKind::Restored { upto: Some(at(1, 2, 1)) });
+        let restored = (
+            1,
+            EventKind::Restored {
+                upto: Some(at(1, 2, 1)),
+            },
+        );
 
         assert!(!violates_state_machine_safety(&[applied_by_leader, restored]));
         assert!(violates_state_machine_safety(&[applied_by_leader, committed, restored]));
@@ -215,12 +282,24 @@ mod tests {
             violates_state_machine_safety(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))]),
             "different payload"
         );
-        let restarted =
-            [(1, apply(at(1, 1, 1), 1)), (1, EventKind::Crash), (1, EventKind::Start), (1, apply(at(1, 1, 1), 2))];
+        let restarted = [
+            (1, apply(at(1, 1, 1), 1)),
+            (1, EventKind::Crash),
+            (1, EventKind::Start),
+            (1, apply(at(1, 1, 1), 2)),
+        ];
         assert!(violates_state_machine_safety(&restarted), "different incarnation");
         let message = |steps: &[(u16, EventKind)]| check(&trace(steps))[0].certificate.to_string();
         let others = [(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))];
-        assert!(message(&others).contains("but n1 had applied a different entry"), "{}", message(&others));
-        assert!(message(&restarted).contains("but n1 itself had applied a different entry"), "{}", message(&restarted));
+        assert!(
+            message(&others).contains("but n1 had applied a different entry"),
+            "{}",
+            message(&others)
+        );
+        assert!(
+            message(&restarted).contains("but n1 itself had applied a different entry"),
+            "{}",
+            message(&restarted)
+        );
     }
 }

@@ -17,24 +17,41 @@ pub(crate) struct StorageContract;
 
 impl Property for StorageContract {
     fn observe(&mut self, event: &Event, _before: &ClusterState) -> Option<Violation> {
-        let EventKind::Misread { item, found, expected } = event.kind else { return None };
+        let EventKind::Misread { item, found, expected } = event.kind else {
+            return None;
+        };
         let node = event.host;
         let time = Seconds(event.t_ns);
 
         let finding = match (item, found) {
-            (StorageItem::Vote, found) => {
-                Misread::Vote { node, found: found.map(LeaderId::from), time, expected: LeaderId::from(expected) }
-            }
-            (StorageItem::Entry, Some(found)) if found != expected => {
-                Misread::WrongEntry { node, found, time, expected }
-            }
+            (StorageItem::Vote, found) => Misread::Vote {
+                node,
+                found: found.map(LeaderId::from),
+                time,
+                expected: LeaderId::from(expected),
+            },
+            (StorageItem::Entry, Some(found)) if found != expected => Misread::WrongEntry {
+                node,
+                found,
+                time,
+                expected,
+            },
             (StorageItem::Entry, _) => Misread::WrongContent { node, expected, time },
-            (StorageItem::Members, Some(found)) if found != expected => {
-                Misread::WrongMembership { node, time, found, expected }
-            }
+            (StorageItem::Members, Some(found)) if found != expected => Misread::WrongMembership {
+                node,
+                time,
+                found,
+                expected,
+            },
             (StorageItem::Members, _) => Misread::MissingMembership { node, time, expected },
         };
-        Some(violation(CheckName::StorageContract, event, &[node], &[expected.term], finding))
+        Some(violation(
+            CheckName::StorageContract,
+            event,
+            &[node],
+            &[expected.term],
+            finding,
+        ))
     }
 }
 
@@ -45,30 +62,53 @@ enum Misread {
         "{node} read {} from its storage at {time}, but had saved a vote for {expected}",
         .found.map_or("no vote".to_owned(), |vote| format!("a vote for {vote}"))
     )]
-    Vote { node: HostId, found: Option<LeaderId>, time: Seconds, expected: LeaderId },
+    Vote {
+        node: HostId,
+        found: Option<LeaderId>,
+        time: Seconds,
+        expected: LeaderId,
+    },
     #[error(
         "the storage of {node} returned {} at {time}, but had stored {}",
         format_entry(*.found),
         format_entry(*.expected)
     )]
-    WrongEntry { node: HostId, found: LogPosition, time: Seconds, expected: LogPosition },
+    WrongEntry {
+        node: HostId,
+        found: LogPosition,
+        time: Seconds,
+        expected: LogPosition,
+    },
     #[error(
         "the storage of {node} returned {} at {time}, but its content differs from what was stored",
         format_entry(*.expected)
     )]
-    WrongContent { node: HostId, expected: LogPosition, time: Seconds },
+    WrongContent {
+        node: HostId,
+        expected: LogPosition,
+        time: Seconds,
+    },
     #[error(
         "the storage of {node} returned the wrong membership at {time}: it is from {}, but the stored state has the \
          membership of {}",
         format_entry(*.found),
         format_entry(*.expected)
     )]
-    WrongMembership { node: HostId, time: Seconds, found: LogPosition, expected: LogPosition },
+    WrongMembership {
+        node: HostId,
+        time: Seconds,
+        found: LogPosition,
+        expected: LogPosition,
+    },
     #[error(
         "the storage of {node} returned its state at {time} without the matching membership, which was set at {}",
         format_entry(*.expected)
     )]
-    MissingMembership { node: HostId, time: Seconds, expected: LogPosition },
+    MissingMembership {
+        node: HostId,
+        time: Seconds,
+        expected: LogPosition,
+    },
 }
 
 impl Finding for Misread {}
@@ -88,7 +128,10 @@ mod tests {
         };
         let (old, new) = (at(1, 1, 7), at(3, 2, 7));
         let vote = |found| message(StorageItem::Vote, found, at(3, 2, 0));
-        assert_eq!(vote(None), "n2 read no vote from its storage at 0.001 s, but had saved a vote for n2 of term 3");
+        assert_eq!(
+            vote(None),
+            "n2 read no vote from its storage at 0.001 s, but had saved a vote for n2 of term 3"
+        );
         assert!(vote(Some(at(1, 1, 0))).contains("a vote for n1 of term 1"));
         assert!(message(StorageItem::Entry, Some(old), new).ends_with("but had stored index 7 from n2 of term 3"));
         assert!(message(StorageItem::Entry, Some(new), new).contains("content differs from what was stored"));

@@ -94,7 +94,11 @@ impl Model for Log {
         for (at, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
                 (LogOp::Append(record), None | Some(LogResponse::Appended(None))) => {
-                    log.appends.push(Append { at, record: log.values.intern_u64(*record), index: None });
+                    log.appends.push(Append {
+                        at,
+                        record: log.values.intern_u64(*record),
+                        index: None,
+                    });
                 }
                 (LogOp::Append(record), Some(LogResponse::Appended(Some(index)))) => {
                     log.appends.push(Append {
@@ -105,7 +109,11 @@ impl Model for Log {
                 }
                 (LogOp::Read { from }, Some(LogResponse::Records(seen))) => {
                     let records = seen.iter().map(|record| log.values.intern_u64(*record)).collect();
-                    log.reads.push(Read { at, from: small(*from)?, records });
+                    log.reads.push(Read {
+                        at,
+                        from: small(*from)?,
+                        records,
+                    });
                 }
                 (LogOp::Read { .. }, None) => {}
                 _ => return None,
@@ -122,16 +130,22 @@ pub(super) const MODEL: NamedModel = NamedModel {
     operations: &["append", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
         // Registers also support appends, but only of strings, and their reads do not return lists.
-        let mut reads =
-            operations.iter().filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
+        let mut reads = operations
+            .iter()
+            .filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
         let is_index = |operation: &RawOperation| {
             matches!(operation.result, Edn::Integer(_)) && operation.result != *operation.update_value()
         };
-        let mut appends = operations.iter().filter(|operation| &*operation.f == "append").peekable();
+        let mut appends = operations
+            .iter()
+            .filter(|operation| &*operation.f == "append")
+            .peekable();
         appends.peek().is_some()
             && !appends.any(is_index)
             && (reads.clone().next().is_some()
-                || operations.iter().all(|operation| !matches!(operation.update_value(), Edn::Text(_))))
+                || operations
+                    .iter()
+                    .all(|operation| !matches!(operation.update_value(), Edn::Text(_))))
             && reads.all(|read| matches!(read.result, Edn::Vector(_)))
     },
     check_events,
@@ -170,7 +184,13 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
 impl<'a> LogHistory<'a> {
     fn new(timeline: &'a OperationTimeline<'a>) -> LogHistory<'a> {
         let (appends, failed, reads) = (Vec::new(), BTreeMap::new(), Vec::new());
-        LogHistory { timeline, values: ValueInterner::default(), appends, failed, reads }
+        LogHistory {
+            timeline,
+            values: ValueInterner::default(),
+            appends,
+            failed,
+            reads,
+        }
     }
 
     fn decide(mut self) -> ModelVerdict {
@@ -183,7 +203,10 @@ impl<'a> LogHistory<'a> {
                 "a record is appended twice, so a read of it cannot be traced to one append".to_owned(),
             );
         }
-        let slots = match self.find_unexpected(&by_record).map_or_else(|| self.resolve_slots(), Err) {
+        let slots = match self
+            .find_unexpected(&by_record)
+            .map_or_else(|| self.resolve_slots(), Err)
+        {
             Ok(slots) => slots,
             Err(evidence) => return ModelVerdict::Invalid(vec![evidence]),
         };
@@ -201,8 +224,13 @@ impl<'a> LogHistory<'a> {
         let index = |at: usize, value: &Edn| match value {
             Edn::Nil => Ok(None),
             Edn::Integer(index @ 0..) => Ok(Some(*index as usize)),
-            other => events
-                .reject(at, format!("expected a non-negative integer as a log index, found {}", other.to_edn_string())),
+            other => events.reject(
+                at,
+                format!(
+                    "expected a non-negative integer as a log index, found {}",
+                    other.to_edn_string()
+                ),
+            ),
         };
         for (at, operation) in events.operations.iter().enumerate() {
             match (&*operation.f, operation.completion, &operation.result) {
@@ -224,11 +252,22 @@ impl<'a> LogHistory<'a> {
                         Edn::Vector(pair)
                             if pair.len() == 2 && result != argument && [&pair[0], &Edn::Nil].contains(&argument) =>
                         {
-                            (&pair[0], if completion == CompletionType::Ok { index(at, &pair[1])? } else { None })
+                            (
+                                &pair[0],
+                                if completion == CompletionType::Ok {
+                                    index(at, &pair[1])?
+                                } else {
+                                    None
+                                },
+                            )
                         }
                         _ => (operation.update_value(), None),
                     };
-                    log.appends.push(Append { at, record: log.values.intern_edn(record), index });
+                    log.appends.push(Append {
+                        at,
+                        record: log.values.intern_edn(record),
+                        index,
+                    });
                 }
                 (_, CompletionType::Ok, Edn::Vector(result)) => {
                     let from = index(at, &operation.argument)?.unwrap_or(0);
@@ -238,7 +277,10 @@ impl<'a> LogHistory<'a> {
                 (_, CompletionType::Ok, other) => {
                     return events.reject(
                         at,
-                        format!("expected a log read to return a list of records, found {}", other.to_edn_string()),
+                        format!(
+                            "expected a log read to return a list of records, found {}",
+                            other.to_edn_string()
+                        ),
                     );
                 }
                 (_, CompletionType::Fail | CompletionType::Info, _) => {}
@@ -259,7 +301,10 @@ impl<'a> LogHistory<'a> {
             Some(match self.failed.get(record) {
                 Some(at) => {
                     let failed = self.timeline.describe(*at);
-                    evidence(format!("{client} read {name}, but its append by {failed} had failed"), &[*at, read.at])
+                    evidence(
+                        format!("{client} read {name}, but its append by {failed} had failed"),
+                        &[*at, read.at],
+                    )
                 }
                 None => evidence(format!("{client} read {name}, which was never appended"), &[read.at]),
             })
@@ -269,9 +314,15 @@ impl<'a> LogHistory<'a> {
     /// Determines the record at each index, as far as responses reveal it, and stores each append's index. Returns
     /// evidence if two responses conflict.
     fn resolve_slots(&mut self) -> Result<Vec<Slot>, ViolationEvidence> {
-        let appended = self.appends.iter().filter_map(|append| Some((append.index?, append.record, append.at)));
+        let appended = self
+            .appends
+            .iter()
+            .filter_map(|append| Some((append.index?, append.record, append.at)));
         let read = self.reads.iter().flat_map(|read| {
-            read.records.iter().enumerate().map(|(offset, record)| (read.from + offset, *record, read.at))
+            read.records
+                .iter()
+                .enumerate()
+                .map(|(offset, record)| (read.from + offset, *record, read.at))
         });
         let mut slots: Vec<Slot> = Vec::new();
         let mut indices: Vec<Option<(usize, usize)>> = vec![None; self.values.names.len()];
@@ -282,7 +333,11 @@ impl<'a> LogHistory<'a> {
             let name = self.record_name(record);
             let client = |at: usize| self.timeline.describe(at);
             if index >= max {
-                let verb = if self.find_read(at).is_some() { "read" } else { "appended" };
+                let verb = if self.find_read(at).is_some() {
+                    "read"
+                } else {
+                    "appended"
+                };
                 let message = format!(
                     "{} {verb} {name} at index {index}, but fewer than {index} other records exist",
                     client(at)
@@ -299,7 +354,10 @@ impl<'a> LogHistory<'a> {
             let (known_index, by) = *indices[record as usize].get_or_insert((index, at));
             if known_index != index {
                 let message = match by == at {
-                    true => format!("{} read {name} twice, at index {known_index} and at {index}", client(at)),
+                    true => format!(
+                        "{} read {name} twice, at index {known_index} and at {index}",
+                        client(at)
+                    ),
                     false => {
                         format!(
                             "{name} was observed at index {known_index} by {} but at index {index} by {}",
@@ -320,12 +378,24 @@ impl<'a> LogHistory<'a> {
     /// Describes two operations that report different records at the same index.
     fn conflicting_records(&self, left: (u32, usize), right: (u32, usize), index: usize) -> ViolationEvidence {
         let timeline = self.timeline;
-        let [(old, first), (new, second)] =
-            if timeline.start(left.1) <= timeline.start(right.1) { [left, right] } else { [right, left] };
-        let verb = |at: usize| if self.find_read(at).is_some() { "read" } else { "appended" };
+        let [(old, first), (new, second)] = if timeline.start(left.1) <= timeline.start(right.1) {
+            [left, right]
+        } else {
+            [right, left]
+        };
+        let verb = |at: usize| {
+            if self.find_read(at).is_some() {
+                "read"
+            } else {
+                "appended"
+            }
+        };
         let (old, new) = (self.record_name(old), self.record_name(new));
-        let lost =
-            if timeline.end(first) < timeline.start(second) { format!("{old} was lost: ") } else { String::new() };
+        let lost = if timeline.end(first) < timeline.start(second) {
+            format!("{old} was lost: ")
+        } else {
+            String::new()
+        };
         let message = format!(
             "{lost}{} {} {old} at index {index}, and {} {} {new} there",
             timeline.describe(first),
@@ -344,7 +414,10 @@ impl<'a> LogHistory<'a> {
             None if self.timeline.end(append.at) < u64::MAX => Some((usize::MAX, append.at)),
             None => None,
         };
-        let reads = self.reads.iter().map(|read| (2 * (read.from + read.records.len()), read.at));
+        let reads = self
+            .reads
+            .iter()
+            .map(|read| (2 * (read.from + read.records.len()), read.at));
         let mut order: Vec<(usize, usize)> = self.appends.iter().filter_map(append).chain(reads).collect();
         order.sort();
         order
@@ -353,11 +426,15 @@ impl<'a> LogHistory<'a> {
     /// Returns `true` if a read started at a non-zero index and returned no records. Such a read gives only an upper
     /// bound on the log's length.
     fn is_past_the_end(&self, at: usize) -> bool {
-        self.find_read(at).is_some_and(|read| read.from > 0 && read.records.is_empty())
+        self.find_read(at)
+            .is_some_and(|read| read.from > 0 && read.records.is_empty())
     }
 
     fn find_read(&self, at: usize) -> Option<&Read> {
-        self.reads.binary_search_by_key(&at, |read| read.at).ok().map(|position| &self.reads[position])
+        self.reads
+            .binary_search_by_key(&at, |read| read.at)
+            .ok()
+            .map(|position| &self.reads[position])
     }
 
     /// Finds two operations whose implied order contradicts their real-time order.
@@ -436,7 +513,11 @@ impl<'a> LogHistory<'a> {
 
     /// Returns the indices below the end of the log whose record was never observed.
     fn holes<'b>(&self, slots: &'b [Slot]) -> impl Iterator<Item = usize> + use<'b> {
-        slots.iter().enumerate().filter(|(_, position)| position.is_none()).map(|(index, _)| index)
+        slots
+            .iter()
+            .enumerate()
+            .filter(|(_, position)| position.is_none())
+            .map(|(index, _)| index)
     }
 
     /// Returns `true` if the position of an acknowledged append is ambiguous: its record could be at an unobserved
@@ -460,8 +541,13 @@ impl<'a> LogHistory<'a> {
         // For each position, the first-completed operation at or after it.
         let mut ends: Vec<(usize, usize)> = Vec::with_capacity(order.len());
         for &(position, at) in order.iter().rev().filter(|(_, at)| !self.is_past_the_end(*at)) {
-            let first =
-                ends.last().map_or(at, |(_, known)| if timeline.end(*known) <= timeline.end(at) { *known } else { at });
+            let first = ends.last().map_or(at, |(_, known)| {
+                if timeline.end(*known) <= timeline.end(at) {
+                    *known
+                } else {
+                    at
+                }
+            });
             ends.push((position, first));
         }
         ends.reverse();
@@ -482,5 +568,9 @@ impl<'a> LogHistory<'a> {
 fn evidence(message: String, operations: &[usize]) -> ViolationEvidence {
     let mut operations = operations.to_vec();
     operations.dedup();
-    ViolationEvidence { message, operations, explained_by: None }
+    ViolationEvidence {
+        message,
+        operations,
+        explained_by: None,
+    }
 }

@@ -49,8 +49,16 @@ impl NamedModel {
         consistency: ConsistencyModel,
         budget: SearchBudget,
     ) -> Result<Vec<KeyModelVerdict>, FormatError> {
-        assert!(self.consistency_models.contains(&consistency), "cannot check {} for {consistency}", self.name);
-        let mut reads = history.operations.iter().filter(|operation| &*operation.f == "read").peekable();
+        assert!(
+            self.consistency_models.contains(&consistency),
+            "cannot check {} for {consistency}",
+            self.name
+        );
+        let mut reads = history
+            .operations
+            .iter()
+            .filter(|operation| &*operation.f == "read")
+            .peekable();
         let are_reads_unanswered = reads.peek().is_some() && reads.all(|read| read.completion != CompletionType::Ok);
         let mut keys: BTreeMap<Option<String>, usize> = BTreeMap::new();
         let mut objects: Vec<(Option<String>, Vec<usize>)> = Vec::new();
@@ -62,7 +70,10 @@ impl NamedModel {
                      rename it",
                     operation.f, self.description
                 );
-                return Err(history.locate_error(FormatError { line: operation.line, reason }));
+                return Err(history.locate_error(FormatError {
+                    line: operation.line,
+                    reason,
+                }));
             }
             let key = operation.key.as_ref().map(Edn::to_edn_string);
             let object_index = *keys.entry(key.clone()).or_insert(objects.len());
@@ -74,13 +85,17 @@ impl NamedModel {
         let check_key = |(key, indices): (Option<String>, Vec<usize>)| {
             // Leave out indeterminate updates whose value is unknown. Such an update may never have taken effect, so if
             // the remaining operations are valid, the whole history is valid.
-            let (valueless, indices): (Vec<usize>, Vec<usize>) =
-                indices.into_iter().partition(|at| has_unknown_value(&history.operations[*at]));
+            let (valueless, indices): (Vec<usize>, Vec<usize>) = indices
+                .into_iter()
+                .partition(|at| has_unknown_value(&history.operations[*at]));
             let operations = indices.iter().map(|at| &history.operations[*at]).collect();
             let result = (self.check_events)(&KeyEvents::new(operations, history, consistency), budget);
             let mut verdict = result.map_err(|error| history.locate_error(error))?;
             if let ModelVerdict::Invalid(evidence) = &mut verdict {
-                evidence.iter_mut().flat_map(|item| &mut item.operations).for_each(|at| *at = indices[*at]);
+                evidence
+                    .iter_mut()
+                    .flat_map(|item| &mut item.operations)
+                    .for_each(|at| *at = indices[*at]);
             }
             if let (ModelVerdict::Invalid(evidence), Some(at)) = (&verdict, valueless.first()) {
                 let RawOperation { f, line, .. } = &history.operations[*at];
@@ -112,13 +127,19 @@ pub(super) fn has_plain_acknowledgements(operations: &[RawOperation], f: &str) -
     let is_plain = |RawOperation { argument, result, .. }: &RawOperation| {
         *argument == Edn::Nil || result == argument || matches!(result, Edn::Nil | Edn::Bool(true))
     };
-    operations.iter().filter(|operation| &*operation.f == f && operation.completion == CompletionType::Ok).all(is_plain)
+    operations
+        .iter()
+        .filter(|operation| &*operation.f == f && operation.completion == CompletionType::Ok)
+        .all(is_plain)
 }
 
 /// Returns `true` if no two adds to a key have the same value, as is usual for a set and unusual for a counter.
 pub(super) fn has_distinct_adds(operations: &[RawOperation]) -> bool {
     let mut seen = BTreeSet::new();
-    operations.iter().filter(|operation| &*operation.f == "add").all(|add| seen.insert((&add.key, add.update_value())))
+    operations
+        .iter()
+        .filter(|operation| &*operation.f == "add")
+        .all(|add| seen.insert((&add.key, add.update_value())))
 }
 
 /// The operations on one key, in order of invocation. Dereferences to their [`OperationTimeline`].
@@ -137,12 +158,20 @@ impl<'a> KeyEvents<'a> {
         history: &'a RawHistory,
         consistency: ConsistencyModel,
     ) -> KeyEvents<'a> {
-        KeyEvents { timeline: OperationTimeline::from_events(&operations, history), operations, history, consistency }
+        KeyEvents {
+            timeline: OperationTimeline::from_events(&operations, history),
+            operations,
+            history,
+            consistency,
+        }
     }
 
     /// Returns an error for an operation that does not have the form that the model expects.
     pub(crate) fn reject<T>(&self, at: usize, reason: impl Into<String>) -> Result<T, FormatError> {
-        Err(FormatError { line: self.operations[at].line, reason: reason.into() })
+        Err(FormatError {
+            line: self.operations[at].line,
+            reason: reason.into(),
+        })
     }
 
     /// Returns the verdict for [`ConsistencyModel::Eventual`]. `find_violation` receives the acknowledged final reads.
@@ -151,9 +180,13 @@ impl<'a> KeyEvents<'a> {
         find_violation: impl FnOnce(&[usize]) -> Option<ViolationEvidence>,
     ) -> ModelVerdict {
         let updates = (0..self.operations.len()).filter(|at| &*self.operations[*at].f != "read");
-        let quiet_from = updates.map(|at| if self.is_ok(at) { self.end(at) } else { self.start(at) }).max();
+        let quiet_from = updates
+            .map(|at| if self.is_ok(at) { self.end(at) } else { self.start(at) })
+            .max();
         let last_by_process: BTreeMap<u32, usize> = self.spans.iter().map(|span| span.client).zip(0..).collect();
-        let final_reads = last_by_process.into_values().filter(|at| Some(self.start(*at)) > quiet_from);
+        let final_reads = last_by_process
+            .into_values()
+            .filter(|at| Some(self.start(*at)) > quiet_from);
         let (acknowledged, unanswered): (Vec<usize>, Vec<usize>) = final_reads.partition(|at| self.is_ok(*at));
         match (find_violation(&acknowledged), unanswered.first()) {
             (Some(evidence), _) => ModelVerdict::Invalid(vec![evidence]),
@@ -169,7 +202,9 @@ impl<'a> KeyEvents<'a> {
 
     /// Returns `true` if an operation named `f` was acknowledged.
     pub(crate) fn has_acknowledged(&self, f: &str) -> bool {
-        self.operations.iter().any(|operation| &*operation.f == f && operation.completion == CompletionType::Ok)
+        self.operations
+            .iter()
+            .any(|operation| &*operation.f == f && operation.completion == CompletionType::Ok)
     }
 }
 

@@ -24,7 +24,12 @@ where
     M: Model<Op: Clone + Debug, Ret: Clone + Debug>,
 {
     let (mut violations, mut is_decided) = (Vec::new(), true);
-    for indices in group_by_key(history.iter().map(|call| (model.key(&call.op), call.start_ns)).collect()) {
+    for indices in group_by_key(
+        history
+            .iter()
+            .map(|call| (model.key(&call.op), call.start_ns))
+            .collect(),
+    ) {
         let calls: Vec<Call<M>> = indices.iter().map(|at| history[*at].clone()).collect();
         let evidence = match model.fast_check(&calls.iter().map(Invocation::as_ref).collect::<Vec<_>>(), budget) {
             Some(ModelVerdict::Valid) => None,
@@ -51,7 +56,10 @@ where
 fn group_by_key(operations: Vec<(u64, u64)>) -> Vec<Vec<usize>> {
     let mut indices: Vec<usize> = (0..operations.len()).collect();
     indices.sort_by_key(|at| operations[*at]);
-    indices.chunk_by(|left, right| operations[*left].0 == operations[*right].0).map(<[usize]>::to_vec).collect()
+    indices
+        .chunk_by(|left, right| operations[*left].0 == operations[*right].0)
+        .map(<[usize]>::to_vec)
+        .collect()
 }
 
 /// Builds the evidence for a violation. The evidence names the first response that cannot be linearized and the earlier
@@ -63,7 +71,9 @@ where
     // The history as known at `at_ns`: the operations invoked so far, with the responses received so far.
     let until = |at_ns: u64| -> Vec<Call<M>> {
         let invoked = calls.iter().take_while(|call| call.start_ns <= at_ns);
-        invoked.map(|call| call.with_call(call.op.clone(), call.ret.clone().filter(|_| call.end_ns <= at_ns))).collect()
+        invoked
+            .map(|call| call.with_call(call.op.clone(), call.ret.clone().filter(|_| call.end_ns <= at_ns)))
+            .collect()
     };
     let completed = calls.iter().filter(|call| call.ret.is_some());
     let mut ends: Vec<u64> = completed.map(|call| call.end_ns.max(call.start_ns)).collect();
@@ -76,7 +86,10 @@ where
         return ViolationEvidence::new("no linearization explains the responses".to_owned(), &[]);
     };
     let mut named = Vec::new();
-    for &at in before.iter().take((MAX_EXPLANATION_WORK / known.len()).max(MAX_CONFLICTING_OPERATIONS)) {
+    for &at in before
+        .iter()
+        .take((MAX_EXPLANATION_WORK / known.len()).max(MAX_CONFLICTING_OPERATIONS))
+    {
         let response = known[at].ret.take();
         if named.len() < MAX_CONFLICTING_OPERATIONS && is_linearizable(model, &known, budget) == Some(true) {
             named.insert(0, at);
@@ -85,14 +98,26 @@ where
     }
     // For example, `client 0's Add(6) returned Some(12) at 0.414 s`.
     let describe = |at: &usize| {
-        let Invocation { client, op, ret, end_ns, .. } = &calls[*at];
+        let Invocation {
+            client,
+            op,
+            ret,
+            end_ns,
+            ..
+        } = &calls[*at];
         let response = ret.as_ref().map_or(String::new(), |ret| format!(" returned {ret:?}"));
         format!("client {client}'s {op:?}{response} at {}", format_seconds(*end_ns))
     };
-    let context = match (named.iter().map(describe).collect::<Vec<_>>().join(", or with "), known.len()) {
+    let context = match (
+        named.iter().map(describe).collect::<Vec<_>>().join(", or with "),
+        known.len(),
+    ) {
         (others, _) if !named.is_empty() => format!("which is inconsistent with {others}"),
         (_, 1) => "which is impossible in the initial state".to_owned(),
-        (_, count) => format!("and no order of the {} preceding operations explains this response", count - 1),
+        (_, count) => format!(
+            "and no order of the {} preceding operations explains this response",
+            count - 1
+        ),
     };
     named.push(last);
     ViolationEvidence::new(format!("{}, {context}", describe(&last)), &named)

@@ -150,15 +150,24 @@ impl PnCounter {
         let counter = CounterHistory::from_typed(&timeline, history);
         let out_of_range = counter.bounds(true).find(|((_, sum), min, max)| sum < min || sum > max);
         let out_of_range = out_of_range.map(|((at, sum), min, max)| {
-            let bound = if sum > max { format!("at most {max}") } else { format!("at least {min}") };
+            let bound = if sum > max {
+                format!("at most {max}")
+            } else {
+                format!("at least {min}")
+            };
             ViolationEvidence::new(
-                format!("{} read {sum}, but the counter must have been {bound}", timeline.describe_response(at)),
+                format!(
+                    "{} read {sum}, but the counter must have been {bound}",
+                    timeline.describe_response(at)
+                ),
                 &[at],
             )
         });
         let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
             counter.adds.iter().partition(|(at, _)| timeline.is_ok(*at));
-        let known = acknowledged.iter().fold(0i64, |sum, (_, delta)| sum.saturating_add(*delta));
+        let known = acknowledged
+            .iter()
+            .fold(0i64, |sum, (_, delta)| sum.saturating_add(*delta));
         let mut sums = BTreeSet::from_iter([known]);
         for (_, delta) in unknown {
             sums.extend(sums.iter().map(|sum| sum.saturating_add(delta)).collect::<Vec<_>>());
@@ -168,7 +177,11 @@ impl PnCounter {
             let message = format!(
                 "{} read {sum} in the final read at {replica}, but the acknowledged adds sum to {known}{}",
                 timeline.describe_response(*at),
-                if sums.len() > 1 { ", and indeterminate adds do not explain the difference" } else { "" }
+                if sums.len() > 1 {
+                    ", and indeterminate adds do not explain the difference"
+                } else {
+                    ""
+                }
             );
             Some(ViolationEvidence::new(message, &[*at]))
         });
@@ -182,8 +195,9 @@ pub(super) const MODEL: NamedModel = NamedModel {
     consistency_models: ConsistencyModel::LINEARIZABLE_OR_EVENTUAL,
     operations: &["add", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
-        let mut reads =
-            operations.iter().filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
+        let mut reads = operations
+            .iter()
+            .filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
         let is_number = |add: &RawOperation| {
             let has_plain_result = matches!(add.result, Edn::Nil | Edn::Bool(true) | Edn::Integer(_));
             matches!(add.update_value(), Edn::Integer(_)) && (has_plain_result || add.completion != CompletionType::Ok)
@@ -225,11 +239,15 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     {
         let weaker_model =
             format!("a counter that started at {first} (to declare this, start the history with an add of {first})");
-        evidence.iter_mut().for_each(|item| item.explained_by = Some(weaker_model.clone()));
+        evidence
+            .iter_mut()
+            .for_each(|item| item.explained_by = Some(weaker_model.clone()));
     }
     if matches!(verdict, ModelVerdict::Invalid(_))
         && events.history.returns_totals
-        && counter.without_totals(events).is_some_and(|counter| counter.decide(budget) == ModelVerdict::Valid)
+        && counter
+            .without_totals(events)
+            .is_some_and(|counter| counter.decide(budget) == ModelVerdict::Valid)
     {
         return Ok(ModelVerdict::Inconclusive(
             "an inc returned 1, but it is unclear whether that is the amount added or the new total".to_owned(),
@@ -237,15 +255,17 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     }
     let lacks_amount =
         |add: &RawOperation| &*add.f == "add" && add.argument == Edn::Nil && add.completion == CompletionType::Ok;
-    Ok(match (verdict, events.operations.iter().position(|add| lacks_amount(add))) {
-        (ModelVerdict::Invalid(_), Some(at)) => {
-            let client = events.describe(at);
-            ModelVerdict::Inconclusive(format!(
-                "{client} invoked an add without an amount, so its result could be either the amount added or the total"
-            ))
-        }
-        (verdict, _) => verdict,
-    })
+    Ok(
+        match (verdict, events.operations.iter().position(|add| lacks_amount(add))) {
+            (ModelVerdict::Invalid(_), Some(at)) => {
+                let client = events.describe(at);
+                ModelVerdict::Inconclusive(format!(
+                    "{client} invoked an add without an amount, so its result could be either the amount added or the total"
+                ))
+            }
+            (verdict, _) => verdict,
+        },
+    )
 }
 
 /// Prefix sums of amounts, ordered by time.
@@ -264,13 +284,21 @@ impl PrefixSums {
 
     /// Returns the sum of all amounts before `instant`.
     fn before(&self, instant: u64) -> i64 {
-        self.0.partition_point(|(at, _)| *at < instant).checked_sub(1).map_or(0, |last| self.0[last].1)
+        self.0
+            .partition_point(|(at, _)| *at < instant)
+            .checked_sub(1)
+            .map_or(0, |last| self.0[last].1)
     }
 }
 
 impl<'a> CounterHistory<'a> {
     fn new(timeline: &'a OperationTimeline<'a>) -> CounterHistory<'a> {
-        CounterHistory { timeline, adds: Vec::new(), reads: Vec::new(), adds_with_total: Vec::new() }
+        CounterHistory {
+            timeline,
+            adds: Vec::new(),
+            reads: Vec::new(),
+            adds_with_total: Vec::new(),
+        }
     }
 
     /// Collects the adds and acknowledged reads of a typed history. Totals returned by adds are ignored.
@@ -306,13 +334,20 @@ impl<'a> CounterHistory<'a> {
                 counter.reads.push((at, *sum));
                 counter.adds_with_total.push(at);
             }
-            match (&*operation.f, operation.completion, operation.update_value(), &operation.result) {
+            match (
+                &*operation.f,
+                operation.completion,
+                operation.update_value(),
+                &operation.result,
+            ) {
                 ("add", CompletionType::Fail, ..) | ("read", CompletionType::Fail | CompletionType::Info, ..) => {}
                 ("add", _, Edn::Integer(0), _) => {}
                 ("add", _, Edn::Integer(delta), _) => counter.adds.push((at, *delta)),
                 ("add", _, other, _) => {
-                    return events
-                        .reject(at, format!("expected an integer amount to add, found {}", other.to_edn_string()));
+                    return events.reject(
+                        at,
+                        format!("expected an integer amount to add, found {}", other.to_edn_string()),
+                    );
                 }
                 (_, _, _, Edn::Integer(sum)) => counter.reads.push((at, *sum)),
                 // The counter may be absent before the first add.
@@ -320,7 +355,10 @@ impl<'a> CounterHistory<'a> {
                 (_, _, _, other) => {
                     return events.reject(
                         at,
-                        format!("expected a counter read to return an integer, found {}", other.to_edn_string()),
+                        format!(
+                            "expected a counter read to return an integer, found {}",
+                            other.to_edn_string()
+                        ),
                     );
                 }
             }
@@ -332,7 +370,10 @@ impl<'a> CounterHistory<'a> {
     }
 
     fn overflows(&self) -> bool {
-        self.adds.iter().try_fold(0i64, |sum, (_, delta)| sum.checked_add(delta.checked_abs()?)).is_none()
+        self.adds
+            .iter()
+            .try_fold(0i64, |sum, (_, delta)| sum.checked_add(delta.checked_abs()?))
+            .is_none()
     }
 
     fn returned_total(&self, at: usize) -> bool {
@@ -344,15 +385,25 @@ impl<'a> CounterHistory<'a> {
     fn without_totals(&self, events: &KeyEvents) -> Option<CounterHistory<'a>> {
         let (result, reads): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
             self.reads.iter().partition(|(at, _)| self.returned_total(*at));
-        let are_repeated = result.iter().all(|(at, sum)| events.operations[*at].argument == Edn::Integer(*sum));
-        are_repeated.then(|| CounterHistory { reads, adds_with_total: Vec::new(), ..self.clone() })
+        let are_repeated = result
+            .iter()
+            .all(|(at, sum)| events.operations[*at].argument == Edn::Integer(*sum));
+        are_repeated.then(|| CounterHistory {
+            reads,
+            adds_with_total: Vec::new(),
+            ..self.clone()
+        })
     }
 
     /// Returns a non-default initial value that would make the history linearizable, if there is one.
     fn infer_initial_value(&self, budget: SearchBudget) -> Option<i64> {
         let (at, first) = *self.reads.iter().min_by_key(|(at, _)| self.timeline.end(*at))?;
         // Only a read that precedes all adds observes the initial value.
-        if self.adds.iter().any(|add| self.timeline.start(add.0) < self.timeline.end(at)) {
+        if self
+            .adds
+            .iter()
+            .any(|add| self.timeline.start(add.0) < self.timeline.end(at))
+        {
             return None;
         }
         let since = |(at, sum): &IndexedAmount| Some((*at, sum.checked_sub(first)?));
@@ -370,7 +421,10 @@ impl<'a> CounterHistory<'a> {
             return ModelVerdict::Inconclusive(fallback_search::BUDGET_EXHAUSTED.to_owned());
         }
         let amount = |amounts: &[IndexedAmount], at: usize| {
-            amounts.binary_search_by_key(&at, |(at, _)| *at).ok().map(|position| amounts[position].1)
+            amounts
+                .binary_search_by_key(&at, |(at, _)| *at)
+                .ok()
+                .map(|position| amounts[position].1)
         };
         let to_invocation = |(at, span): (usize, &OperationSpan)| Invocation {
             client: span.client,
@@ -388,7 +442,10 @@ impl<'a> CounterHistory<'a> {
 
     fn decide(&self, budget: SearchBudget) -> ModelVerdict {
         if let Some(evidence) = self.out_of_bounds() {
-            return ModelVerdict::Invalid(vec![ViolationEvidence { explained_by: self.weaker_model(), ..evidence }]);
+            return ModelVerdict::Invalid(vec![ViolationEvidence {
+                explained_by: self.weaker_model(),
+                ..evidence
+            }]);
         }
         let are_ones = self.adds.iter().all(|add| add.1 == 1);
         let violation = if are_ones { self.order_violation() } else { None };
@@ -400,7 +457,9 @@ impl<'a> CounterHistory<'a> {
         if let ModelVerdict::Invalid(evidence) = &mut verdict {
             let weaker_model = "a counter whose reads only have to lie between the acknowledged and the attempted adds (Jepsen's \
              counter)";
-            evidence.iter_mut().for_each(|item| item.explained_by = Some(weaker_model.to_owned()));
+            evidence
+                .iter_mut()
+                .for_each(|item| item.explained_by = Some(weaker_model.to_owned()));
         }
         verdict
     }
@@ -411,7 +470,11 @@ impl<'a> CounterHistory<'a> {
         let timeline = self.timeline;
         let numbers = |is_wanted: fn(i64) -> bool, instant: &dyn Fn(usize) -> u64| {
             PrefixSums::new(
-                self.adds.iter().filter(|add| is_wanted(add.1)).map(|(at, delta)| (instant(*at), *delta)).collect(),
+                self.adds
+                    .iter()
+                    .filter(|add| is_wanted(add.1))
+                    .map(|(at, delta)| (instant(*at), *delta))
+                    .collect(),
             )
         };
         let start = |at| timeline.start(at);
@@ -419,8 +482,12 @@ impl<'a> CounterHistory<'a> {
         let (up_invoked, up_completed) = (numbers(|delta| delta > 0, &start), numbers(|delta| delta > 0, &end));
         let (down_invoked, down_completed) = (numbers(|delta| delta < 0, &start), numbers(|delta| delta < 0, &end));
         self.reads.iter().map(move |&(at, sum)| {
-            let min = up_completed.before(timeline.start(at)).saturating_add(down_invoked.before(timeline.end(at)));
-            let max = up_invoked.before(timeline.end(at)).saturating_add(down_completed.before(timeline.start(at)));
+            let min = up_completed
+                .before(timeline.start(at))
+                .saturating_add(down_invoked.before(timeline.end(at)));
+            let max = up_invoked
+                .before(timeline.end(at))
+                .saturating_add(down_completed.before(timeline.start(at)));
             ((at, sum), min, max)
         })
     }
@@ -471,10 +538,12 @@ impl<'a> CounterHistory<'a> {
         let mut first_completed: Vec<Option<usize>> = vec![None; max + 2];
         for &(at, sum) in &reads {
             let sum = sum as usize;
-            last_invoked[sum] =
-                last_invoked[sum].filter(|known| timeline.start(*known) >= timeline.start(at)).or(Some(at));
-            first_completed[sum] =
-                first_completed[sum].filter(|known| timeline.end(*known) <= timeline.end(at)).or(Some(at));
+            last_invoked[sum] = last_invoked[sum]
+                .filter(|known| timeline.start(*known) >= timeline.start(at))
+                .or(Some(at));
+            first_completed[sum] = first_completed[sum]
+                .filter(|known| timeline.end(*known) <= timeline.end(at))
+                .or(Some(at));
         }
         for sum in 1..=max {
             let (known, own) = (last_invoked[sum - 1], last_invoked[sum]);
@@ -486,8 +555,11 @@ impl<'a> CounterHistory<'a> {
                 .flatten()
                 .min_by_key(|at| timeline.end(*at));
         }
-        let from =
-            |add: usize| add.checked_sub(1).and_then(|less| last_invoked[less]).map_or(0, |at| timeline.start(at));
+        let from = |add: usize| {
+            add.checked_sub(1)
+                .and_then(|less| last_invoked[less])
+                .map_or(0, |at| timeline.start(at))
+        };
         let by = |add: usize| first_completed[add].map_or(u64::MAX, |at| timeline.end(at));
         if let Some(add) = (1..=max).find(|add| from(*add) > by(*add)) {
             return Some(self.non_monotonic_reads(first_completed[add]?, last_invoked[add - 1]?));
@@ -504,7 +576,10 @@ impl<'a> CounterHistory<'a> {
         // The first and last position that each add fits. `max + 1` represents all positions after the last read.
         let position = |&(at, _): &IndexedAmount| {
             let (start, end) = (self.timeline.start(at), self.timeline.end(at));
-            (partition_point(max + 1, |add| by(add) < start), partition_point(max + 2, |add| from(add) <= end) - 1)
+            (
+                partition_point(max + 1, |add| by(add) < start),
+                partition_point(max + 2, |add| from(add) <= end) - 1,
+            )
         };
         let mut adds: Vec<(usize, usize)> = self.adds.iter().map(position).collect();
         if let Some(unplaceable) = adds.iter().find(|(first, last)| first > last) {
@@ -519,7 +594,9 @@ impl<'a> CounterHistory<'a> {
                 waiting.push(Reverse(*last));
                 next += 1;
             }
-            let Reverse(last) = waiting.pop().expect("the bounds check should guarantee enough invoked adds");
+            let Reverse(last) = waiting
+                .pop()
+                .expect("the bounds check should guarantee enough invoked adds");
             if last < add {
                 let first = run
                     .iter()
@@ -551,7 +628,11 @@ impl<'a> CounterHistory<'a> {
 
     fn non_monotonic_reads(&self, first: usize, second: usize) -> ViolationEvidence {
         let (earlier, later) = (self.describe_read(first), self.describe_read(second));
-        let message = format!("{earlier} {}, and afterwards {later} {}", self.sum(first), self.sum(second));
+        let message = format!(
+            "{earlier} {}, and afterwards {later} {}",
+            self.sum(first),
+            self.sum(second)
+        );
         ViolationEvidence::new(message, &[first, second])
     }
 
@@ -559,8 +640,10 @@ impl<'a> CounterHistory<'a> {
         let start = first.map_or(0, |at| self.timeline.end(at));
         let end = second.map_or(u64::MAX, |at| self.timeline.start(at));
         let between: Vec<usize> = self.adds.iter().map(|add| add.0).collect();
-        let between: Vec<usize> =
-            between.into_iter().filter(|at| self.timeline.start(*at) > start && self.timeline.end(*at) < end).collect();
+        let between: Vec<usize> = between
+            .into_iter()
+            .filter(|at| self.timeline.start(*at) > start && self.timeline.end(*at) < end)
+            .collect();
         let describe = |read: Option<usize>| {
             read.map_or("the counter started at 0".to_owned(), |at| {
                 format!("{} {}", self.describe_read(at), self.sum(at))
@@ -594,13 +677,34 @@ impl<'a> CounterHistory<'a> {
     fn calls(&self, returns_previous: bool) -> Vec<IndexedCall<PnCounterOp, Option<i64>>> {
         let is_add = |at: usize| self.adds.binary_search_by_key(&at, |add| add.0).is_ok();
         let add = |&(at, delta): &IndexedAmount| {
-            let result =
-                self.reads.binary_search_by_key(&at, |read| read.0).ok().map(|position| self.reads[position].1);
-            let after = result.map(|sum| if returns_previous { sum.saturating_add(delta) } else { sum });
-            IndexedCall { at, op: PnCounterOp::Add(delta), ret: self.timeline.is_ok(at).then_some(after) }
+            let result = self
+                .reads
+                .binary_search_by_key(&at, |read| read.0)
+                .ok()
+                .map(|position| self.reads[position].1);
+            let after = result.map(|sum| {
+                if returns_previous {
+                    sum.saturating_add(delta)
+                } else {
+                    sum
+                }
+            });
+            IndexedCall {
+                at,
+                op: PnCounterOp::Add(delta),
+                ret: self.timeline.is_ok(at).then_some(after),
+            }
         };
-        let read = |&(at, sum): &IndexedAmount| IndexedCall { at, op: PnCounterOp::Read, ret: Some(Some(sum)) };
-        self.adds.iter().map(add).chain(self.reads.iter().filter(|(at, _)| !is_add(*at)).map(read)).collect()
+        let read = |&(at, sum): &IndexedAmount| IndexedCall {
+            at,
+            op: PnCounterOp::Read,
+            ret: Some(Some(sum)),
+        };
+        self.adds
+            .iter()
+            .map(add)
+            .chain(self.reads.iter().filter(|(at, _)| !is_add(*at)).map(read))
+            .collect()
     }
 }
 
@@ -609,7 +713,11 @@ fn partition_point(end: usize, is_before: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high) = (1, end);
     while low < high {
         let middle = low + (high - low) / 2;
-        if is_before(middle) { low = middle + 1 } else { high = middle }
+        if is_before(middle) {
+            low = middle + 1
+        } else {
+            high = middle
+        }
     }
     low
 }

@@ -60,7 +60,9 @@ where
             end_ns: operation.end_ns,
         }
     };
-    let invoked = calls.iter().filter(|call| timeline.spans[call.at].start_ns <= instant_ns);
+    let invoked = calls
+        .iter()
+        .filter(|call| timeline.spans[call.at].start_ns <= instant_ns);
     is_linearizable(model, &invoked.map(to_invocation).collect::<Vec<_>>(), budget)
 }
 
@@ -105,12 +107,22 @@ pub(super) fn find_breaking_response(
     let is_acknowledged = |at: &usize| timeline.is_ok(*at);
     let mut responses: Vec<usize> = involved.iter().copied().filter(is_acknowledged).collect();
     responses.sort_by_key(|at| end_ns(*at));
-    let breaking = responses.partition_point(|at| is_prefix_valid(end_ns(*at))).min(responses.len() - 1);
+    let breaking = responses
+        .partition_point(|at| is_prefix_valid(end_ns(*at)))
+        .min(responses.len() - 1);
     let breaking = responses[breaking];
-    let mut near: Vec<usize> =
-        involved.into_iter().filter(|at| timeline.spans[*at].start_ns <= end_ns(breaking)).collect();
+    let mut near: Vec<usize> = involved
+        .into_iter()
+        .filter(|at| timeline.spans[*at].start_ns <= end_ns(breaking))
+        .collect();
     // Indeterminate operations never complete, so rank them by invocation time.
-    let last_ns = |at: usize| if end_ns(at) == NEVER_NS { timeline.spans[at].start_ns } else { end_ns(at) };
+    let last_ns = |at: usize| {
+        if end_ns(at) == NEVER_NS {
+            timeline.spans[at].start_ns
+        } else {
+            end_ns(at)
+        }
+    };
     near.sort_by_key(|at| Reverse((*at == breaking, last_ns(*at))));
     let operations: BTreeSet<usize> = near.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
     (breaking, operations.into_iter().collect())

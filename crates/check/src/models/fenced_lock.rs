@@ -66,11 +66,23 @@ impl Model for Lock {
     type Ret = LockResponse;
 
     fn initial(&self) -> LockState {
-        LockState { max_token: None, holder: Holder::Free }
+        LockState {
+            max_token: None,
+            holder: Holder::Free,
+        }
     }
 
     fn step(&self, state: &LockState, op: &LockOp, ret: Option<&LockResponse>) -> Option<LockState> {
-        self.steps(state, op, ret, OperationTimes { called_ns: 0, returned_ns: Some(0) }).pop()
+        self.steps(
+            state,
+            op,
+            ret,
+            OperationTimes {
+                called_ns: 0,
+                returned_ns: Some(0),
+            },
+        )
+        .pop()
     }
 
     fn steps(
@@ -87,19 +99,31 @@ impl Model for Lock {
         let may_have_expired = self.lease.is_some() && times.returned_ns.is_none_or(|at_ns| at_ns >= until_ns);
         let may_be_free = !is_held || may_have_expired;
         let lease_ns = self.lease.map_or(u64::MAX, |lease| lease.as_nanos() as u64);
-        let held = |token| Holder::Held { token, until_ns: times.called_ns.saturating_add(lease_ns) };
+        let held = |token| Holder::Held {
+            token,
+            until_ns: times.called_ns.saturating_add(lease_ns),
+        };
         let after = match (op, ret) {
             (LockOp::Acquire, Some(LockResponse::Granted { token }))
                 if may_be_free && Some(*token) > state.max_token =>
             {
-                Some(LockState { max_token: Some(*token), holder: held(Some(*token)) })
+                Some(LockState {
+                    max_token: Some(*token),
+                    holder: held(Some(*token)),
+                })
             }
             (LockOp::Acquire, Some(LockResponse::Busy)) if is_held => Some(*state),
-            (LockOp::Acquire, None) if may_be_free => Some(LockState { holder: held(None), ..*state }),
+            (LockOp::Acquire, None) if may_be_free => Some(LockState {
+                holder: held(None),
+                ..*state
+            }),
             (LockOp::Release { token: presented }, None | Some(LockResponse::Released))
                 if is_held && token == Some(*presented) =>
             {
-                Some(LockState { holder: Holder::Free, ..*state })
+                Some(LockState {
+                    holder: Holder::Free,
+                    ..*state
+                })
             }
             (LockOp::Release { token: presented }, Some(LockResponse::NotHeld))
                 if !is_held || token != Some(*presented) || may_have_expired =>

@@ -108,15 +108,29 @@ impl Set {
         final_reads: &[(usize, String)],
     ) -> Vec<ViolationEvidence> {
         let timeline = OperationTimeline::new(history);
-        let added = |at: usize| if let SetOp::Add(element) = history[at].op { Some((element, at)) } else { None };
+        let added = |at: usize| {
+            if let SetOp::Add(element) = history[at].op {
+                Some((element, at))
+            } else {
+                None
+            }
+        };
         let adds = || (0..history.len()).filter_map(added);
-        let seen = |at: usize| if let Some(SetResponse::Elements(seen)) = &history[at].ret { &seen[..] } else { &[] };
+        let seen = |at: usize| {
+            if let Some(SetResponse::Elements(seen)) = &history[at].ret {
+                &seen[..]
+            } else {
+                &[]
+            }
+        };
         // Iterate in reverse so that the first add of each element wins.
         let first_adds: BTreeMap<u64, usize> = adds().rev().collect();
         let unexpected = (0..history.len()).find_map(|at| {
             let mut distinct = BTreeSet::new();
             seen(at).iter().find_map(|element| {
-                let is_added = first_adds.get(element).is_some_and(|add| timeline.start(*add) < timeline.end(at));
+                let is_added = first_adds
+                    .get(element)
+                    .is_some_and(|add| timeline.start(*add) < timeline.end(at));
                 let anomaly = match (distinct.insert(*element), is_added) {
                     (false, _) => " twice in one response",
                     (true, false) => ", which no client had sent",
@@ -148,8 +162,9 @@ pub(super) const MODEL: NamedModel = NamedModel {
     consistency_models: ConsistencyModel::LINEARIZABLE_OR_EVENTUAL,
     operations: &["add", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
-        let mut reads =
-            operations.iter().filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
+        let mut reads = operations
+            .iter()
+            .filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
         let is_list = |read: &RawOperation| matches!(read.result, Edn::Vector(_) | Edn::Set(_));
         operations.iter().any(|operation| &*operation.f == "add")
             && has_plain_acknowledgements(operations, "add")
@@ -213,7 +228,10 @@ impl<'a> SetHistory<'a> {
                 (_, CompletionType::Ok, other) => {
                     return events.reject(
                         at,
-                        format!("expected a set read to return a list of elements, found {}", other.to_edn_string()),
+                        format!(
+                            "expected a set read to return a list of elements, found {}",
+                            other.to_edn_string()
+                        ),
                     );
                 }
                 (_, CompletionType::Fail | CompletionType::Info, _) => {}
@@ -236,10 +254,14 @@ impl<'a> SetHistory<'a> {
         }
         let added: BTreeMap<u32, usize> = self.adds.iter().map(|(at, element)| (*element, *at)).collect();
         let repeated = added.len() < self.adds.len();
-        match self.find_unexpected(&added).or_else(|| if repeated { None } else { self.order_violation(&added) }) {
-            Some(evidence) => {
-                ModelVerdict::Invalid(vec![ViolationEvidence { explained_by: self.weaker_model(&added), ..evidence }])
-            }
+        match self
+            .find_unexpected(&added)
+            .or_else(|| if repeated { None } else { self.order_violation(&added) })
+        {
+            Some(evidence) => ModelVerdict::Invalid(vec![ViolationEvidence {
+                explained_by: self.weaker_model(&added),
+                ..evidence
+            }]),
             None if repeated => self.search(budget),
             None => ModelVerdict::Valid,
         }
@@ -253,33 +275,50 @@ impl<'a> SetHistory<'a> {
         let find_in = |read: &Read| {
             let mut adds = read.seen.iter().map(|element| (*element, added[element]));
             if let Some((element, add)) = adds.find(|(_, add)| timeline.end(read.at) < timeline.start(*add)) {
-                let (reader, name, writer) =
-                    (timeline.describe(read.at), self.element_name(element), timeline.describe(add));
+                let (reader, name, writer) = (
+                    timeline.describe(read.at),
+                    self.element_name(element),
+                    timeline.describe(add),
+                );
                 let message = format!("{reader} had read {name} before {writer} started to add it");
                 return Some(ViolationEvidence::new(message, &[read.at, add]));
             }
             let is_lost =
                 |(at, element): &&(usize, u32)| timeline.is_ok(*at) && read.seen.binary_search(element).is_err();
-            let &(add, element) = final_reads.contains(&read.at).then(|| self.adds.iter().find(is_lost))??;
-            let (reader, name, writer) =
-                (timeline.describe(read.at), self.element_name(element), timeline.describe(add));
+            let &(add, element) = final_reads
+                .contains(&read.at)
+                .then(|| self.adds.iter().find(is_lost))??;
+            let (reader, name, writer) = (
+                timeline.describe(read.at),
+                self.element_name(element),
+                timeline.describe(add),
+            );
             let message =
                 format!("{name} was lost: {writer} had added it, but it is missing from the final read by {reader}");
             Some(ViolationEvidence::new(message, &[add, read.at]))
         };
-        self.find_duplicate().or_else(|| self.find_unexpected(&added)).or_else(|| self.reads.iter().find_map(find_in))
+        self.find_duplicate()
+            .or_else(|| self.find_unexpected(&added))
+            .or_else(|| self.reads.iter().find_map(find_in))
     }
 
     /// Finds a read that contains an element twice.
     fn find_duplicate(&self) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let twice = read.seen.windows(2).find(|pair| pair[0] == pair[1])?[0];
-            let message =
-                format!("{} read {} twice in one response", self.timeline.describe(read.at), self.element_name(twice));
+            let message = format!(
+                "{} read {} twice in one response",
+                self.timeline.describe(read.at),
+                self.element_name(twice)
+            );
             let is_bag = self.adds.iter().filter(|(_, element)| *element == twice).count() > 1;
             let explained_by =
                 is_bag.then(|| "a multiset, which contains an element as often as it was added".to_owned());
-            Some(ViolationEvidence { message, operations: vec![read.at], explained_by })
+            Some(ViolationEvidence {
+                message,
+                operations: vec![read.at],
+                explained_by,
+            })
         })
     }
 
@@ -295,7 +334,10 @@ impl<'a> SetHistory<'a> {
             let (message, operations) = match self.failed.get(element) {
                 Some(at) => {
                     let failed = self.timeline.describe(*at);
-                    (format!("{client} read {name}, but its add by {failed} had failed"), vec![*at, read.at])
+                    (
+                        format!("{client} read {name}, but its add by {failed} had failed"),
+                        vec![*at, read.at],
+                    )
                 }
                 None => (format!("{client} read {name}, which was never added"), vec![read.at]),
             };
@@ -307,7 +349,10 @@ impl<'a> SetHistory<'a> {
     fn order_violation(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         let mut reads: Vec<&Read> = self.reads.iter().collect();
         reads.sort_by_key(|read| read.seen.len());
-        if let Some(pair) = reads.windows(2).find(|pair| first_missing(&pair[1].seen, &pair[0].seen).is_some()) {
+        if let Some(pair) = reads
+            .windows(2)
+            .find(|pair| first_missing(&pair[1].seen, &pair[0].seen).is_some())
+        {
             return Some(self.describe_incomparable_reads(pair[0], pair[1]));
         }
         // For each element, the position in `reads` of the first read that observed it. Reads that returned the same
@@ -337,7 +382,9 @@ impl<'a> SetHistory<'a> {
         // The last-invoked operation among all earlier positions.
         let (mut last, mut waiting): (Option<usize>, Option<usize>) = (None, None);
         let later = |current: Option<usize>, at: usize| {
-            current.filter(|current| self.timeline.start(*current) >= self.timeline.start(at)).or(Some(at))
+            current
+                .filter(|current| self.timeline.start(*current) >= self.timeline.start(at))
+                .or(Some(at))
         };
         for (index, &(position, is_read, at)) in order.iter().enumerate() {
             if index > 0 && (order[index - 1].0, order[index - 1].1) != (position, is_read) {
@@ -352,8 +399,10 @@ impl<'a> SetHistory<'a> {
     }
 
     fn describe_incomparable_reads(&self, first: &Read, second: &Read) -> ViolationEvidence {
-        let (only_first, only_second) =
-            (first_missing(&second.seen, &first.seen), first_missing(&first.seen, &second.seen));
+        let (only_first, only_second) = (
+            first_missing(&second.seen, &first.seen),
+            first_missing(&first.seen, &second.seen),
+        );
         let name =
             |element: Option<u32>| self.element_name(element.expect("neither read should be a subset of the other"));
         let (first_client, second_client) = (self.timeline.describe(first.at), self.timeline.describe(second.at));
@@ -374,32 +423,52 @@ impl<'a> SetHistory<'a> {
         let client = |at: usize| self.timeline.describe(at);
         let read = |at: usize| reads.iter().find(|read| read.at == at).copied();
         let lost = |name: &str, element: u32| {
-            let is_seen = reads.last().is_some_and(|read| read.seen.binary_search(&element).is_ok());
-            if is_seen { String::new() } else { format!("{name} was lost: ") }
+            let is_seen = reads
+                .last()
+                .is_some_and(|read| read.seen.binary_search(&element).is_ok());
+            if is_seen {
+                String::new()
+            } else {
+                format!("{name} was lost: ")
+            }
         };
         let element = |at: usize| {
-            self.adds.iter().find(|add| add.0 == at).map(|add| add.1).expect("the operation should be an add")
+            self.adds
+                .iter()
+                .find(|add| add.0 == at)
+                .map(|add| add.1)
+                .expect("the operation should be an add")
         };
         let (message, operations) = match (read(before), read(after)) {
             (Some(stale), Some(fresh)) => {
                 let name = self.element_name(
                     first_missing(&stale.seen, &fresh.seen).expect("the stale read should lack an element"),
                 );
-                let message =
-                    format!("{} did not see {name}, which {} had read earlier", client(before), client(after));
+                let message = format!(
+                    "{} did not see {name}, which {} had read earlier",
+                    client(before),
+                    client(after)
+                );
                 (message, vec![after, before])
             }
             (Some(_), None) => {
                 let name = self.element_name(element(after));
                 let lost = lost(name, element(after));
-                let message =
-                    format!("{lost}{} did not see {name}, which {} had added earlier", client(before), client(after));
+                let message = format!(
+                    "{lost}{} did not see {name}, which {} had added earlier",
+                    client(before),
+                    client(after)
+                );
                 (message, vec![after, before])
             }
             (None, Some(_)) => {
                 let name = self.element_name(element(before));
                 (
-                    format!("{} had read {name} before {} started to add it", client(after), client(before)),
+                    format!(
+                        "{} had read {name} before {} started to add it",
+                        client(after),
+                        client(before)
+                    ),
                     vec![after, before],
                 )
             }
@@ -407,7 +476,11 @@ impl<'a> SetHistory<'a> {
                 let (old, new) = (element(after), element(before));
                 let separates_adds =
                     |read: &&&Read| read.seen.binary_search(&new).is_ok() && read.seen.binary_search(&old).is_err();
-                let between = reads.iter().find(separates_adds).expect("some read should separate the two adds").at;
+                let between = reads
+                    .iter()
+                    .find(separates_adds)
+                    .expect("some read should separate the two adds")
+                    .at;
                 let message = format!(
                     "{} had added {} before {} started to add {}, but {} read a set that contains the later \
                      element and not the earlier one",
@@ -428,7 +501,9 @@ impl<'a> SetHistory<'a> {
     fn weaker_model(&self, added: &BTreeMap<u32, usize>) -> Option<String> {
         let last = self.reads.iter().max_by_key(|read| self.timeline.end(read.at))?;
         let acknowledged = self.adds.iter().filter(|(at, _)| self.timeline.is_ok(*at));
-        let is_complete = acknowledged.clone().all(|(_, element)| last.seen.binary_search(element).is_ok());
+        let is_complete = acknowledged
+            .clone()
+            .all(|(_, element)| last.seen.binary_search(element).is_ok());
         let holds = is_complete && last.seen.iter().all(|element| added.contains_key(element));
         holds.then(|| {
             "an eventually consistent set: nothing is missing from the last read (see --consistency eventual)"
@@ -444,7 +519,11 @@ impl<'a> SetHistory<'a> {
         };
         let read = |read: &Read| {
             let seen = read.seen.iter().copied().map(u64::from).collect();
-            IndexedCall { at: read.at, op: SetOp::Read, ret: Some(SetResponse::Elements(seen)) }
+            IndexedCall {
+                at: read.at,
+                op: SetOp::Read,
+                ret: Some(SetResponse::Elements(seen)),
+            }
         };
         let calls: Vec<_> = self.adds.iter().map(add).chain(self.reads.iter().map(read)).collect();
         fallback_search::check_calls(&Set, self.timeline, &calls, budget)

@@ -44,37 +44,76 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         }
         LinearizabilityVerdict::Violation { .. } => {
             let evidence = find_concurrent_holders(events).unwrap_or_else(|| first_illegal_response(events, budget));
-            ModelVerdict::Invalid(vec![ViolationEvidence { explained_by: Some(VARIANTS.to_owned()), ..evidence }])
+            ModelVerdict::Invalid(vec![ViolationEvidence {
+                explained_by: Some(VARIANTS.to_owned()),
+                ..evidence
+            }])
         }
     })
 }
 
 /// Checks the history as it was known at `instant_ns`, treating later responses as missing.
 fn verdict_at(events: &KeyEvents, instant_ns: u64, budget: SearchBudget) -> LinearizabilityVerdict {
-    let invoked = (0..).zip(&events.operations).filter(|(_, operation)| operation.start_ns <= instant_ns);
+    let invoked = (0..)
+        .zip(&events.operations)
+        .filter(|(_, operation)| operation.start_ns <= instant_ns);
     let row = |(id, operation): (u32, &&RawOperation)| {
-        let [expected, new] = if &*operation.f == "acquire" { [FREE, HELD] } else { [HELD, FREE] };
+        let [expected, new] = if &*operation.f == "acquire" {
+            [FREE, HELD]
+        } else {
+            [HELD, FREE]
+        };
         let RawOperation { process, start_ns, .. } = **operation;
         let is_known = operation.end_ns <= instant_ns;
-        let (completion, end_ns) =
-            if is_known { (operation.completion, operation.end_ns) } else { (CompletionType::Info, NEVER_NS) };
-        let call = RegisterCall::Cas { expected: Some(expected), new };
-        OperationRow { id, client: process, key: 0, call, start_ns, end_ns, completion }
+        let (completion, end_ns) = if is_known {
+            (operation.completion, operation.end_ns)
+        } else {
+            (CompletionType::Info, NEVER_NS)
+        };
+        let call = RegisterCall::Cas {
+            expected: Some(expected),
+            new,
+        };
+        OperationRow {
+            id,
+            client: process,
+            key: 0,
+            call,
+            start_ns,
+            end_ns,
+            completion,
+        }
     };
     let mut columns: ColumnarHistory = invoked.map(row).collect();
     columns.add_initial_values(&[(0, FREE)]);
-    check_columns(&columns, CheckOptions { budget, record_linearizations: false, jobs: 1 }).verdict
+    check_columns(
+        &columns,
+        CheckOptions {
+            budget,
+            record_linearizations: false,
+            jobs: 1,
+        },
+    )
+    .verdict
 }
 
 /// Describes the first response that cannot be linearized.
 fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> ViolationEvidence {
-    let not_failed =
-        (0..events.operations.len()).filter(|at| events.operations[*at].completion != CompletionType::Fail).collect();
-    let is_linearizable =
-        |instant_ns| !matches!(verdict_at(events, instant_ns, budget), LinearizabilityVerdict::Violation { .. });
+    let not_failed = (0..events.operations.len())
+        .filter(|at| events.operations[*at].completion != CompletionType::Fail)
+        .collect();
+    let is_linearizable = |instant_ns| {
+        !matches!(
+            verdict_at(events, instant_ns, budget),
+            LinearizabilityVerdict::Violation { .. }
+        )
+    };
     let (breaking, operations) = fallback_search::find_breaking_response(events, not_failed, is_linearizable);
-    let (verb, state) =
-        if &*events.operations[breaking].f == "acquire" { ("acquired", "free") } else { ("released", "held") };
+    let (verb, state) = if &*events.operations[breaking].f == "acquire" {
+        ("acquired", "free")
+    } else {
+        ("released", "held")
+    };
     let message = format!(
         "{} {verb} the lock, but no order of the preceding operations leaves the lock {state}",
         events.describe(breaking)
@@ -86,7 +125,13 @@ fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> Violation
 fn fencing_tokens(events: &KeyEvents) -> Result<Vec<(usize, i64)>, FormatError> {
     let mut fences = Vec::new();
     for (at, operation) in events.operations.iter().enumerate() {
-        let RawOperation { f, argument, result, completion, .. } = operation;
+        let RawOperation {
+            f,
+            argument,
+            result,
+            completion,
+            ..
+        } = operation;
         match result {
             _ if &**f != "acquire" || *completion != CompletionType::Ok => {}
             // Hazelcast's tokens start at 1, and 0 means no token.
@@ -113,9 +158,10 @@ fn number_in(response: &Edn) -> Option<String> {
         Edn::Integer(number) => Some(number.to_string()),
         Edn::Text(text) | Edn::Other(text) => Some(text.clone()).filter(|text| text.parse::<f64>().is_ok()),
         Edn::Vector(values) => values.iter().find_map(number_in),
-        Edn::Map(entries) => {
-            entries.iter().filter(|(name, _)| is_fence_field(name)).find_map(|(_, value)| number_in(value))
-        }
+        Edn::Map(entries) => entries
+            .iter()
+            .filter(|(name, _)| is_fence_field(name))
+            .find_map(|(_, value)| number_in(value)),
         _ => None,
     }
 }
@@ -123,7 +169,9 @@ fn number_in(response: &Edn) -> Option<String> {
 /// Returns `true` if a field name suggests a fencing token rather than, say, a client ID or an attempt count.
 fn is_fence_field(name: &Edn) -> bool {
     let name = name.name().unwrap_or_default();
-    ["epoch", "fenc", "number", "rev", "seq", "token", "version", "zxid"].iter().any(|part| name.contains(part))
+    ["epoch", "fenc", "number", "rev", "seq", "token", "version", "zxid"]
+        .iter()
+        .any(|part| name.contains(part))
 }
 
 /// Checks that the fencing tokens increase, given that the lock is otherwise linearizable.
@@ -154,15 +202,24 @@ fn check_fences(events: &KeyEvents, fences: &[(usize, i64)], budget: SearchBudge
     let call = |at: usize| {
         let operation = events.operations[at];
         let is_acquire = &*operation.f == "acquire";
-        let fence = fences.binary_search_by_key(&at, |(at, _)| *at).ok().map(|position| fences[position].1);
-        SearchCall { at, op: (is_acquire, fence), ret: (operation.completion == CompletionType::Ok).then_some(()) }
+        let fence = fences
+            .binary_search_by_key(&at, |(at, _)| *at)
+            .ok()
+            .map(|position| fences[position].1);
+        SearchCall {
+            at,
+            op: (is_acquire, fence),
+            ret: (operation.completion == CompletionType::Ok).then_some(()),
+        }
     };
     let not_failed =
         (0..events.operations.len()).filter(|at| events.operations[*at].completion != CompletionType::Fail);
     let mut verdict =
         fallback_search::check_calls(&FencedLock, events, &not_failed.map(call).collect::<Vec<_>>(), budget);
     if let ModelVerdict::Invalid(evidence) = &mut verdict {
-        evidence.iter_mut().for_each(|item| item.explained_by.clone_from(&explained_by));
+        evidence
+            .iter_mut()
+            .for_each(|item| item.explained_by.clone_from(&explained_by));
     }
     verdict
 }

@@ -28,21 +28,44 @@ impl<'a> OperationTimeline<'a> {
     pub(crate) fn new<Op, Ret>(history: &[Invocation<Op, Ret>]) -> OperationTimeline<'a> {
         let span = |call: &Invocation<Op, Ret>| {
             let (is_ok, start_ns) = (call.ret.is_some(), call.start_ns.min(MAX_TIME_NS));
-            let end_ns = if is_ok { call.end_ns.clamp(start_ns, MAX_TIME_NS) } else { NEVER_NS };
-            OperationSpan { client: call.client, is_ok, start_ns, end_ns, line: 0 }
+            let end_ns = if is_ok {
+                call.end_ns.clamp(start_ns, MAX_TIME_NS)
+            } else {
+                NEVER_NS
+            };
+            OperationSpan {
+                client: call.client,
+                is_ok,
+                start_ns,
+                end_ns,
+                line: 0,
+            }
         };
-        OperationTimeline { spans: history.iter().map(span).collect(), source: None }
+        OperationTimeline {
+            spans: history.iter().map(span).collect(),
+            source: None,
+        }
     }
 
     pub(crate) fn from_events(operations: &[&RawOperation], source: &'a RawHistory) -> OperationTimeline<'a> {
-        let span = |&&RawOperation { line, process, completion, start_ns, end_ns, .. }: &&RawOperation| OperationSpan {
+        let span = |&&RawOperation {
+                        line,
+                        process,
+                        completion,
+                        start_ns,
+                        end_ns,
+                        ..
+                    }: &&RawOperation| OperationSpan {
             client: process,
             is_ok: completion == CompletionType::Ok,
             start_ns,
             end_ns,
             line,
         };
-        OperationTimeline { spans: operations.iter().map(span).collect(), source: Some(source) }
+        OperationTimeline {
+            spans: operations.iter().map(span).collect(),
+            source: Some(source),
+        }
     }
 
     /// Describes an operation as `client 3 (line 12)`, or as `client 3 (at 1.207 s)` if the history is not from a file.
@@ -64,7 +87,11 @@ impl<'a> OperationTimeline<'a> {
 
     /// Describes an operation by its client and response time, for example `client 3 at 1.209 s`.
     pub(crate) fn describe_response(&self, at: usize) -> String {
-        format!("client {} at {}", self.spans[at].client, format_seconds(self.spans[at].end_ns))
+        format!(
+            "client {} at {}",
+            self.spans[at].client,
+            format_seconds(self.spans[at].end_ns)
+        )
     }
 
     pub(crate) fn is_ok(&self, at: usize) -> bool {
@@ -82,7 +109,11 @@ impl<'a> OperationTimeline<'a> {
     /// Returns the latest instant at which an operation may take effect, or [`u64::MAX`] if it is indeterminate.
     pub(crate) fn end(&self, at: usize) -> u64 {
         let span = &self.spans[at];
-        if span.is_ok && span.end_ns != NEVER_NS { 2 * span.end_ns + 1 } else { u64::MAX }
+        if span.is_ok && span.end_ns != NEVER_NS {
+            2 * span.end_ns + 1
+        } else {
+            u64::MAX
+        }
     }
 }
 

@@ -46,6 +46,12 @@ impl<M: Model> Model for PerKey<M> {
     }
 
     fn fast_check(&self, history: &[Invocation<&Self::Op, &M::Ret>], budget: SearchBudget) -> Option<ModelVerdict> {
-        self.0.fast_check(&history.iter().map(|call| call.with_call(&call.op.1, call.ret)).collect::<Vec<_>>(), budget)
+        self.0.fast_check(
+            &history
+                .iter()
+                .map(|call| call.with_call(&call.op.1, call.ret))
+                .collect::<Vec<_>>(),
+            budget,
+        )
     }
 }

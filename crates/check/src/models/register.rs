@@ -40,8 +40,18 @@ impl Model for KeyValue {
     /// Returns a verdict only if the history is valid. Violations are left to the search, so that they are explained in
     /// the same way as for other models.
     fn fast_check(&self, history: &[Invocation<&Op, &Response>], budget: SearchBudget) -> Option<ModelVerdict> {
-        let columns = (0..).zip(history).map(|(id, call)| row(id, call)).collect::<Option<_>>()?;
-        let report = check_columns(&columns, CheckOptions { budget, record_linearizations: false, jobs: 1 });
+        let columns = (0..)
+            .zip(history)
+            .map(|(id, call)| row(id, call))
+            .collect::<Option<_>>()?;
+        let report = check_columns(
+            &columns,
+            CheckOptions {
+                budget,
+                record_linearizations: false,
+                jobs: 1,
+            },
+        );
         (report.verdict == LinearizabilityVerdict::Linearizable).then_some(ModelVerdict::Valid)
     }
 }
@@ -49,7 +59,13 @@ impl Model for KeyValue {
 /// Converts an invocation to a row. Returns `None` if the response does not match the request, or if a value is in the
 /// range reserved for interned IDs.
 fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow> {
-    let Invocation { client, op, ret, start_ns, end_ns } = *invocation;
+    let Invocation {
+        client,
+        op,
+        ret,
+        start_ns,
+        end_ns,
+    } = *invocation;
     let (call, max_value) = match (*op, ret) {
         (Op::Get { .. }, None) => (RegisterCall::Get(None), None),
         (Op::Get { .. }, Some(Response::Value(seen))) => (RegisterCall::Get(*seen), *seen),
@@ -65,8 +81,9 @@ fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow>
         _ => return None,
     };
     let start_ns = start_ns.min(MAX_TIME_NS);
-    let (completion, end_ns) =
-        ret.map_or((CompletionType::Info, NEVER_NS), |_| (CompletionType::Ok, end_ns.clamp(start_ns, MAX_TIME_NS)));
+    let (completion, end_ns) = ret.map_or((CompletionType::Info, NEVER_NS), |_| {
+        (CompletionType::Ok, end_ns.clamp(start_ns, MAX_TIME_NS))
+    });
     (max_value < Some(InternTable::FIRST_ID)).then_some(OperationRow {
         id,
         client,

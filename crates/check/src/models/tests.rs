@@ -39,14 +39,26 @@ fn random_history(implementation: &mut dyn Implementation, seed: u64) -> RawHist
             _ => CompletionType::Ok,
         };
         let happened = completion == CompletionType::Ok || completion == CompletionType::Info && random.random();
-        let result = if happened { implementation.respond(f, &argument) } else { Edn::Nil };
-        let result = if completion == CompletionType::Ok { result } else { Edn::Nil };
+        let result = if happened {
+            implementation.respond(f, &argument)
+        } else {
+            Edn::Nil
+        };
+        let result = if completion == CompletionType::Ok {
+            result
+        } else {
+            Edn::Nil
+        };
         let instant_ns = 10 * at + 100;
         // Some operations take much longer than others.
         let longest = if random.random_range(0..4) == 0 { 100 } else { 8 };
         let (before, after) = (random.random_range(0..longest), random.random_range(0..longest));
         let (start_ns, end_ns) = (instant_ns - before, instant_ns + after);
-        let end_ns = if completion == CompletionType::Info { NEVER_NS } else { end_ns };
+        let end_ns = if completion == CompletionType::Info {
+            NEVER_NS
+        } else {
+            end_ns
+        };
         let f = Arc::from(f);
         let (line, process) = (at as usize + 1, at as u32);
         history.operations.push(RawOperation {
@@ -92,7 +104,9 @@ fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>,
             ModelVerdict::Invalid(_) => Some(false),
             ModelVerdict::Inconclusive(_) => None,
         };
-        let (Some(fast_verdict), Some(search_verdict)) = (run(fast), run(slow)) else { continue };
+        let (Some(fast_verdict), Some(search_verdict)) = (run(fast), run(slow)) else {
+            continue;
+        };
         assert_eq!(
             fast_verdict,
             search_verdict,
@@ -102,7 +116,10 @@ fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>,
         counts[usize::from(fast_verdict)] += 1;
     }
     let enough = seeds.count() / 40;
-    assert!(seeds.count() == 1 || counts.iter().all(|count| *count > enough), "{counts:?}");
+    assert!(
+        seeds.count() == 1 || counts.iter().all(|count| *count > enough),
+        "{counts:?}"
+    );
 }
 
 /// A queue. With `repeats`, values are enqueued more than once. With `is_buggy`, drains return the newest item first.
@@ -117,7 +134,10 @@ impl Implementation for Fifo {
     fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         self.next += 1;
         match random.random_range(0..20) {
-            0..11 => ("enqueue", Edn::Integer(if self.repeats { self.next % 3 } else { self.next })),
+            0..11 => (
+                "enqueue",
+                Edn::Integer(if self.repeats { self.next % 3 } else { self.next }),
+            ),
             11..18 => ("dequeue", Edn::Nil),
             _ => ("drain", Edn::Nil),
         }
@@ -137,7 +157,12 @@ impl Implementation for Fifo {
 /// The history is far too long for the search.
 #[test]
 fn long_queue_history_needs_no_search() {
-    let mut fifo = Fifo { items: VecDeque::new(), next: 0, repeats: false, is_buggy: false };
+    let mut fifo = Fifo {
+        items: VecDeque::new(),
+        next: 0,
+        repeats: false,
+        is_buggy: false,
+    };
     let mut random = rng::stream(0, "models");
     let mut history = RawHistory::default();
     for at in 0..100_000 {
@@ -158,18 +183,34 @@ fn long_queue_history_needs_no_search() {
             end_ns,
         });
     }
-    let budget = SearchBudget { steps: 0, memory_bytes: 0 };
+    let budget = SearchBudget {
+        steps: 0,
+        memory_bytes: 0,
+    };
     assert_eq!(
-        queue::MODEL.check(&history, ConsistencyModel::Linearizable, budget).unwrap()[0].verdict,
+        queue::MODEL
+            .check(&history, ConsistencyModel::Linearizable, budget)
+            .unwrap()[0]
+            .verdict,
         ModelVerdict::Valid
     );
     // Make the first dequeue return the same value as the last.
-    let last =
-        history.operations.iter().rposition(|operation| &*operation.f == "dequeue" && operation.result != Edn::Nil);
+    let last = history
+        .operations
+        .iter()
+        .rposition(|operation| &*operation.f == "dequeue" && operation.result != Edn::Nil);
     let duplicate = history.operations[last.unwrap()].result.clone();
-    history.operations.iter_mut().find(|operation| &*operation.f == "dequeue").unwrap().result = duplicate;
+    history
+        .operations
+        .iter_mut()
+        .find(|operation| &*operation.f == "dequeue")
+        .unwrap()
+        .result = duplicate;
     assert!(matches!(
-        &queue::MODEL.check(&history, ConsistencyModel::Linearizable, budget).unwrap()[0].verdict,
+        &queue::MODEL
+            .check(&history, ConsistencyModel::Linearizable, budget)
+            .unwrap()[0]
+            .verdict,
         ModelVerdict::Invalid(_)
     ));
 }
@@ -177,7 +218,12 @@ fn long_queue_history_needs_no_search() {
 #[test]
 fn queue_checker_matches_search() {
     let queue = |seed| -> Box<dyn Implementation> {
-        Box::new(Fifo { items: VecDeque::new(), next: 0, repeats: seed % 8 == 0, is_buggy: seed % 3 == 0 })
+        Box::new(Fifo {
+            items: VecDeque::new(),
+            next: 0,
+            repeats: seed % 8 == 0,
+            is_buggy: seed % 3 == 0,
+        })
     };
     assert_checkers_agree(queue, queue::MODEL.check_events, queue::check_by_search);
 }
@@ -192,7 +238,11 @@ impl Implementation for GrowOnlySet {
     fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         self.next += 1;
         let element = Edn::Integer(if self.repeats { self.next % 3 } else { self.next });
-        if random.random() { ("add", element) } else { ("read", Edn::Nil) }
+        if random.random() {
+            ("add", element)
+        } else {
+            ("read", Edn::Nil)
+        }
     }
 
     fn respond(&mut self, f: &str, argument: &Edn) -> Edn {
@@ -209,7 +259,11 @@ impl Implementation for GrowOnlySet {
 #[test]
 fn set_checker_matches_search() {
     let set = |seed| -> Box<dyn Implementation> {
-        Box::new(GrowOnlySet { elements: Vec::new(), next: 0, repeats: seed % 8 == 0 })
+        Box::new(GrowOnlySet {
+            elements: Vec::new(),
+            next: 0,
+            repeats: seed % 8 == 0,
+        })
     };
     assert_checkers_agree(set, grow_only_set::MODEL.check_events, grow_only_set::check_by_search);
 }
@@ -227,9 +281,14 @@ struct TestCounter {
 impl Implementation for TestCounter {
     fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         match random.random_range(0..2) {
-            0 => {
-                ("add", Edn::Integer(if self.max_amount == 1 { 1 } else { random.random_range(-1..=self.max_amount) }))
-            }
+            0 => (
+                "add",
+                Edn::Integer(if self.max_amount == 1 {
+                    1
+                } else {
+                    random.random_range(-1..=self.max_amount)
+                }),
+            ),
             _ => ("read", Edn::Nil),
         }
     }
@@ -238,7 +297,11 @@ impl Implementation for TestCounter {
         match argument {
             Edn::Integer(delta) if f == "add" => {
                 self.total += delta;
-                if self.returns_totals { Edn::Integer(self.total) } else { argument.clone() }
+                if self.returns_totals {
+                    Edn::Integer(self.total)
+                } else {
+                    argument.clone()
+                }
             }
             _ => {
                 self.reads += 1;
@@ -252,7 +315,13 @@ impl Implementation for TestCounter {
 fn counter_checker_matches_search() {
     let counter = |seed| -> Box<dyn Implementation> {
         let max_amount = if seed % 8 == 0 { 3 } else { 1 };
-        Box::new(TestCounter { total: 0, max_amount, is_buggy: seed % 3 == 0, returns_totals: seed % 5 == 0, reads: 0 })
+        Box::new(TestCounter {
+            total: 0,
+            max_amount,
+            is_buggy: seed % 3 == 0,
+            returns_totals: seed % 5 == 0,
+            reads: 0,
+        })
     };
     assert_checkers_agree(counter, counter::MODEL.check_events, counter::check_by_search);
 }
@@ -268,13 +337,18 @@ impl Implementation for TestVersionedRegister {
         let value = Edn::Integer(random.random_range(0..3));
         match random.random_range(0..4) {
             0 => ("write", Edn::Vector(vec![Edn::Nil, value])),
-            1 => ("cas", Edn::Vector(vec![Edn::Nil, Edn::Vector(vec![self.value.clone(), value])])),
+            1 => (
+                "cas",
+                Edn::Vector(vec![Edn::Nil, Edn::Vector(vec![self.value.clone(), value])]),
+            ),
             _ => ("read", Edn::Vector(vec![Edn::Nil, Edn::Nil])),
         }
     }
 
     fn respond(&mut self, f: &str, argument: &Edn) -> Edn {
-        let Edn::Vector(pair) = argument else { unreachable!("every request is a pair") };
+        let Edn::Vector(pair) = argument else {
+            unreachable!("every request is a pair")
+        };
         self.version += i64::from(f != "read");
         match (f, &pair[1]) {
             ("write", value) => self.value = value.clone(),
@@ -289,5 +363,9 @@ impl Implementation for TestVersionedRegister {
 #[test]
 fn versioned_register_checker_matches_search() {
     let register = |_| -> Box<dyn Implementation> { Box::<TestVersionedRegister>::default() };
-    assert_checkers_agree(register, versioned_register::MODEL.check_events, versioned_register::check_by_search);
+    assert_checkers_agree(
+        register,
+        versioned_register::MODEL.check_events,
+        versioned_register::check_by_search,
+    );
 }

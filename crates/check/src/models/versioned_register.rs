@@ -26,8 +26,9 @@ pub(super) const MODEL: NamedModel = NamedModel {
     operations: &["read", "write", "cas"],
     is_unambiguous: |operations: &[RawOperation]| {
         // An update's version is nil in its invocation and known in its response.
-        let mut updates =
-            operations.iter().filter(|operation| &*operation.f != "read" && operation.completion == CompletionType::Ok);
+        let mut updates = operations
+            .iter()
+            .filter(|operation| &*operation.f != "read" && operation.completion == CompletionType::Ok);
         let is_versioned = |update: &RawOperation| match (&update.argument, &update.result) {
             (Edn::Vector(asked), Edn::Vector(told)) => {
                 matches!((&asked[..], &told[..]), ([Edn::Nil, asked], [Edn::Integer(_), told]) if asked == told)
@@ -64,7 +65,9 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     let register = VersionedHistory::from_events(events)?;
     let is_observation = |update: &VersionedOp| events.is_ok(update.at) && (update.version.is_some() || update.is_cas);
     if register.reads.is_empty() && !register.updates.iter().any(is_observation) {
-        return Ok(ModelVerdict::Inconclusive("no response reveals the contents of the register".to_owned()));
+        return Ok(ModelVerdict::Inconclusive(
+            "no response reveals the contents of the register".to_owned(),
+        ));
     }
     // The update that created each version, as far as responses report it.
     let mut creators: BTreeMap<u64, VersionedOp> = BTreeMap::new();
@@ -76,7 +79,10 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
                 events.describe(other.at),
                 events.describe(update.at)
             );
-            return Ok(ModelVerdict::Invalid(vec![ViolationEvidence::new(message, &[other.at, update.at])]));
+            return Ok(ModelVerdict::Invalid(vec![ViolationEvidence::new(
+                message,
+                &[other.at, update.at],
+            )]));
         }
     }
     if let Some(evidence) = register
@@ -98,8 +104,12 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
 
 impl<'a> VersionedHistory<'a> {
     fn from_events(events: &'a KeyEvents<'a>) -> Result<VersionedHistory<'a>, FormatError> {
-        let mut register =
-            VersionedHistory { events, values: ValueInterner::default(), updates: Vec::new(), reads: Vec::new() };
+        let mut register = VersionedHistory {
+            events,
+            values: ValueInterner::default(),
+            updates: Vec::new(),
+            reads: Vec::new(),
+        };
         for (at, operation) in events.operations.iter().enumerate() {
             let (f, completion) = (&*operation.f, operation.completion);
             if completion == CompletionType::Fail || f == "read" && completion == CompletionType::Info {
@@ -132,7 +142,10 @@ impl<'a> VersionedHistory<'a> {
                 other => {
                     return events.reject(
                         at,
-                        format!("expected an integer or nil as the version, found {}", other.to_edn_string()),
+                        format!(
+                            "expected an integer or nil as the version, found {}",
+                            other.to_edn_string()
+                        ),
                     );
                 }
             };
@@ -150,8 +163,18 @@ impl<'a> VersionedHistory<'a> {
                 }
                 (_, value) => (None, number(value)),
             };
-            let seen = VersionedOp { at, version, value, expected, is_cas: f == "cas" };
-            if f == "read" { register.reads.push(seen) } else { register.updates.push(seen) }
+            let seen = VersionedOp {
+                at,
+                version,
+                value,
+                expected,
+                is_cas: f == "cas",
+            };
+            if f == "read" {
+                register.reads.push(seen)
+            } else {
+                register.updates.push(seen)
+            }
         }
         Ok(register)
     }
@@ -167,7 +190,10 @@ impl<'a> VersionedHistory<'a> {
     /// Finds a version that must exist but that no update can have created. A version must exist if it, or any later
     /// version, was observed.
     fn find_missing_version(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
-        let newest = self.operations().filter(|seen| seen.version.is_some()).max_by_key(|seen| seen.version)?;
+        let newest = self
+            .operations()
+            .filter(|seen| seen.version.is_some())
+            .max_by_key(|seen| seen.version)?;
         let missing = (1..=newest.version?).find(|version| !creators.contains_key(version))?;
         let has_unversioned_update = self.updates.iter().any(|update| update.version.is_none());
         let version = newest.version.filter(|_| !has_unversioned_update)?;
@@ -192,36 +218,46 @@ impl<'a> VersionedHistory<'a> {
                 return Some(ViolationEvidence::new(message, &[read.at]));
             }
             if known.value != read.value {
-                let verb = if creators.contains_key(&version) { "wrote" } else { "read" };
+                let verb = if creators.contains_key(&version) {
+                    "wrote"
+                } else {
+                    "read"
+                };
                 let (known_by, other) = (client(&known), self.name(known.value));
-                let message =
-                    format!("{} read {observed} {in_version}, but {known_by} {verb} {other} there", client(read));
+                let message = format!(
+                    "{} read {observed} {in_version}, but {known_by} {verb} {other} there",
+                    client(read)
+                );
                 return Some(ViolationEvidence::new(message, &[known.at, read.at]));
             }
         }
-        creators.iter().filter(|(_, seen)| seen.is_cas).find_map(|(version, cas)| {
-            let below = version.checked_sub(1)?;
-            let before = held.get(&below);
-            let value = if below == 0 { None } else { before?.value };
-            let message = format!(
-                "{} swapped {} for {} to create version {version}, but the swap should have failed: version \
+        creators
+            .iter()
+            .filter(|(_, seen)| seen.is_cas)
+            .find_map(|(version, cas)| {
+                let below = version.checked_sub(1)?;
+                let before = held.get(&below);
+                let value = if below == 0 { None } else { before?.value };
+                let message = format!(
+                    "{} swapped {} for {} to create version {version}, but the swap should have failed: version \
                  {below} held {}",
-                client(cas),
-                self.name(cas.expected),
-                self.name(cas.value),
-                self.name(value)
-            );
-            let operations: Vec<usize> = before.map(|seen| seen.at).into_iter().chain([cas.at]).collect();
-            (value != cas.expected).then(|| ViolationEvidence::new(message, &operations))
-        })
+                    client(cas),
+                    self.name(cas.expected),
+                    self.name(cas.value),
+                    self.name(value)
+                );
+                let operations: Vec<usize> = before.map(|seen| seen.at).into_iter().chain([cas.at]).collect();
+                (value != cas.expected).then(|| ViolationEvidence::new(message, &operations))
+            })
     }
 
     /// Finds two operations whose version order contradicts their real-time order.
     fn order_violation(&self) -> Option<ViolationEvidence> {
         let position = |seen: &VersionedOp, is_read: bool| seen.version.map(|version| (version, is_read, seen.at));
         let updates = self.updates.iter().filter_map(|update| position(update, false));
-        let mut order: Vec<(u64, bool, usize)> =
-            updates.chain(self.reads.iter().filter_map(|read| position(read, true))).collect();
+        let mut order: Vec<(u64, bool, usize)> = updates
+            .chain(self.reads.iter().filter_map(|read| position(read, true)))
+            .collect();
         order.sort();
         let events = self.events;
         // The last-invoked operation among all earlier positions.
@@ -238,7 +274,10 @@ impl<'a> VersionedHistory<'a> {
                     return Some(ViolationEvidence::new(message, &[at, before]));
                 }
             }
-            let newest = group.iter().map(|(version, _, at)| (*version, *at)).max_by_key(|(_, at)| events.start(*at));
+            let newest = group
+                .iter()
+                .map(|(version, _, at)| (*version, *at))
+                .max_by_key(|(_, at)| events.start(*at));
             last = last.into_iter().chain(newest).max_by_key(|(_, at)| events.start(*at));
         }
         None
@@ -250,7 +289,11 @@ impl<'a> VersionedHistory<'a> {
 
     fn calls(&self) -> Vec<IndexedCall<(VersionedOp, bool), ()>> {
         let ret = |seen: &VersionedOp| (self.events.operations[seen.at].completion == CompletionType::Ok).then_some(());
-        let call = |seen: &VersionedOp, is_read| IndexedCall { at: seen.at, op: (*seen, is_read), ret: ret(seen) };
+        let call = |seen: &VersionedOp, is_read| IndexedCall {
+            at: seen.at,
+            op: (*seen, is_read),
+            ret: ret(seen),
+        };
         let updates = self.updates.iter().map(|update| call(update, false));
         updates.chain(self.reads.iter().map(|read| call(read, true))).collect()
     }

@@ -22,7 +22,12 @@ pub(crate) fn run_case_study(
     if is_first_step && !terminal.json {
         print_text(
             terminal,
-            &format_introduction(&case.name, &case.title, std::slice::from_ref(&case.background), terminal.style),
+            &format_introduction(
+                &case.name,
+                &case.title,
+                std::slice::from_ref(&case.background),
+                terminal.style,
+            ),
         );
     }
     let mut view = with_progress(terminal, 1, |_| CaseStudyView::new(case, seed))?;
@@ -31,14 +36,18 @@ pub(crate) fn run_case_study(
     let is_interactive = is_first_step && !terminal.json && std::io::stdin().is_terminal();
     if is_interactive {
         prompt_for_evidence(case, &mut view, terminal)?;
-        cause = Some(prompt(terminal, "Cause: ", |text| parse_choice(text, case.causes.len()))?);
+        cause = Some(prompt(terminal, "Cause: ", |text| {
+            parse_choice(text, case.causes.len())
+        })?);
     }
     if let Some(cause) = cause {
         view.choose_cause(cause);
         print_view(&view, terminal);
     }
     if is_interactive {
-        fix = Some(prompt(terminal, "Fix: ", |text| parse_choice(text, case.fix.choices.len()))?);
+        fix = Some(prompt(terminal, "Fix: ", |text| {
+            parse_choice(text, case.fix.choices.len())
+        })?);
     }
     if let Some(fix) = fix {
         with_progress(terminal, 1, |_| view.choose_fix(fix))?;
@@ -51,15 +60,37 @@ pub(crate) fn run_case_study(
 }
 
 fn print_view(view: &CaseStudyView<'_>, terminal: &mut Terminal) {
-    if terminal.json { terminal.line(&view.to_json()) } else { print_text(terminal, &view.to_text(terminal.style)) }
+    if terminal.json {
+        terminal.line(&view.to_json())
+    } else {
+        print_text(terminal, &view.to_text(terminal.style))
+    }
 }
 
 /// Returns a label for the next step and example arguments for it.
 fn next_step(steps: CaseStudySteps) -> (&'static str, CaseStudySteps) {
     match (&steps.cause, steps.requested_evidence.is_empty()) {
-        (Some(_), _) => ("Choose a fix", CaseStudySteps { fix: Some("a".into()), ..steps }),
-        (None, true) => ("Request evidence", CaseStudySteps { requested_evidence: vec![1, 2], ..steps }),
-        (None, false) => ("Choose a cause", CaseStudySteps { cause: Some("a".into()), ..steps }),
+        (Some(_), _) => (
+            "Choose a fix",
+            CaseStudySteps {
+                fix: Some("a".into()),
+                ..steps
+            },
+        ),
+        (None, true) => (
+            "Request evidence",
+            CaseStudySteps {
+                requested_evidence: vec![1, 2],
+                ..steps
+            },
+        ),
+        (None, false) => (
+            "Choose a cause",
+            CaseStudySteps {
+                cause: Some("a".into()),
+                ..steps
+            },
+        ),
     }
 }
 
@@ -72,8 +103,10 @@ fn prompt_for_evidence(
     let mut requested: Vec<usize> = Vec::new();
     terminal.line("");
     loop {
-        let text =
-            format!("{} minutes left. Evidence number (or press Enter to choose a cause): ", case.minutes - view.used);
+        let text = format!(
+            "{} minutes left. Evidence number (or press Enter to choose a cause): ",
+            case.minutes - view.used
+        );
         let number = prompt(terminal, &text, |text| {
             if text.is_empty() {
                 return case.require_evidence(&requested).map(|()| None);
@@ -81,8 +114,12 @@ fn prompt_for_evidence(
             let number = text.parse().map_err(|_| {
                 ValidationError::new(format!("`{text}` is not a number"), "enter a number from the list")
             })?;
-            let updated: Vec<usize> =
-                requested.iter().copied().filter(|other| *other != number).chain([number]).collect();
+            let updated: Vec<usize> = requested
+                .iter()
+                .copied()
+                .filter(|other| *other != number)
+                .chain([number])
+                .collect();
             view.reveal_findings(&updated)?;
             requested = updated;
             Ok(Some(number))

@@ -85,15 +85,23 @@ impl GradeArgs {
                 command_name()
             )));
         }
-        let lessons: BTreeMap<String, LessonFile> =
-            lessons::builtin_lessons().into_iter().map(|lesson_file| (lesson_file.name.clone(), lesson_file)).collect();
-        let submissions: Vec<(PathBuf, Result<Submission, String>)> =
-            files.into_iter().map(|file| (file.clone(), read_submission(&file))).collect();
+        let lessons: BTreeMap<String, LessonFile> = lessons::builtin_lessons()
+            .into_iter()
+            .map(|lesson_file| (lesson_file.name.clone(), lesson_file))
+            .collect();
+        let submissions: Vec<(PathBuf, Result<Submission, String>)> = files
+            .into_iter()
+            .map(|file| (file.clone(), read_submission(&file)))
+            .collect();
         let rows = with_progress(terminal, submissions.len(), |on_progress| {
             let grade = |(file, submission): &(PathBuf, _)| {
-                self.grade(file, submission, &submissions, &lessons).inspect(|_| on_progress())
+                self.grade(file, submission, &submissions, &lessons)
+                    .inspect(|_| on_progress())
             };
-            submissions.iter().map(grade).collect::<Result<Vec<GradeRow>, CliError>>()
+            submissions
+                .iter()
+                .map(grade)
+                .collect::<Result<Vec<GradeRow>, CliError>>()
         })?;
         self.print(&rows, terminal)?;
         let mut write_errors = DeferredWriteErrors::default();
@@ -101,23 +109,40 @@ impl GradeArgs {
             let page = self.render_html(&rows, &lessons);
             write_errors.write_html(&page, path, terminal)?;
         }
-        Ok(write_errors.final_status(if rows.iter().all(|row| row.state == SubmissionStatus::Ok) {
-            CommandStatus::Expected
-        } else {
-            CommandStatus::Violation
-        }))
+        Ok(
+            write_errors.final_status(if rows.iter().all(|row| row.state == SubmissionStatus::Ok) {
+                CommandStatus::Expected
+            } else {
+                CommandStatus::Violation
+            }),
+        )
     }
 
     /// Renders the class's predictions as an HTML page.
     fn render_html(&self, rows: &[GradeRow], lessons: &BTreeMap<String, LessonFile>) -> String {
         let to_submission = |row: &GradeRow| {
-            let GradeRow { student, lesson, graded_answers: grades, reason, file, .. } = row.clone();
-            class_report::GradedSubmission { student, lesson, grades, reason, file }
+            let GradeRow {
+                student,
+                lesson,
+                graded_answers: grades,
+                reason,
+                file,
+                ..
+            } = row.clone();
+            class_report::GradedSubmission {
+                student,
+                lesson,
+                grades,
+                reason,
+                file,
+            }
         };
         let submissions: Vec<class_report::GradedSubmission> = rows.iter().map(to_submission).collect();
         let dir = recording_files::portable_scenario_arg(&self.directory.display().to_string());
-        let in_order: Vec<&LessonFile> =
-            lessons::lesson_registry::lesson_names().iter().filter_map(|name| lessons.get(*name)).collect();
+        let in_order: Vec<&LessonFile> = lessons::lesson_registry::lesson_names()
+            .iter()
+            .filter_map(|name| lessons.get(*name))
+            .collect();
         class_report::render_class_report(
             &in_order,
             &submissions,
@@ -164,9 +189,15 @@ impl GradeArgs {
                     .is_ok_and(|candidate| is_same_student_and_lesson(candidate) && !is_copy(candidate))
         });
         let result = match duplicate.map(|(_, (other, _))| self.display_path(other)) {
-            Some(other) => Err((SubmissionStatus::Duplicate, format!("the same student also submitted {other}"))),
+            Some(other) => Err((
+                SubmissionStatus::Duplicate,
+                format!("the same student also submitted {other}"),
+            )),
             None if has_expected_name(file) => self.verify(submission, lessons)?,
-            None => Err((SubmissionStatus::Renamed, format!("expected the name {}", submission.file_name()))),
+            None => Err((
+                SubmissionStatus::Renamed,
+                format!("expected the name {}", submission.file_name()),
+            )),
         };
         let (state, grades, reason) = match result {
             Ok(grades) => (SubmissionStatus::Ok, Some(grades), None),
@@ -192,7 +223,10 @@ impl GradeArgs {
         lessons: &BTreeMap<String, LessonFile>,
     ) -> Result<VerificationResult, CliError> {
         let Some(lesson_file) = lessons.get(&submission.lesson) else {
-            return Ok(Err((SubmissionStatus::Unreadable, format!("unknown lesson `{}`", submission.lesson))));
+            return Ok(Err((
+                SubmissionStatus::Unreadable,
+                format!("unknown lesson `{}`", submission.lesson),
+            )));
         };
         if submission.lesson_version != lesson_file.lesson.version {
             let (submitted, current) = (submission.lesson_version, lesson_file.lesson.version);
@@ -215,9 +249,15 @@ impl GradeArgs {
         let comparison = lessons::compare_variants(&*lesson_file.model, lesson_file.model.variants(), submission.seed)?;
         let digest = comparison.digest();
         if digest != submission.digest {
-            return edited(&format!("expected digest {digest}; the file was edited or created by a different build"));
+            return edited(&format!(
+                "expected digest {digest}; the file was edited or created by a different build"
+            ));
         }
-        Ok(Ok(grade_answers(&lesson_file.lesson, &submission.answer, &comparison.claims)))
+        Ok(Ok(grade_answers(
+            &lesson_file.lesson,
+            &submission.answer,
+            &comparison.claims,
+        )))
     }
 
     fn print(&self, rows: &[GradeRow], terminal: &mut Terminal) -> Result<(), CliError> {
@@ -230,7 +270,9 @@ impl GradeArgs {
             for row in rows {
                 terminal.line(&json_lines::to_json_line("grade", row));
             }
-            let counts = SubmissionStatus::VARIANTS.iter().map(|state| (state.to_string(), count(*state)));
+            let counts = SubmissionStatus::VARIANTS
+                .iter()
+                .map(|state| (state.to_string(), count(*state)));
             let summary = BTreeMap::from_iter(counts.chain([("files".to_owned(), rows.len())]));
             terminal.line(&json_lines::to_json_line("grades", summary));
             return Ok(());
@@ -240,12 +282,21 @@ impl GradeArgs {
                 .score
                 .zip(row.max_score)
                 .map_or(row.state.to_string(), |(score, total)| format!("{score} of {total}"));
-            let reason = row.reason.as_ref().map_or(String::new(), |reason| format!(": {reason}"));
+            let reason = row
+                .reason
+                .as_ref()
+                .map_or(String::new(), |reason| format!(": {reason}"));
             [row.file.clone(), score + &reason]
         });
-        format_rows(&[Column::Left], cells, terminal.style).iter().for_each(|line| terminal.line(line));
+        format_rows(&[Column::Left], cells, terminal.style)
+            .iter()
+            .for_each(|line| terminal.line(line));
         let ok = count(SubmissionStatus::Ok);
-        terminal.line(&format!("{}, {ok} scored, {} rejected", pluralize(rows.len() as u64, "file"), rows.len() - ok));
+        terminal.line(&format!(
+            "{}, {ok} scored, {} rejected",
+            pluralize(rows.len() as u64, "file"),
+            rows.len() - ok
+        ));
         Ok(())
     }
 }
@@ -278,7 +329,16 @@ fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
     let csv_error = |error: &dyn std::fmt::Display| CliError::Harness(error.to_string());
     let mut writer = csv::Writer::from_writer(Vec::new());
     writer
-        .write_record(["student", "lesson", "score", "max_score", "answer", "state", "reason", "file"])
+        .write_record([
+            "student",
+            "lesson",
+            "score",
+            "max_score",
+            "answer",
+            "state",
+            "reason",
+            "file",
+        ])
         .map_err(|error| csv_error(&error))?;
     for row in rows {
         let number = |number: Option<usize>| number.map_or(String::new(), |number| number.to_string());

@@ -72,9 +72,14 @@ struct PredictionArgs {
 impl PredictionArgs {
     /// Returns the first lesson option that was given, if any.
     fn first_option(&self) -> Option<&'static str> {
-        let given =
-            [("--student", self.student.is_some()), ("--answer", self.answer.is_some()), ("--reveal", self.reveal)];
-        given.into_iter().find_map(|(option, is_given)| is_given.then_some(option))
+        let given = [
+            ("--student", self.student.is_some()),
+            ("--answer", self.answer.is_some()),
+            ("--reveal", self.reveal),
+        ];
+        given
+            .into_iter()
+            .find_map(|(option, is_given)| is_given.then_some(option))
     }
 }
 
@@ -127,9 +132,17 @@ impl LessonArgs {
         lesson_file: &LessonFile,
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
-        let PredictionArgs { student, answer, reveal, html, .. } = &self.prediction;
+        let PredictionArgs {
+            student,
+            answer,
+            reveal,
+            html,
+            ..
+        } = &self.prediction;
         ensure_no_overwrite([name], &[("--html", html)])?;
-        let seed = student.as_deref().map_or(self.seed.seed, |student| student_seed(student, &lesson_file.name));
+        let seed = student
+            .as_deref()
+            .map_or(self.seed.seed, |student| student_seed(student, &lesson_file.name));
         let mut lesson_file = lesson_file.with_shuffled_choices(seed);
         let file = self.submission_path(name, &lesson_file)?;
         // Reject invalid answers before any output, unless the questions depend on the runs.
@@ -144,8 +157,11 @@ impl LessonArgs {
         }
         update_answer_key(&mut lesson_file, seed, terminal)?;
         let lesson_file = &lesson_file;
-        let answer =
-            answer.as_deref().map(|text| lesson_file.lesson.parse_answers(text)).transpose().map_err(usage_error)?;
+        let answer = answer
+            .as_deref()
+            .map(|text| lesson_file.lesson.parse_answers(text))
+            .transpose()
+            .map_err(usage_error)?;
         let needs_all_variants = answer.is_some() || *reveal;
         let all_variants = lesson_file.model.variants();
         let selected: Vec<_> = all_variants
@@ -172,13 +188,29 @@ impl LessonArgs {
             self.print_answer_command(name, lesson_file, terminal);
             return Ok(CommandStatus::Expected);
         }
-        let comparison = if needs_all_variants { comparison } else { run(all_variants.iter().collect(), terminal)? };
+        let comparison = if needs_all_variants {
+            comparison
+        } else {
+            run(all_variants.iter().collect(), terminal)?
+        };
         if let (Some(path), Some(student), Some(answer)) = (&file, student, &answer) {
-            write_submission(&Submission::new(lesson_file, student, seed, answer.clone(), comparison.digest()), path)?;
+            write_submission(
+                &Submission::new(lesson_file, student, seed, answer.clone(), comparison.digest()),
+                path,
+            )?;
         }
-        let reveal_command =
-            format!("{} lesson {} --seed {seed} --reveal", command_name(), portable_scenario_arg(name));
-        self.print_results(lesson_file, &comparison, answer.as_deref(), (file.as_deref(), &reveal_command), terminal);
+        let reveal_command = format!(
+            "{} lesson {} --seed {seed} --reveal",
+            command_name(),
+            portable_scenario_arg(name)
+        );
+        self.print_results(
+            lesson_file,
+            &comparison,
+            answer.as_deref(),
+            (file.as_deref(), &reveal_command),
+            terminal,
+        );
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = html {
             let page = render_html(name, lesson_file, &comparison)?;
@@ -197,16 +229,25 @@ impl LessonArgs {
             return;
         }
         let student = self.prediction.student.as_ref();
-        let seed_option =
-            student.map_or(format!("--seed {}", self.seed.seed), |student| format!("--student {student}"));
+        let seed_option = student.map_or(format!("--seed {}", self.seed.seed), |student| {
+            format!("--student {student}")
+        });
         let (name, example) = (portable_scenario_arg(name), lesson_file.lesson.example_answers());
-        terminal.line(&format!("\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}", command_name()));
+        terminal.line(&format!(
+            "\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}",
+            command_name()
+        ));
     }
 
     /// Returns the path of the submission file, if `--student` was given. Returns an error if the file exists.
     fn submission_path(&self, name: &str, lesson_file: &LessonFile) -> Result<Option<PathBuf>, CliError> {
-        let Some(student) = &self.prediction.student else { return Ok(None) };
-        let path = self.prediction.out.join(submission_file_name(student, &lesson_file.name));
+        let Some(student) = &self.prediction.student else {
+            return Ok(None);
+        };
+        let path = self
+            .prediction
+            .out
+            .join(submission_file_name(student, &lesson_file.name));
         if path.exists() {
             let path = path.display();
             return Err(CliError::Usage(format!(
@@ -227,8 +268,11 @@ impl LessonArgs {
         (file, reveal_command): (Option<&Path>, &str),
         terminal: &mut Terminal,
     ) {
-        let (review, lesson, seed) =
-            (LessonReview::new(lesson_file, comparison, answer), &lesson_file.lesson, comparison.seed);
+        let (review, lesson, seed) = (
+            LessonReview::new(lesson_file, comparison, answer),
+            &lesson_file.lesson,
+            comparison.seed,
+        );
         let LessonReview { score, digest, .. } = review;
         let grades = if answer.is_some() { &review.grades[..] } else { &[] };
         if terminal.json {
@@ -257,8 +301,10 @@ impl LessonArgs {
             let suffix = file.map_or(".".into(), |file| format!("; submission saved to {}", file.display()));
             text += &format!("\n{score} of {} correct{suffix}\n", grades.len());
         }
-        text +=
-            &style.paint(Highlight::Dim, &format!("seed {seed}, lesson version {}, digest {digest}", lesson.version));
+        text += &style.paint(
+            Highlight::Dim,
+            &format!("seed {seed}, lesson version {}, digest {digest}", lesson.version),
+        );
         print_text(terminal, &(text + "\n"));
     }
 }
@@ -272,12 +318,18 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
     if !path.exists() {
         let names = [lessons::lesson_registry::lesson_names(), case_study::case_names()].concat();
         let allowed = allowed_names_help(name, names);
-        return Err(CliError::input(format!("no lesson, case study or file named `{name}`; {allowed}")));
+        return Err(CliError::input(format!(
+            "no lesson, case study or file named `{name}`; {allowed}"
+        )));
     }
     let text = size_limits::read_scenario_file(path)
         .map_err(|error| CliError::input(format!("cannot read {name}: {error}")))?;
     if !is_lesson_file(&text) {
-        let help = format!("to run it as a scenario:\n  {} compare {}", command_name(), portable_scenario_arg(name));
+        let help = format!(
+            "to run it as a scenario:\n  {} compare {}",
+            command_name(),
+            portable_scenario_arg(name)
+        );
         return Err(CliError::input(format!("{name} is not a lesson file; {help}")));
     }
     LessonFile::parse(name, &text).map_err(CliError::from)
@@ -291,13 +343,26 @@ fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantCompari
         return Ok(page);
     }
     let Some(scenario) = scenario::find_built_in(name).map(scenario::Scenario::prefer_fast) else {
-        let command = format!("{} lesson {} --seed {seed} --reveal", command_name(), portable_scenario_arg(name));
+        let command = format!(
+            "{} lesson {} --seed {seed} --reveal",
+            command_name(),
+            portable_scenario_arg(name)
+        );
         return Ok(lesson_html::render_lesson_report(lesson_file, comparison, &command));
     };
     let mut systems = crate::lessons::raft_script::classroom_systems();
     systems.retain(|system| scenario.settings.expect.contains_key(system.name()));
-    let runs = run::compare(scenario.clone(), &systems, seed, &RunOptions::default().with_message_descriptions(true))?;
-    Ok(render_html_report(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed} --sim fast")))
+    let runs = run::compare(
+        scenario.clone(),
+        &systems,
+        seed,
+        &RunOptions::default().with_message_descriptions(true),
+    )?;
+    Ok(render_html_report(
+        &runs.runs,
+        Some(&runs),
+        &format!("schism compare {name} --seed {seed} --sim fast"),
+    ))
 }
 
 /// For a modified lesson, determines the correct choices by simulation and lists the questions that no longer apply.
@@ -336,7 +401,9 @@ fn prompt_for_answers(lesson_file: &LessonFile, terminal: &mut Terminal) -> Resu
     let questions = (1..).zip(&lesson_file.lesson.questions);
     questions
         .map(|(number, question)| {
-            prompt(terminal, &format!("Your answer to {number}: "), |text| question.parse_answer(text))
+            prompt(terminal, &format!("Your answer to {number}: "), |text| {
+                question.parse_answer(text)
+            })
         })
         .collect()
 }

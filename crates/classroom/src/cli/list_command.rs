@@ -11,7 +11,14 @@ use serde_json::json;
 pub(crate) fn list(terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
     let (lessons, cases) = (lessons::builtin_lessons(), case_study::all_cases());
     if terminal.json {
-        for LessonFile { name, title, lesson, model, .. } in &lessons {
+        for LessonFile {
+            name,
+            title,
+            lesson,
+            model,
+            ..
+        } in &lessons
+        {
             let variants = model.variant_names();
             terminal.line(&to_json_line(
                 "lesson",
@@ -19,18 +26,30 @@ pub(crate) fn list(terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
             ));
         }
         for case in &cases {
-            terminal
-                .line(&to_json_line("case", json!({"name": case.name, "title": case.title, "minutes": case.minutes})));
+            terminal.line(&to_json_line(
+                "case",
+                json!({"name": case.name, "title": case.title, "minutes": case.minutes}),
+            ));
         }
-        terminal.line(&to_json_line("lessons", json!({"lessons": lessons.len(), "cases": cases.len()})));
+        terminal.line(&to_json_line(
+            "lessons",
+            json!({"lessons": lessons.len(), "cases": cases.len()}),
+        ));
         return Ok(CommandStatus::Expected);
     }
-    print_table(lessons.iter().map(|lesson_file| (&*lesson_file.name, &*lesson_file.title)), terminal);
+    print_table(
+        lessons
+            .iter()
+            .map(|lesson_file| (&*lesson_file.name, &*lesson_file.title)),
+        terminal,
+    );
     terminal.line("\nCase studies:");
     print_table(cases.iter().map(|case| (&*case.name, &*case.title)), terminal);
     let program = command_name();
     terminal.line(&format!("\nTo start a lesson or case study:\n  {program} lesson NAME"));
-    terminal.line(&format!("To show a lesson's results without answering:\n  {program} lesson NAME --reveal"));
+    terminal.line(&format!(
+        "To show a lesson's results without answering:\n  {program} lesson NAME --reveal"
+    ));
     Ok(CommandStatus::Expected)
 }
 

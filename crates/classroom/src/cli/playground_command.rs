@@ -46,23 +46,39 @@ struct ServerAddresses {
 impl PlaygroundArgs {
     /// Serves until the process is terminated.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()?;
         let jobs = self.jobs.count();
         runtime.block_on(async {
             let listener = bind(Ipv4Addr::LOCALHOST.into(), self.port).await?;
             let port = listener.local_addr()?.port();
             let address = format!("http://{}", listener.local_addr()?);
-            let phones = if self.class { Some(self.open_game(port).await?) } else { None };
-            let site_url =
-                phones.as_ref().map(|(_, game)| &game.site_url).or(self.site_url.as_ref()).cloned().unwrap_or_default();
+            let phones = if self.class {
+                Some(self.open_game(port).await?)
+            } else {
+                None
+            };
+            let site_url = phones
+                .as_ref()
+                .map(|(_, game)| &game.site_url)
+                .or(self.site_url.as_ref())
+                .cloned()
+                .unwrap_or_default();
             if terminal.json {
                 let phones = phones.as_ref().map(|(_, game)| game.join_url.clone());
-                terminal.line(&json_lines::to_json_line("playground", ServerAddresses { address, phones }));
+                terminal.line(&json_lines::to_json_line(
+                    "playground",
+                    ServerAddresses { address, phones },
+                ));
             } else {
                 terminal.line(&format!("playground: {address} (press Ctrl-C to stop)"));
                 if let Some((_, game)) = &phones {
-                    terminal
-                        .line(&format!("class:      {address}/class (project this page); phones: {}", game.join_url));
+                    terminal.line(&format!(
+                        "class:      {address}/class (project this page); phones: {}",
+                        game.join_url
+                    ));
                 }
                 if !site_url.is_empty() {
                     terminal.line(&format!("links:      {site_url}"));
@@ -81,7 +97,11 @@ impl PlaygroundArgs {
     /// Listens for phones, only on the address in the join URL. The port is the playground's plus one, or any free port
     /// if `--port` is 0.
     async fn open_game(&self, port: u16) -> Result<(TcpListener, game::GameSession), CliError> {
-        let phone_port = if self.port == 0 { 0 } else { port.checked_add(1).unwrap_or(0) };
+        let phone_port = if self.port == 0 {
+            0
+        } else {
+            port.checked_add(1).unwrap_or(0)
+        };
         let host = match self.address {
             Some(address) => address.to_canonical(),
             None => local_address().await.ok_or_else(|| {
@@ -96,7 +116,10 @@ impl PlaygroundArgs {
         }
         let phone_listener = bind(host, phone_port).await?;
         let address = phone_listener.local_addr()?;
-        Ok((phone_listener, game::create_session(address, self.sale * 1000, self.site_url.as_deref())))
+        Ok((
+            phone_listener,
+            game::create_session(address, self.sale * 1000, self.site_url.as_deref()),
+        ))
     }
 }
 
@@ -109,13 +132,15 @@ fn parse_site_url(text: &str) -> Result<String, &'static str> {
 }
 
 async fn bind(address: IpAddr, port: u16) -> Result<TcpListener, CliError> {
-    TcpListener::bind((address, port)).await.map_err(|error| match error.kind() {
-        ErrorKind::AddrInUse | ErrorKind::PermissionDenied => {
-            CliError::Usage(format!("cannot listen on port {port}: {error}; choose another with --port"))
-        }
-        ErrorKind::AddrNotAvailable => not_a_local_address(address),
-        _ => CliError::Usage(format!("cannot listen on {address}: {error}")),
-    })
+    TcpListener::bind((address, port))
+        .await
+        .map_err(|error| match error.kind() {
+            ErrorKind::AddrInUse | ErrorKind::PermissionDenied => CliError::Usage(format!(
+                "cannot listen on port {port}: {error}; choose another with --port"
+            )),
+            ErrorKind::AddrNotAvailable => not_a_local_address(address),
+            _ => CliError::Usage(format!("cannot listen on {address}: {error}")),
+        })
 }
 
 fn not_a_local_address(address: IpAddr) -> CliError {

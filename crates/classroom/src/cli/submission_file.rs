@@ -38,7 +38,10 @@ pub(crate) fn read_submission(file: &Path) -> Result<Submission, String> {
         .read_to_string(&mut text)
         .map_err(|error| format!("cannot read it as UTF-8 text: {error}"))?;
     if length as u64 > MAX_SUBMISSION_BYTES {
-        return Err(format!("exceeds the size limit for submissions ({} KiB)", MAX_SUBMISSION_BYTES >> 10));
+        return Err(format!(
+            "exceeds the size limit for submissions ({} KiB)",
+            MAX_SUBMISSION_BYTES >> 10
+        ));
     }
     // Editors on Windows may add a byte order mark.
     serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| format!("invalid submission: {error}"))

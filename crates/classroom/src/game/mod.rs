@@ -49,15 +49,24 @@ pub(crate) struct GameSession {
 /// Creates a game with a random join code. Each sale lasts `length_ms` milliseconds. Phones connect to the socket
 /// address `join_url`, where they also find the playground unless it is hosted at `site_url`.
 pub(crate) fn create_session(join_url: SocketAddr, length_ms: u64, site_url: Option<&str>) -> GameSession {
-    let code: String =
-        (0..JOIN_CODE_LEN).map(|_| char::from(JOIN_CODE_ALPHABET[random_range(0..JOIN_CODE_ALPHABET.len())])).collect();
+    let code: String = (0..JOIN_CODE_LEN)
+        .map(|_| char::from(JOIN_CODE_ALPHABET[random_range(0..JOIN_CODE_ALPHABET.len())]))
+        .collect();
     let join_url = format!("http://{join_url}/{code}");
     let shared = shared_state::SharedGame::new(length_ms);
     let phones = phone_api::router(shared.clone(), &code);
     let (site_url, phones) = match site_url {
         Some(site_url) => (site_url.to_owned(), phones),
-        None => (format!("{join_url}/playground/"), phones.merge(student_router(&format!("/{code}/playground")))),
+        None => (
+            format!("{join_url}/playground/"),
+            phones.merge(student_router(&format!("/{code}/playground"))),
+        ),
     };
     let teacher = teacher_api::router(shared, &join_url, &site_url);
-    GameSession { join_url, site_url, teacher, phones }
+    GameSession {
+        join_url,
+        site_url,
+        teacher,
+        phones,
+    }
 }

@@ -23,8 +23,11 @@ use tokio::time::sleep;
 
 /// Connection limits. A phone uses one connection for long polling and another to buy. The per-address limit stops one
 /// device from exhausting the total.
-pub(crate) const CONNECTION_LIMITS: ConnectionLimits =
-    ConnectionLimits { max_total: 500, max_per_address: 100, max_lifetime: Duration::from_secs(40) };
+pub(crate) const CONNECTION_LIMITS: ConnectionLimits = ConnectionLimits {
+    max_total: 500,
+    max_per_address: 100,
+    max_lifetime: Duration::from_secs(40),
+};
 const MAX_REQUEST_BYTES: usize = 256;
 /// The delay before a 404, which slows down guessing of the join code.
 const WRONG_CODE_DELAY: Duration = Duration::from_millis(500);
@@ -87,8 +90,14 @@ pub(crate) fn router(shared: Arc<SharedGame>, code: &str) -> Router {
     Router::new()
         .route(&route_path(""), get(page.clone()))
         .route(&route_path("/"), get(page))
-        .route(&route_path("/phone.mjs"), static_file("text/javascript", include_str!("page/phone.mjs")))
-        .route(&route_path("/phone.css"), static_file("text/css", include_str!("page/phone.css")))
+        .route(
+            &route_path("/phone.mjs"),
+            static_file("text/javascript", include_str!("page/phone.mjs")),
+        )
+        .route(
+            &route_path("/phone.css"),
+            static_file("text/css", include_str!("page/phone.css")),
+        )
         .route(&route_path("/news"), get(poll_updates))
         .route(&route_path("/join"), post(join))
         .route(&route_path("/buy"), post(buy))
@@ -101,8 +110,13 @@ type RouterState = State<(Arc<SharedGame>, String)>;
 
 async fn add_security_headers(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
-    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CONTENT_SECURITY_POLICY));
-    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response.headers_mut().insert(
+        header::CONTENT_SECURITY_POLICY,
+        HeaderValue::from_static(CONTENT_SECURITY_POLICY),
+    );
+    response
+        .headers_mut()
+        .insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }
 
@@ -114,7 +128,9 @@ async fn delayed_not_found() -> StatusCode {
 /// Returns the player token from the request's cookie.
 fn token(request: &Request) -> Option<&str> {
     let cookies = request.headers().get(header::COOKIE)?.to_str().ok()?;
-    cookies.split("; ").find_map(|cookie| cookie.strip_prefix(COOKIE_NAME)?.strip_prefix('='))
+    cookies
+        .split("; ")
+        .find_map(|cookie| cookie.strip_prefix(COOKIE_NAME)?.strip_prefix('='))
 }
 
 /// A rejected request: the status code and a message for the user.
@@ -132,9 +148,10 @@ fn authenticate(shared: &SharedGame, request: &Request) -> Result<Option<u32>, R
     match shared.with(|game| game.players.authorize(token, Instant::now())) {
         Ok(player) => Ok(Some(player)),
         Err(AuthError::UnknownToken) => Ok(None),
-        Err(AuthError::RateLimited) => {
-            Err(Rejection(StatusCode::TOO_MANY_REQUESTS, "Too many requests. Please wait a moment.".into()))
-        }
+        Err(AuthError::RateLimited) => Err(Rejection(
+            StatusCode::TOO_MANY_REQUESTS,
+            "Too many requests. Please wait a moment.".into(),
+        )),
     }
 }
 
@@ -142,11 +159,18 @@ async fn poll_updates(State((shared, _)): RouterState, request: Request) -> Resu
     let player = authenticate(&shared, &request)?;
     let known_version = request.uri().query().unwrap_or_default();
     let render = |game: &GameState| to_json(&player.and_then(|player| phone_view(game, player)));
-    Ok(text_response("application/json", shared.long_poll(known_version, render).await))
+    Ok(text_response(
+        "application/json",
+        shared.long_poll(known_version, render).await,
+    ))
 }
 
 async fn join(State((shared, path)): RouterState, request: Request) -> Result<Response, Rejection> {
-    let client_ip = request.extensions().get::<IpAddr>().copied().unwrap_or([0, 0, 0, 0].into());
+    let client_ip = request
+        .extensions()
+        .get::<IpAddr>()
+        .copied()
+        .unwrap_or([0, 0, 0, 0].into());
     if authenticate(&shared, &request)?.is_some() {
         return Ok(text_response("application/json", "{}"));
     }
@@ -166,8 +190,9 @@ async fn buy(State((shared, _)): RouterState, request: Request) -> Result<Respon
 }
 
 async fn read_json<T: for<'a> Deserialize<'a>>(request: Request) -> Result<T, Rejection> {
-    let text =
-        read_json_body(request, MAX_REQUEST_BYTES, None).await.map_err(|(status, reason)| Rejection(status, reason))?;
+    let text = read_json_body(request, MAX_REQUEST_BYTES, None)
+        .await
+        .map_err(|(status, reason)| Rejection(status, reason))?;
     serde_json::from_str(&text).map_err(|error| Rejection(StatusCode::BAD_REQUEST, error.to_string()))
 }
 
@@ -183,7 +208,11 @@ fn phone_view(game: &GameState, id: u32) -> Option<PhoneView<'_>> {
         receipts: Vec::new(),
         raft: None,
     };
-    if let Some((round, client)) = game.round.as_ref().and_then(|round| Some((round, round.client_index(id)?))) {
+    if let Some((round, client)) = game
+        .round
+        .as_ref()
+        .and_then(|round| Some((round, round.client_index(id)?)))
+    {
         view.plays = true;
         let pending = round
             .outcomes
@@ -191,12 +220,17 @@ fn phone_view(game: &GameState, id: u32) -> Option<PhoneView<'_>> {
             .find(|((_, other), outcome)| *other == client && **outcome == PurchaseOutcome::Pending);
         let seat = pending.map(|((seat, _), _)| *seat).or_else(|| round.seat_on_sale());
         view.seat = seat.map(|seat| round.seat_name(seat));
-        view.outcome =
-            seat.and_then(|seat| round.outcomes.get(&(seat, client))).map(|outcome| outcome_view(round, *outcome));
+        view.outcome = seat
+            .and_then(|seat| round.outcomes.get(&(seat, client)))
+            .map(|outcome| outcome_view(round, *outcome));
         view.receipts = receipts(round, client);
         let has_receipt =
             |seat: &u32| receipt_holders(&round.ledgers[1].outcomes, *seat).any(|holder| holder == client);
-        let seats = || (0..round.scenario.workload.keys).filter(has_receipt).map(|seat| round.seat_name(seat));
+        let seats = || {
+            (0..round.scenario.workload.keys)
+                .filter(has_receipt)
+                .map(|seat| round.seat_name(seat))
+        };
         view.raft = (round.ledgers.len() > 1).then(|| seats().collect());
     }
     Some(view)
@@ -206,9 +240,9 @@ fn outcome_view(round: &Round, outcome: PurchaseOutcome) -> OutcomeView<'_> {
     match outcome {
         PurchaseOutcome::Pending => OutcomeView::Asking,
         PurchaseOutcome::Confirmed => OutcomeView::Yours,
-        PurchaseOutcome::AlreadySold(to) => {
-            OutcomeView::Sold { to: to.map(|to| round.customers[to as usize].name.as_str()) }
-        }
+        PurchaseOutcome::AlreadySold(to) => OutcomeView::Sold {
+            to: to.map(|to| round.customers[to as usize].name.as_str()),
+        },
         PurchaseOutcome::Unknown => OutcomeView::Unknown,
     }
 }
@@ -220,7 +254,11 @@ fn receipts(round: &Round, client: u32) -> Vec<Receipt<'_>> {
     let receipt = |seat: u32| {
         let owner = round.ledgers.first().map(|ledger| ledger.owners[seat as usize]);
         let list = owner.map(|owner| owner.map(|owner| round.customers[owner as usize].name.as_str()));
-        Receipt { seat: round.seat_name(seat), list, is_good: owner.is_none_or(|owner| owner == Some(client)) }
+        Receipt {
+            seat: round.seat_name(seat),
+            list,
+            is_good: owner.is_none_or(|owner| owner == Some(client)),
+        }
     };
     seats.map(receipt).collect()
 }

@@ -122,7 +122,12 @@ impl Players {
             self.players.remove(idle);
         }
         let token = format!("{:016x}{:016x}", random::<u64>(), random::<u64>());
-        let phone = PhoneSession { token: token.clone(), address, last_seen: now, request_allowance: REQUEST_BURST };
+        let phone = PhoneSession {
+            token: token.clone(),
+            address,
+            last_seen: now,
+            request_allowance: REQUEST_BURST,
+        };
         let count_on = |side| self.players.iter().filter(|player| player.side == side).count();
         let side = match count_on(0).cmp(&count_on(1)) {
             std::cmp::Ordering::Less => 0,
@@ -158,7 +163,8 @@ impl Players {
     /// Adds the keyboard players, or removes them if they are present.
     pub(crate) fn toggle_keyboard(&mut self) {
         let before = self.players.len();
-        self.players.retain(|player| !matches!(player.input, PlayerInput::Key(_)));
+        self.players
+            .retain(|player| !matches!(player.input, PlayerInput::Key(_)));
         if self.players.len() == before {
             for (key, name, side) in KEYBOARD_PLAYERS {
                 self.add(name, side, PlayerInput::Key(key));
@@ -187,12 +193,24 @@ impl Players {
         if self.players.len() >= MAX_PLAYERS {
             return;
         }
-        let is_free = |name: &str| !self.players.iter().any(|player| player.name.to_lowercase() == name.to_lowercase());
+        let is_free = |name: &str| {
+            !self
+                .players
+                .iter()
+                .any(|player| player.name.to_lowercase() == name.to_lowercase())
+        };
         let numbered = (2..).map(|number| format!("{name} {number}"));
         let mut names = std::iter::once(name.to_owned()).chain(numbered);
-        let name = names.find(|name| is_free(name)).expect("the sequence of numbered names is infinite");
+        let name = names
+            .find(|name| is_free(name))
+            .expect("the sequence of numbered names is infinite");
         self.last_id += 1;
-        self.players.push(Player { id: self.last_id, name, side, input });
+        self.players.push(Player {
+            id: self.last_id,
+            name,
+            side,
+            input,
+        });
     }
 }
 
@@ -229,7 +247,10 @@ mod tests {
     #[test]
     fn names_are_validated() {
         let join = |name: &str| Players::default().join(name, address(1), Instant::now()).is_ok();
-        assert!(join("Zoë") && join("<b>Ana</b>") && join("张伟"), "any printable name is accepted");
+        assert!(
+            join("Zoë") && join("<b>Ana</b>") && join("张伟"),
+            "any printable name is accepted"
+        );
         assert!(!join("") && !join("  ") && !join("123") && !join("\u{202e}Ana") && !join("An\u{1b}a"));
         assert!(!join("Anastasia Romanowa"), "too long");
     }
@@ -238,8 +259,13 @@ mod tests {
     fn one_address_cannot_fill_the_class() {
         let mut players = Players::default();
         let now = Instant::now();
-        let joined = (0..100).filter(|_| players.join("Eve", address(1), now).is_ok()).count();
-        assert!((30..=MAX_PLAYERS / 2).contains(&joined), "one address can hold a class but at most half of all slots");
+        let joined = (0..100)
+            .filter(|_| players.join("Eve", address(1), now).is_ok())
+            .count();
+        assert!(
+            (30..=MAX_PLAYERS / 2).contains(&joined),
+            "one address can hold a class but at most half of all slots"
+        );
         let others =
             (0..MAX_PLAYERS - joined).filter(|last| players.join("Bob", address(2 + *last as u8), now).is_ok());
         assert_eq!(others.count(), MAX_PLAYERS - joined);

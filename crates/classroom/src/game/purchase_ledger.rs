@@ -34,10 +34,14 @@ impl PurchaseOutcome {
     /// Returns the outcome of `operation`. `buyer` maps a purchase ID to its client.
     pub(crate) fn from_operation(operation: &Operation, buyer: impl Fn(u64) -> Option<u32>) -> PurchaseOutcome {
         match operation.status {
-            OperationStatus::Ok { outcome: Response::Swapped, .. } => PurchaseOutcome::Confirmed,
-            OperationStatus::Ok { outcome: Response::Mismatch { found }, .. } => {
-                PurchaseOutcome::AlreadySold(found.and_then(buyer))
-            }
+            OperationStatus::Ok {
+                outcome: Response::Swapped,
+                ..
+            } => PurchaseOutcome::Confirmed,
+            OperationStatus::Ok {
+                outcome: Response::Mismatch { found },
+                ..
+            } => PurchaseOutcome::AlreadySold(found.and_then(buyer)),
             OperationStatus::Ok { .. } | OperationStatus::Fail | OperationStatus::Info => PurchaseOutcome::Unknown,
         }
     }
@@ -48,14 +52,27 @@ impl PurchaseLedger {
     /// The outcome of such a purchase is recorded as unknown.
     pub(crate) fn from_run(run: &CompletedRun) -> PurchaseLedger {
         let script = &run.plan.load.script;
-        let buyer = |purchase: u64| script.iter().find(|op| u64::from(op.id) == purchase).map(|op| op.client);
-        let unsent = script.iter().map(|op| ((op.op.key().0, op.client), PurchaseOutcome::Unknown));
-        let mut ledger = PurchaseLedger { outcomes: unsent.collect(), owners: vec![None; run.plan.load.keys as usize] };
+        let buyer = |purchase: u64| {
+            script
+                .iter()
+                .find(|op| u64::from(op.id) == purchase)
+                .map(|op| op.client)
+        };
+        let unsent = script
+            .iter()
+            .map(|op| ((op.op.key().0, op.client), PurchaseOutcome::Unknown));
+        let mut ledger = PurchaseLedger {
+            outcomes: unsent.collect(),
+            owners: vec![None; run.plan.load.keys as usize],
+        };
         for operation in &run.history.operations {
             let seat = operation.key().0;
             match (operation.op, operation.outcome()) {
                 (Op::Cas { .. }, _) => {
-                    ledger.outcomes.insert((seat, operation.client), PurchaseOutcome::from_operation(operation, buyer));
+                    ledger.outcomes.insert(
+                        (seat, operation.client),
+                        PurchaseOutcome::from_operation(operation, buyer),
+                    );
                 }
                 // After the sale, every seat is read through every server. The last read of a seat determines its
                 // owner.
@@ -83,7 +100,9 @@ pub(crate) fn clients_with_outcome(
     predicate: fn(PurchaseOutcome) -> bool,
 ) -> impl Iterator<Item = u32> + '_ {
     let for_seat = outcomes.range((seat, 0)..=(seat, u32::MAX));
-    for_seat.filter(move |(_, outcome)| predicate(**outcome)).map(|((_, client), _)| *client)
+    for_seat
+        .filter(move |(_, outcome)| predicate(**outcome))
+        .map(|((_, client), _)| *client)
 }
 
 #[cfg(test)]

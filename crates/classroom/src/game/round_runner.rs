@@ -44,9 +44,17 @@ pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), String> {
             started: Instant::now(),
             active_faults: RefCell::default(),
         });
-        let hooks = RunHooks { customers: Some(live_input), ..RunHooks::default() };
+        let hooks = RunHooks {
+            customers: Some(live_input),
+            ..RunHooks::default()
+        };
         let play = || {
-            execute_with_hooks(&generate(scenario, DUAL_PRIMARY, number)?, DUAL_PRIMARY, &RunOptions::default(), hooks)
+            execute_with_hooks(
+                &generate(scenario, DUAL_PRIMARY, number)?,
+                DUAL_PRIMARY,
+                &RunOptions::default(),
+                hooks,
+            )
         };
         run_to_completion(&shared, play, RoundPhase::Closed);
     });
@@ -56,15 +64,22 @@ pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), String> {
 /// Replays the round under Raft with the same purchases, timing and faults.
 pub(crate) fn replay_under_raft(shared: &Arc<SharedGame>) {
     let recording = shared.update(|game| {
-        let recording =
-            game.runs.first().filter(|_| game.phase == RoundPhase::Closed).map(CompletedRun::to_recording)?;
+        let recording = game
+            .runs
+            .first()
+            .filter(|_| game.phase == RoundPhase::Closed)
+            .map(CompletedRun::to_recording)?;
         game.phase = RoundPhase::Replaying;
         Some(recording)
     });
     let Some(recording) = recording else { return };
     let shared = Arc::clone(shared);
     std::thread::spawn(move || {
-        run_to_completion(&shared, || execute(&recording.spec, RAFT, &RunOptions::default()), RoundPhase::Compared);
+        run_to_completion(
+            &shared,
+            || execute(&recording.spec, RAFT, &RunOptions::default()),
+            RoundPhase::Compared,
+        );
     });
 }
 
@@ -83,7 +98,14 @@ fn run_to_completion(
 ) {
     let result = catch_unwind(AssertUnwindSafe(play));
     shared.update(|game| {
-        let GameState { round: Some(round), runs, .. } = game else { return };
+        let GameState {
+            round: Some(round),
+            runs,
+            ..
+        } = game
+        else {
+            return;
+        };
         let Ok(Ok(mut run)) = result else {
             game.phase = RoundPhase::Closed;
             return discard_round(game);
@@ -113,7 +135,9 @@ impl InteractiveCustomers for LiveInput {
         let now_ms = now.as_millis() as u64;
         let mut has_changed = false;
         let orders = self.shared.with(|game| {
-            let Some(round) = &mut game.round else { return Vec::new() };
+            let Some(round) = &mut game.round else {
+                return Vec::new();
+            };
             let displayed_state = |round: &Round| (round.seat_on_sale(), round.remaining_s());
             let before = displayed_state(round);
             let orders = round.step(now_ms);
@@ -134,7 +158,8 @@ impl InteractiveCustomers for LiveInput {
     }
 
     fn on_purchase_completed(&self, operation: &Operation) {
-        self.shared.update(|game| game.round.as_mut().map(|round| round.record_outcome(operation)));
+        self.shared
+            .update(|game| game.round.as_mut().map(|round| round.record_outcome(operation)));
     }
 }
 
@@ -151,7 +176,9 @@ impl LiveInput {
         });
         for component in &round.broken {
             active_faults.entry(component.clone()).or_insert_with(|| {
-                sim_state.inject_fault(fault_for(component, round)).expect("the fault is valid for this cluster")
+                sim_state
+                    .inject_fault(fault_for(component, round))
+                    .expect("the fault is valid for this cluster")
             });
         }
     }
@@ -160,10 +187,21 @@ impl LiveInput {
 fn fault_for(component: &BreakableComponent, round: &Round) -> FaultKind {
     match component {
         BreakableComponent::Cable => {
-            let sites = round.scenario.settings.sites.iter().map(|site| vec![Target::from(site.name.as_str())]);
-            Partition { groups: sites.collect() }.into()
+            let sites = round
+                .scenario
+                .settings
+                .sites
+                .iter()
+                .map(|site| vec![Target::from(site.name.as_str())]);
+            Partition {
+                groups: sites.collect(),
+            }
+            .into()
         }
-        BreakableComponent::Server(name) => Crash { target: name.as_str().into() }.into(),
+        BreakableComponent::Server(name) => Crash {
+            target: name.as_str().into(),
+        }
+        .into(),
     }
 }
 
@@ -171,7 +209,9 @@ fn fault_for(component: &BreakableComponent, round: &Round) -> FaultKind {
 fn poll_servers(round: &mut Round, sim_state: &SimState) -> bool {
     let mut has_changed = false;
     for server in &mut round.servers {
-        let Some(host) = sim_state.host_by_name(&server.name) else { continue };
+        let Some(host) = sim_state.host_by_name(&server.name) else {
+            continue;
+        };
         let is_up = !sim_state.is_down(host);
         let status = (is_up, is_up && sim_state.recorder().is_leader(host));
         has_changed |= status != (server.is_up, server.leads);

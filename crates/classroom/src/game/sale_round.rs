@@ -89,7 +89,9 @@ impl Round {
     /// # Errors
     /// Returns a message for the teacher if a site has no players.
     pub(crate) fn new(players: &Players, number: u64, length_ms: u64) -> Result<Round, String> {
-        let mut scenario = find_built_in("seat-14c").expect("the scenario is embedded").prefer_fast();
+        let mut scenario = find_built_in("seat-14c")
+            .expect("the scenario is embedded")
+            .prefer_fast();
         let mut customers: Vec<Player> = players.iter().cloned().collect();
         customers.sort_by_key(|player| player.side);
         for (side, site) in scenario.settings.sites.iter_mut().enumerate() {
@@ -114,8 +116,13 @@ impl Round {
         scenario.settings.timing.duration_ms = start_ms + seats * seat_ms;
         scenario.workload.keys = seats as u32;
         scenario.settings.names.clients = customers.iter().map(|player| player.name.clone()).collect();
-        let seat_name =
-            |seat| format!("{}{}", FIRST_ROW + seat / SEATS_PER_ROW, char::from(b'A' + (seat % SEATS_PER_ROW) as u8));
+        let seat_name = |seat| {
+            format!(
+                "{}{}",
+                FIRST_ROW + seat / SEATS_PER_ROW,
+                char::from(b'A' + (seat % SEATS_PER_ROW) as u8)
+            )
+        };
         scenario.settings.names.keys = (0..seats).map(seat_name).collect();
         let topology = scenario.settings.topology();
         let server = |node| ServerStatus {
@@ -143,13 +150,20 @@ impl Round {
 
     /// Returns the index of the seat that is on sale, if any.
     pub(crate) fn seat_on_sale(&self) -> Option<u32> {
-        let elapsed_ms = self.now_ms.checked_sub(self.scenario.workload.start_ms).filter(|_| !self.is_closed)?;
+        let elapsed_ms = self
+            .now_ms
+            .checked_sub(self.scenario.workload.start_ms)
+            .filter(|_| !self.is_closed)?;
         Some((elapsed_ms / self.seat_ms()) as u32)
     }
 
     /// Returns the remaining time of the sale, in seconds.
     pub(crate) fn remaining_s(&self) -> u64 {
-        if self.is_closed { 0 } else { (self.scenario.settings.timing.duration_ms - self.now_ms).div_ceil(1000) }
+        if self.is_closed {
+            0
+        } else {
+            (self.scenario.settings.timing.duration_ms - self.now_ms).div_ceil(1000)
+        }
     }
 
     /// Returns the name of a seat.
@@ -159,21 +173,31 @@ impl Round {
 
     /// Returns the client index of a player.
     pub(crate) fn client_index(&self, player: u32) -> Option<u32> {
-        self.customers.iter().position(|customer| customer.id == player).map(|client| client as u32)
+        self.customers
+            .iter()
+            .position(|customer| customer.id == player)
+            .map(|client| client as u32)
     }
 
     /// Requests the seat named `seat` for `player`. Does nothing if that seat is no longer on sale.
     pub(crate) fn buy_named_seat(&mut self, player: u32, seat: &str) {
-        if self.seat_on_sale().is_some_and(|on_sale| self.seat_name(on_sale) == seat) {
+        if self
+            .seat_on_sale()
+            .is_some_and(|on_sale| self.seat_name(on_sale) == seat)
+        {
             self.buy_current_seat(player);
         }
     }
 
     /// Requests the seat on sale for `player`. A player can have one pending request, and can request each seat once.
     pub(crate) fn buy_current_seat(&mut self, player: u32) {
-        let Some((on_sale, client)) = self.seat_on_sale().zip(self.client_index(player)) else { return };
-        let has_pending =
-            self.outcomes.iter().any(|((_, other), outcome)| *other == client && *outcome == PurchaseOutcome::Pending);
+        let Some((on_sale, client)) = self.seat_on_sale().zip(self.client_index(player)) else {
+            return;
+        };
+        let has_pending = self
+            .outcomes
+            .iter()
+            .any(|((_, other), outcome)| *other == client && *outcome == PurchaseOutcome::Pending);
         if !has_pending && !self.outcomes.contains_key(&(on_sale, client)) {
             self.outcomes.insert((on_sale, client), PurchaseOutcome::Pending);
             self.pending_orders.push((client, on_sale));
@@ -263,8 +287,17 @@ impl Round {
         let sample = |client: u64| rng::hash(self.number, &[u64::from(seat), client]);
         let is_due =
             |client: u64| elapsed_ms % seat_ms == seat_ms / 10 + rng::scale_below(sample(client), seat_ms * 6 / 10);
-        let bots = self.customers.iter().zip(0..).filter(|(player, _)| matches!(player.input, PlayerInput::Bot));
-        let buying = bots.filter(|(_, client)| is_due(*client) && sample(*client) % 3 > 0).map(|(player, _)| player.id);
-        buying.collect::<Vec<u32>>().into_iter().for_each(|player| self.buy_current_seat(player));
+        let bots = self
+            .customers
+            .iter()
+            .zip(0..)
+            .filter(|(player, _)| matches!(player.input, PlayerInput::Bot));
+        let buying = bots
+            .filter(|(_, client)| is_due(*client) && sample(*client) % 3 > 0)
+            .map(|(player, _)| player.id);
+        buying
+            .collect::<Vec<u32>>()
+            .into_iter()
+            .for_each(|player| self.buy_current_seat(player));
     }
 }

@@ -65,7 +65,10 @@ impl SharedGame {
             rounds_started: 0,
             length_ms,
         };
-        Arc::new(SharedGame { game: Mutex::new(game), changes: watch::Sender::new(()) })
+        Arc::new(SharedGame {
+            game: Mutex::new(game),
+            changes: watch::Sender::new(()),
+        })
     }
 
     /// Calls `f` with the state, without notifying the pages.

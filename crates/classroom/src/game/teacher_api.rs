@@ -109,15 +109,24 @@ struct SeatResult<'a> {
 pub(crate) fn router(shared: Arc<SharedGame>, address: &str, site_url: &str) -> Router {
     let code = QrCode::new(address).expect("the URL fits in a QR code");
     let qr_svg = code.render::<svg::Color>().min_dimensions(200, 200).build();
-    let qr_svg = qr_svg.split_once("?>").map_or(qr_svg.as_str(), |(_, svg)| svg).to_owned();
+    let qr_svg = qr_svg
+        .split_once("?>")
+        .map_or(qr_svg.as_str(), |(_, svg)| svg)
+        .to_owned();
     let html =
         include_str!("page/projector.html").replace("{{address}}", &escape_html(address.trim_start_matches("http://")));
     let html = with_site_url(&html.replace("{{qr}}", &qr_svg), site_url);
     let static_file = |media_type, text: &'static str| get(move || async move { text_response(media_type, text) });
     Router::new()
         .route("/class", get(move || async move { text_response("text/html", html) }))
-        .route("/projector.mjs", static_file("text/javascript", include_str!("page/projector.mjs")))
-        .route("/projector.css", static_file("text/css", include_str!("page/projector.css")))
+        .route(
+            "/projector.mjs",
+            static_file("text/javascript", include_str!("page/projector.mjs")),
+        )
+        .route(
+            "/projector.css",
+            static_file("text/css", include_str!("page/projector.css")),
+        )
         .route("/class/news", get(poll_updates))
         .route("/class/act", post(handle_action))
         .route("/class/round.toml", get(serve_recording))
@@ -130,7 +139,12 @@ async fn poll_updates(State(shared): State<Arc<SharedGame>>, request: Request) -
     if !known_version.is_empty() {
         sleep(UPDATE_BATCH_DELAY).await;
     }
-    text_response("application/json", shared.long_poll(known_version, |game| to_json(&teacher_view(game))).await)
+    text_response(
+        "application/json",
+        shared
+            .long_poll(known_version, |game| to_json(&teacher_view(game)))
+            .await,
+    )
 }
 
 async fn handle_action(State(shared): State<Arc<SharedGame>>, request: Request) -> Response {
@@ -174,9 +188,14 @@ fn apply_action(shared: &Arc<SharedGame>, action: TeacherAction) -> Result<(), S
 /// Serves the round as a recording that replays with the same digest.
 async fn serve_recording(State(shared): State<Arc<SharedGame>>) -> Response {
     let runs = shared.with(|game| Arc::clone(&game.runs));
-    let Some(run) = runs.first() else { return json_error_response(StatusCode::NOT_FOUND, "no round has been played") };
+    let Some(run) = runs.first() else {
+        return json_error_response(StatusCode::NOT_FOUND, "no round has been played");
+    };
     let disposition = format!("attachment; filename=\"{}.toml\"", run.spec.settings.name);
-    ([(header::CONTENT_DISPOSITION, disposition)], text_response("application/toml", run.to_recording().to_toml()))
+    (
+        [(header::CONTENT_DISPOSITION, disposition)],
+        text_response("application/toml", run.to_recording().to_toml()),
+    )
         .into_response()
 }
 
@@ -186,7 +205,11 @@ async fn serve_html_report(State(shared): State<Arc<SharedGame>>) -> Response {
     let html = tokio::task::spawn_blocking(move || {
         let name = &runs.first()?.spec.settings.name;
         let comparison = (runs.len() > 1).then(|| compare_runs(runs.to_vec()));
-        Some(render_html_report(&runs, comparison.as_ref(), &format!("{} replay {name}.toml", command_name())))
+        Some(render_html_report(
+            &runs,
+            comparison.as_ref(),
+            &format!("{} replay {name}.toml", command_name()),
+        ))
     });
     match html.await {
         Ok(Some(html)) => text_response("text/html", html),
@@ -203,7 +226,11 @@ fn teacher_view(game: &GameState) -> TeacherView<'_> {
             id: player.id,
             name: &player.name,
             side: player.side,
-            key: if let PlayerInput::Key(key) = player.input { Some(key) } else { None },
+            key: if let PlayerInput::Key(key) = player.input {
+                Some(key)
+            } else {
+                None
+            },
             is_bot: matches!(player.input, PlayerInput::Bot),
             outcome: outcome.map(|outcome| match outcome {
                 PurchaseOutcome::Pending => "asking",
@@ -226,13 +253,18 @@ fn teacher_view(game: &GameState) -> TeacherView<'_> {
         servers: round.map_or(&[], |round| &round.servers),
         players: players.collect(),
         twice: round.map(double_bookings).unwrap_or_default(),
-        sheet: round.filter(|round| !round.ledgers.is_empty()).map(result_rows).unwrap_or_default(),
+        sheet: round
+            .filter(|round| !round.ledgers.is_empty())
+            .map(result_rows)
+            .unwrap_or_default(),
         max_severity: round.map_or(FaultSeverity::None, |round| round.max_severity),
     }
 }
 
 fn customer_names(round: &Round, clients: impl Iterator<Item = u32>) -> Vec<&str> {
-    clients.map(|client| round.customers[client as usize].name.as_str()).collect()
+    clients
+        .map(|client| round.customers[client as usize].name.as_str())
+        .collect()
 }
 
 fn seats(round: &Round) -> impl Iterator<Item = u32> {
@@ -253,7 +285,11 @@ fn result_rows(round: &Round) -> Vec<ResultRow<'_>> {
         .filter(was_requested)
         .map(|seat| ResultRow {
             seat: round.seat_name(seat),
-            runs: round.ledgers.iter().map(|ledger| seat_result(round, ledger, seat)).collect(),
+            runs: round
+                .ledgers
+                .iter()
+                .map(|ledger| seat_result(round, ledger, seat))
+                .collect(),
         })
         .collect()
 }

@@ -34,13 +34,23 @@ fn send(router: &Router, TestRequest { path, cookie, body }: TestRequest<'_>) ->
             .header(header::CONTENT_LENGTH, body.len())
             .body(Body::from(body.to_owned())),
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let response = router.clone().oneshot(request.unwrap()).await.unwrap();
-        let cookie = response.headers().get(header::SET_COOKIE).map_or("", |cookie| cookie.to_str().unwrap());
+        let cookie = response
+            .headers()
+            .get(header::SET_COOKIE)
+            .map_or("", |cookie| cookie.to_str().unwrap());
         let (status, cookie) = (response.status().as_u16(), cookie.split(';').next().unwrap().to_owned());
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
-        TestResponse { status, body: String::from_utf8(body.into()).unwrap(), cookie }
+        TestResponse {
+            status,
+            body: String::from_utf8(body.into()).unwrap(),
+            cookie,
+        }
     })
 }
 
@@ -51,19 +61,48 @@ fn new_class() -> (Arc<SharedGame>, Router) {
 
 fn join(router: &Router, name: &str) -> String {
     let body = format!("{{\"name\":\"{name}\"}}");
-    send(router, TestRequest { path: "/abcde/join", cookie: "", body: &body }).cookie
+    send(
+        router,
+        TestRequest {
+            path: "/abcde/join",
+            cookie: "",
+            body: &body,
+        },
+    )
+    .cookie
 }
 
 #[test]
 fn phones_can_reach_only_game_routes_under_join_code() {
     let (shared, phones) = new_class();
     let teacher = teacher_api::router(shared, "http://192.168.0.1:7879/abcde", "");
-    let get = |router: &Router, path: &str| send(router, TestRequest { path, cookie: "", body: "" });
+    let get = |router: &Router, path: &str| {
+        send(
+            router,
+            TestRequest {
+                path,
+                cookie: "",
+                body: "",
+            },
+        )
+    };
     for path in ["/class", "/class/news", "/class/round.toml", "/class/runs"] {
-        assert_ne!(get(&teacher, path).body, "", "{path}: the teacher's router must serve it");
+        assert_ne!(
+            get(&teacher, path).body,
+            "",
+            "{path}: the teacher's router must serve it"
+        );
         assert_eq!(get(&phones, path).status, 404, "{path}");
     }
-    for path in ["/", "/ask", "/edcba", "/news", "/edcba/news", "/abcde/class", "/abcde/../class"] {
+    for path in [
+        "/",
+        "/ask",
+        "/edcba",
+        "/news",
+        "/edcba/news",
+        "/abcde/class",
+        "/abcde/../class",
+    ] {
         let response = get(&phones, path);
         assert_eq!((response.status, response.body.as_str()), (404, ""), "{path}");
     }
@@ -80,7 +119,17 @@ fn phone_cannot_act_for_another_player() {
         round.step(1500);
         game.round = Some(round);
     });
-    let buy = |cookie: &str, body: &str| send(&phones, TestRequest { path: "/abcde/buy", cookie, body }).status;
+    let buy = |cookie: &str, body: &str| {
+        send(
+            &phones,
+            TestRequest {
+                path: "/abcde/buy",
+                cookie,
+                body,
+            },
+        )
+        .status
+    };
     let buyers = || {
         shared.with(|game| {
             let round = game.round.as_ref().unwrap();
@@ -96,7 +145,17 @@ fn phone_cannot_act_for_another_player() {
     assert_eq!(buy(&ben, r#"{"seat":"14A"}"#), 200);
     assert_eq!(buyers(), ["Ben"]);
     // A returning phone keeps its identity. A removed one loses it.
-    let poll = |cookie: &str| send(&phones, TestRequest { path: "/abcde/news", cookie, body: "" }).body;
+    let poll = |cookie: &str| {
+        send(
+            &phones,
+            TestRequest {
+                path: "/abcde/news",
+                cookie,
+                body: "",
+            },
+        )
+        .body
+    };
     assert!(poll(&ben).contains(r#""name":"Ben""#) && poll(&ben).contains(r#""how":"asking""#));
     assert_eq!(join(&phones, "Eve").len(), ana.len());
     let id = shared.with(|game| game.players.iter().find(|player| player.name == "Ben").unwrap().id);
@@ -132,10 +191,42 @@ fn oversized_and_excessive_requests_are_rejected() {
     let (_, phones) = new_class();
     let ana = join(&phones, "Ana");
     let long = format!("{{\"name\":\"{}\"}}", "a".repeat(300));
-    assert_eq!(send(&phones, TestRequest { path: "/abcde/join", cookie: "", body: &long }).status, 413);
-    let statuses = (0..50).map(|_| send(&phones, TestRequest { path: "/abcde/news", cookie: &ana, body: "" }).status);
+    assert_eq!(
+        send(
+            &phones,
+            TestRequest {
+                path: "/abcde/join",
+                cookie: "",
+                body: &long
+            }
+        )
+        .status,
+        413
+    );
+    let statuses = (0..50).map(|_| {
+        send(
+            &phones,
+            TestRequest {
+                path: "/abcde/news",
+                cookie: &ana,
+                body: "",
+            },
+        )
+        .status
+    });
     let rejected = statuses.filter(|status| *status == 429).count();
     assert!(rejected > 20, "{rejected}");
     let ben = join(&phones, "Ben");
-    assert_eq!(send(&phones, TestRequest { path: "/abcde/news", cookie: &ben, body: "" }).status, 200);
+    assert_eq!(
+        send(
+            &phones,
+            TestRequest {
+                path: "/abcde/news",
+                cookie: &ben,
+                body: ""
+            }
+        )
+        .status,
+        200
+    );
 }

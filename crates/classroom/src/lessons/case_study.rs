@@ -25,7 +25,10 @@ use std::sync::Arc;
 const CASES: &[(&str, &str)] = &[
     ("service-is-slow", include_str!("../../cases/service-is-slow.toml")),
     ("dns-is-slow", include_str!("../../cases/dns-is-slow.toml")),
-    ("sites-are-cut-apart", include_str!("../../cases/sites-are-cut-apart.toml")),
+    (
+        "sites-are-cut-apart",
+        include_str!("../../cases/sites-are-cut-apart.toml"),
+    ),
 ];
 
 /// A case study, as defined by a file in `cases/`.
@@ -148,7 +151,10 @@ pub fn all_cases() -> Vec<CaseStudy> {
 /// # Panics
 /// Panics if the embedded file is invalid.
 pub fn find_case(name: &str) -> Option<CaseStudy> {
-    CASES.iter().find(|(known, _)| *known == name).map(|(name, text)| parse_embedded(name, text))
+    CASES
+        .iter()
+        .find(|(known, _)| *known == name)
+        .map(|(name, text)| parse_embedded(name, text))
 }
 
 /// Returns the names of all case studies.
@@ -166,7 +172,9 @@ fn parse_embedded(name: &str, text: &str) -> CaseStudy {
 impl MeasuredEvidence {
     /// Returns the statement with the value inserted.
     pub(crate) fn to_text(&self) -> String {
-        let value = self.value.map_or(String::new(), |(value, unit)| format_quantity(value, unit));
+        let value = self
+            .value
+            .map_or(String::new(), |(value, unit)| format_quantity(value, unit));
         self.text.replace("{}", value.trim_end())
     }
 }
@@ -179,7 +187,12 @@ impl CaseRun {
             ended.partition(|request| request.served == Some(true));
         served.sort_by_key(|request| (request.latency_ns(), request.at_ns));
         unserved.sort_by_key(|request| (request.latency_ns(), request.at_ns));
-        unserved.last().into_iter().chain(served.get(served.len() / 2)).copied().collect()
+        unserved
+            .last()
+            .into_iter()
+            .chain(served.get(served.len() / 2))
+            .copied()
+            .collect()
     }
 }
 
@@ -200,7 +213,10 @@ impl CaseStudy {
     /// Returns an error if `requested` is empty.
     pub(crate) fn require_evidence(&self, requested: &[usize]) -> Result<(), ValidationError> {
         if requested.is_empty() {
-            return Err(ValidationError::new("no evidence was requested", "request evidence before choosing a cause"));
+            return Err(ValidationError::new(
+                "no evidence was requested",
+                "request evidence before choosing a cause",
+            ));
         }
         Ok(())
     }
@@ -231,16 +247,27 @@ impl CaseStudy {
     /// Panics if the lesson's code panics, or if the case refers to an unknown variant or claim.
     pub(crate) fn run_incident(&self, seed: u64) -> Result<CaseRun, RunError> {
         let model = self.model();
-        let variant = model.variant(&self.incident.variant).expect("the case names a variant of its lesson");
+        let variant = model
+            .variant(&self.incident.variant)
+            .expect("the case names a variant of its lesson");
         let run = run_variant(&*model, model.setup(variant, seed))?;
         let predictions = model.predict();
         let measure = |template: &EvidenceTemplate| {
             let value = template.claim.as_ref().map(|claim| {
                 let measured = run.results.measured.iter().find(|measured| measured.claim == claim);
-                let unit = predictions.iter().find(|measure| measure.claim == claim).map(|measure| measure.unit);
-                measured.map(|measured| measured.value).zip(unit).expect("the case refers only to measured claims")
+                let unit = predictions
+                    .iter()
+                    .find(|measure| measure.claim == claim)
+                    .map(|measure| measure.unit);
+                measured
+                    .map(|measured| measured.value)
+                    .zip(unit)
+                    .expect("the case refers only to measured claims")
             });
-            MeasuredEvidence { text: template.text.trim().to_string(), value }
+            MeasuredEvidence {
+                text: template.text.trim().to_string(),
+                value,
+            }
         };
         Ok(CaseRun {
             symptom: measure(&self.symptom),
@@ -280,7 +307,10 @@ impl CaseStudy {
         }
         if minutes > self.minutes {
             let help = format!("only {} minutes are available, so request less evidence", self.minutes);
-            return Err(ValidationError::new(format!("the requested evidence takes {minutes} minutes"), help));
+            return Err(ValidationError::new(
+                format!("the requested evidence takes {minutes} minutes"),
+                help,
+            ));
         }
         Ok(minutes)
     }
@@ -289,9 +319,14 @@ impl CaseStudy {
 /// Returns the model of a lesson with overridden parameters.
 fn model_with_parameters(lesson: &str, simulation: &ChoiceSimulation) -> Arc<dyn LessonModel> {
     let file = find_lesson(lesson).unwrap_or_else(|| {
-        panic!("unknown lesson `{lesson}`; {}", allowed_names_help(lesson, super::lesson_registry::lesson_names()))
+        panic!(
+            "unknown lesson `{lesson}`; {}",
+            allowed_names_help(lesson, super::lesson_registry::lesson_names())
+        )
     });
-    file.model.with_parameters(&simulation.parameters).unwrap_or_else(|error| panic!("{lesson}: {error}"))
+    file.model
+        .with_parameters(&simulation.parameters)
+        .unwrap_or_else(|error| panic!("{lesson}: {error}"))
 }
 
 #[cfg(test)]
@@ -313,13 +348,17 @@ mod tests {
         let letters: Vec<Vec<String>> = all_cases()
             .into_iter()
             .flat_map(|case| {
-                let per_seed: Vec<_> = (0..10).map(|seed| correct_letters(&case.clone().shuffled(seed))).collect();
+                let per_seed: Vec<_> = (0..10)
+                    .map(|seed| correct_letters(&case.clone().shuffled(seed)))
+                    .collect();
                 [0, 1].map(|index| per_seed.iter().map(|letters| letters[index].clone()).collect())
             })
             .collect();
         for (number, sequence) in letters.iter().enumerate() {
             assert!(
-                ["a", "b", "c"].iter().all(|letter| sequence.iter().any(|correct_letters| correct_letters == letter)),
+                ["a", "b", "c"]
+                    .iter()
+                    .all(|letter| sequence.iter().any(|correct_letters| correct_letters == letter)),
                 "{letters:?}"
             );
             assert!(!letters[..number].contains(sequence), "{letters:?}");
@@ -332,14 +371,33 @@ mod tests {
             let run_result = case.run_incident(SEED).unwrap();
             for evidence in run_result.findings.iter().chain([&run_result.symptom]) {
                 let context = format!("{}: {}", case.name, evidence.text);
-                assert_eq!(evidence.text.matches("{}").count(), usize::from(evidence.value.is_some()), "{context}");
-                let unmeasured = if evidence.value.is_none() { evidence.text.as_str() } else { "" };
-                assert!(!unmeasured.contains(|c: char| c.is_ascii_digit()), "unmeasured number: {context}");
+                assert_eq!(
+                    evidence.text.matches("{}").count(),
+                    usize::from(evidence.value.is_some()),
+                    "{context}"
+                );
+                let unmeasured = if evidence.value.is_none() {
+                    evidence.text.as_str()
+                } else {
+                    ""
+                };
+                assert!(
+                    !unmeasured.contains(|c: char| c.is_ascii_digit()),
+                    "unmeasured number: {context}"
+                );
             }
-            assert_eq!(case.run_incident(SEED).unwrap().digest, run_result.digest, "{}", case.name);
+            assert_eq!(
+                case.run_incident(SEED).unwrap().digest,
+                run_result.digest,
+                "{}",
+                case.name
+            );
             if case.inquiries.iter().any(|inquiry| inquiry.shows_traces) {
-                let served: Vec<_> =
-                    run_result.representative_requests().iter().map(|request| request.served).collect();
+                let served: Vec<_> = run_result
+                    .representative_requests()
+                    .iter()
+                    .map(|request| request.served)
+                    .collect();
                 assert_eq!(
                     served,
                     [Some(false), Some(true)],
@@ -353,7 +411,12 @@ mod tests {
     #[test]
     fn every_cause_fits_the_symptom_and_is_decided_by_evidence() {
         for case in all_cases() {
-            assert_eq!(case.causes.iter().filter(|cause| cause.correct).count(), 1, "{}", case.name);
+            assert_eq!(
+                case.causes.iter().filter(|cause| cause.correct).count(),
+                1,
+                "{}",
+                case.name
+            );
             for cause in &case.causes {
                 let context = format!("{}: {}", case.name, cause.text);
                 assert!(!cause.decided_by.is_empty(), "{context}: no inquiry decides this cause");
@@ -369,10 +432,19 @@ mod tests {
                 let model = model_with_parameters(&lookalike.lesson, &lookalike.simulation);
                 let variant = model.variant(&lookalike.simulation.variant).unwrap();
                 let run = run_variant(&*model, model.setup(variant, SEED)).unwrap();
-                let measured = run.results.measured.iter().find(|measured| measured.claim == lookalike.symptom.claim);
-                let value =
-                    measured.unwrap_or_else(|| panic!("{context}: {} is not measured", lookalike.symptom.claim)).value;
-                assert!(lookalike.symptom.is_met(value), "{context}: {} is {value}", lookalike.symptom.claim);
+                let measured = run
+                    .results
+                    .measured
+                    .iter()
+                    .find(|measured| measured.claim == lookalike.symptom.claim);
+                let value = measured
+                    .unwrap_or_else(|| panic!("{context}: {} is not measured", lookalike.symptom.claim))
+                    .value;
+                assert!(
+                    lookalike.symptom.is_met(value),
+                    "{context}: {} is {value}",
+                    lookalike.symptom.claim
+                );
             }
         }
     }
@@ -382,7 +454,9 @@ mod tests {
         for case in all_cases() {
             choice_simulation::validate_simulations(&*case.model(), &case.fix).unwrap();
             for (index, choice) in case.fix.choices.iter().enumerate() {
-                let Some(results) = case.simulate_fix(index, SEED).unwrap() else { continue };
+                let Some(results) = case.simulate_fix(index, SEED).unwrap() else {
+                    continue;
+                };
                 let is_fixed = results.iter().all(|results| results.met);
                 assert_eq!(is_fixed, choice.correct, "{}: {}: {results:?}", case.name, choice.text);
             }

@@ -130,10 +130,16 @@ impl LessonModel for CentralOrPeer {
         let per_server = self.requests_per_s / f64::from(self.servers);
         let clients = (2.0 * self.timeout_s * per_server).ceil()..=(self.down_s * per_server / 2.0).floor();
         vec![
-            ("requests_per_s", 10.0..=(0.8 * self.balanced_per_s).min(0.8 * (total_capacity - server_capacity))),
+            (
+                "requests_per_s",
+                10.0..=(0.8 * self.balanced_per_s).min(0.8 * (total_capacity - server_capacity)),
+            ),
             ("down_s", 3.0 * self.total_timeout_s()..=30.0),
             ("clients", clients),
-            ("failed_checks", 1.0..=(self.down_s / self.check_interval_s - 2.0).floor()),
+            (
+                "failed_checks",
+                1.0..=(self.down_s / self.check_interval_s - 2.0).floor(),
+            ),
             ("exclude_s", self.down_s..=self.down_s + 4.0),
             ("surge_per_s", self.requests_per_s..=0.85 * total_capacity),
             ("surge_s", SURGE_WINDOW_S + 2.0..=60.0),
@@ -169,36 +175,88 @@ impl LessonModel for CentralOrPeer {
             let tolerance = Absolute(all_per_s * self.check_interval_s / 2.0 + 0.1 * failed_attempts);
             let explanation =
                 "the crashed server gets an equal fraction of all requests and retries until its health checks fail";
-            claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, (failed_attempts, "attempts"), tolerance, explanation);
+            claims.add(
+                ATTEMPTS_AT_CRASHED_SERVER,
+                variant,
+                (failed_attempts, "attempts"),
+                tolerance,
+                explanation,
+            );
             let lost = retry_window_s / (self.down_s - self.total_timeout_s()) / servers.powi(2);
             let explanation = "a request fails if both attempts reach the crashed server before it is ejected";
-            claims.add(SERVED_SERVER_DOWN, variant, (100.0 * (1.0 - lost), "%"), served, explanation);
+            claims.add(
+                SERVED_SERVER_DOWN,
+                variant,
+                (100.0 * (1.0 - lost), "%"),
+                served,
+                explanation,
+            );
             let (served_percent, explanation) = match balancers {
                 1 => (0.0, "all requests pass through the balancer"),
                 _ => (100.0, "the retry goes to the other balancer"),
             };
-            claims.add(SERVED_BALANCER_DOWN, variant, (served_percent, "%"), served, explanation);
+            claims.add(
+                SERVED_BALANCER_DOWN,
+                variant,
+                (served_percent, "%"),
+                served,
+                explanation,
+            );
             if let Some(late_served_percent) = self.served_in_surge(balancers) {
                 let explanation = match late_served_percent {
                     0.0 => "the surge exceeds the balancer's capacity, so requests time out in its queue",
                     _ => "each balancer's load is below its capacity",
                 };
-                claims.add(SERVED_IN_SURGE, variant, (late_served_percent, "%"), served, explanation);
+                claims.add(
+                    SERVED_IN_SURGE,
+                    variant,
+                    (late_served_percent, "%"),
+                    served,
+                    explanation,
+                );
             }
         }
         let sampled = clients * (1.0 - (-self.requests_per_s * self.down_s / servers / clients).exp());
         for (variant, failed_attempts, explanation) in [
-            (ROUND_ROBIN, clients, "each client tries the crashed server once and then excludes it"),
+            (
+                ROUND_ROBIN,
+                clients,
+                "each client tries the crashed server once and then excludes it",
+            ),
             (
                 TWO_CHOICES,
                 sampled,
                 "each client that picks the crashed server during the outage makes one attempt on it",
             ),
         ] {
-            claims.add(NETWORK_TIME, variant, (2.0 * round_trip_ms, "ms"), relative, "a handshake and a request");
-            claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, (failed_attempts, "attempts"), relative, explanation);
-            claims.add(SERVED_SERVER_DOWN, variant, (100.0, "%"), served, "the retry goes to another server");
-            claims.add(SERVED_BALANCER_DOWN, variant, (100.0, "%"), served, "no request passes through a balancer");
+            claims.add(
+                NETWORK_TIME,
+                variant,
+                (2.0 * round_trip_ms, "ms"),
+                relative,
+                "a handshake and a request",
+            );
+            claims.add(
+                ATTEMPTS_AT_CRASHED_SERVER,
+                variant,
+                (failed_attempts, "attempts"),
+                relative,
+                explanation,
+            );
+            claims.add(
+                SERVED_SERVER_DOWN,
+                variant,
+                (100.0, "%"),
+                served,
+                "the retry goes to another server",
+            );
+            claims.add(
+                SERVED_BALANCER_DOWN,
+                variant,
+                (100.0, "%"),
+                served,
+                "no request passes through a balancer",
+            );
             claims.add(
                 SERVED_IN_SURGE,
                 variant,
@@ -216,16 +274,25 @@ impl LessonModel for CentralOrPeer {
 
     fn faults(&self) -> Vec<Fault> {
         let crash = |at_s, name: String| timed_fault(at_s, self.down_s, blackhole(name));
-        vec![crash(SERVER_CRASH_AT_S, server_name(0)), crash(self.balancer_crash_at_s(), balancer_name(0))]
+        vec![
+            crash(SERVER_CRASH_AT_S, server_name(0)),
+            crash(self.balancer_crash_at_s(), balancer_name(0)),
+        ]
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(self, setup, self.tick_ms, self.surge_ends_s() + self.total_timeout_s() + 1.0, self.latency_ms)
-            .hosts(self.servers as usize, server_name, |sim, host, _| sim.server(host))
-            // Deploy the balancers in every variant, so that the fault schedule is the same.
-            .hosts(2, balancer_name, |sim, host, _| sim.balancer(host))
-            .host("clients", Sim::clients)
-            .run(Sim::measure, Sim::evidence)
+        Sim::deploy(
+            self,
+            setup,
+            self.tick_ms,
+            self.surge_ends_s() + self.total_timeout_s() + 1.0,
+            self.latency_ms,
+        )
+        .hosts(self.servers as usize, server_name, |sim, host, _| sim.server(host))
+        // Deploy the balancers in every variant, so that the fault schedule is the same.
+        .hosts(2, balancer_name, |sim, host, _| sim.balancer(host))
+        .host("clients", Sim::clients)
+        .run(Sim::measure, Sim::evidence)
     }
 }
 
@@ -260,17 +327,30 @@ impl Sim {
     /// Forwards requests round-robin to the servers that pass their health checks.
     async fn balancer(self: Rc<Self>, host: Host) {
         let (picker, queue) = (
-            Rc::new(ServerPicker::new(BalancingPolicy::RoundRobin, self.params.servers as usize, 0)),
+            Rc::new(ServerPicker::new(
+                BalancingPolicy::RoundRobin,
+                self.params.servers as usize,
+                0,
+            )),
             FifoQueue::default(),
         );
         // An unused balancer sends no health checks.
         if self.targets().iter().any(|target| target == host.name()) {
             let (interval_s, failures) = (self.params.check_interval_s, self.params.failed_checks);
-            picker.start_checks(&host, HealthCheck { path: "/health", interval_s, failures });
+            picker.start_checks(
+                &host,
+                HealthCheck {
+                    path: "/health",
+                    interval_s,
+                    failures,
+                },
+            );
         }
         serve(host, async move |host, _| {
             let own_ns = queue.work(host, secs_to_ns(1.0 / self.params.balanced_per_s)).await;
-            let result = self.attempt(host, &server_name(picker.pick(0, &picker.available(host)))).await;
+            let result = self
+                .attempt(host, &server_name(picker.pick(0, &picker.available(host))))
+                .await;
             result.map_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT), |spent_ns| {
                 timing_reply(own_ns + spent_ns)
             })
@@ -286,7 +366,10 @@ impl Sim {
         let pickers: Vec<ServerPicker> = (0..self.params.clients)
             .map(|client| ServerPicker::new(BalancingPolicy::RoundRobin, targets.len(), first(client)))
             .collect();
-        self.offer(host, async move |sim, host, number| sim.request(host, &targets, &pickers, number).await).await;
+        self.offer(host, async move |sim, host, number| {
+            sim.request(host, &targets, &pickers, number).await
+        })
+        .await;
     }
 
     async fn request(&self, host: &Host, targets: &[String], pickers: &[ServerPicker], number: usize) -> bool {
@@ -313,7 +396,9 @@ impl Sim {
     fn measure(&self) -> Vec<Measurement> {
         let (p, requests) = (&self.params, self.requests());
         let baseline = requests.offered_in(BASELINE_WINDOW_S).served();
-        let network_ns = baseline.iter().filter_map(|request| Some(request.ended_ns? - request.at_ns - request.detail));
+        let network_ns = baseline
+            .iter()
+            .filter_map(|request| Some(request.ended_ns? - request.at_ns - request.detail));
         vec![
             Measurement::new(NETWORK_TIME, mean(network_ns) / 1e6),
             Measurement::new(
@@ -326,25 +411,47 @@ impl Sim {
             ),
             Measurement::new(
                 SERVED_BALANCER_DOWN,
-                requests.offered_in(p.outage_window(p.balancer_crash_at_s())).percent_served(),
+                requests
+                    .offered_in(p.outage_window(p.balancer_crash_at_s()))
+                    .percent_served(),
             ),
             Measurement::new(
                 SERVED_IN_SURGE,
-                requests.offered_in((p.surge_ends_s() - SURGE_WINDOW_S, p.surge_ends_s())).percent_served(),
+                requests
+                    .offered_in((p.surge_ends_s() - SURGE_WINDOW_S, p.surge_ends_s()))
+                    .percent_served(),
             ),
         ]
     }
 
     /// Returns the clients' per-second metrics around the server crash.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let header = ["second", "offered", "served in time", "to crashed server", "median ms", "p99 ms"];
+        let header = [
+            "second",
+            "offered",
+            "served in time",
+            "to crashed server",
+            "median ms",
+            "p99 ms",
+        ];
         let mut table = EvidenceTable::new("client metrics while one server is down", &header);
         for second in (-2..5).map(|after| SERVER_CRASH_AT_S + f64::from(after)) {
             let offered = self.requests().offered_in((second, second + 1.0));
             let is_down = (SERVER_CRASH_AT_S..SERVER_CRASH_AT_S + self.params.down_s).contains(&second);
-            let failed_attempts = if is_down { count_in(&self.log(), (second, second + 1.0)) } else { 0 };
+            let failed_attempts = if is_down {
+                count_in(&self.log(), (second, second + 1.0))
+            } else {
+                0
+            };
             let (median, p99) = (offered.latency_ms(0.5), offered.latency_ms(0.99));
-            table.push_cells(&[&second, &offered.count(), &offered.served().count(), &failed_attempts, &median, &p99]);
+            table.push_cells(&[
+                &second,
+                &offered.count(),
+                &offered.served().count(),
+                &failed_attempts,
+                &median,
+                &p99,
+            ]);
         }
         vec![table]
     }
@@ -355,5 +462,8 @@ const WORK_PATH: &str = "/price";
 
 /// Returns a response that reports the time spent upstream, in nanoseconds.
 fn timing_reply(ns: u64) -> HttpResponse {
-    HttpResponse { status: StatusCode::OK, body: ns.to_string().into() }
+    HttpResponse {
+        status: StatusCode::OK,
+        body: ns.to_string().into(),
+    }
 }

@@ -34,7 +34,10 @@ impl CriterionResult {
             (Some(0.0), Some(statement)) => format!("no {statement}"),
             (Some(_), Some(statement)) => statement.to_owned(),
         };
-        let first = finding.chars().next().map_or(String::new(), |first| first.to_uppercase().to_string());
+        let first = finding
+            .chars()
+            .next()
+            .map_or(String::new(), |first| first.to_uppercase().to_string());
         let verdict = if self.met { "Good." } else { "Not good enough." };
         format!("{first}{}. {verdict}", finding.chars().skip(1).collect::<String>())
     }
@@ -58,7 +61,10 @@ pub(crate) fn validate_simulations(model: &dyn LessonModel, question: &Question)
     for criterion in &question.criteria {
         if !is_predicted(&predictions, &criterion.claim) {
             let help = allowed_names_help(&criterion.claim, claim_names(&predictions));
-            return Err(ValidationError::new(format!("unknown claim `{}`", criterion.claim), help));
+            return Err(ValidationError::new(
+                format!("unknown claim `{}`", criterion.claim),
+                help,
+            ));
         }
         if criterion.at_least.is_none() && criterion.at_most.is_none() {
             return Err(ValidationError::new(
@@ -72,7 +78,10 @@ pub(crate) fn validate_simulations(model: &dyn LessonModel, question: &Question)
             (Some(simulation), None) => {
                 if model.variant(&simulation.variant).is_none() {
                     let help = allowed_names_help(&simulation.variant, model.variant_names());
-                    return Err(ValidationError::new(format!("unknown variant `{}`", simulation.variant), help));
+                    return Err(ValidationError::new(
+                        format!("unknown variant `{}`", simulation.variant),
+                        help,
+                    ));
                 }
                 question
                     .criteria
@@ -83,7 +92,10 @@ pub(crate) fn validate_simulations(model: &dyn LessonModel, question: &Question)
             _ => {
                 let help =
                     "set `simulation`; for a wrong choice that cannot be simulated, give the reason in `not_simulated`";
-                return Err(ValidationError::new(format!("choice `{}` has no simulation", choice.text), help));
+                return Err(ValidationError::new(
+                    format!("choice `{}` has no simulation", choice.text),
+                    help,
+                ));
             }
         }
     }
@@ -92,7 +104,12 @@ pub(crate) fn validate_simulations(model: &dyn LessonModel, question: &Question)
 
 /// Merges the parameter overrides of a criterion and a choice. The choice takes precedence.
 fn merged_overrides(simulation: &ChoiceSimulation, criterion: &SuccessCriterion) -> toml::Table {
-    criterion.parameters.clone().into_iter().chain(simulation.parameters.clone()).collect()
+    criterion
+        .parameters
+        .clone()
+        .into_iter()
+        .chain(simulation.parameters.clone())
+        .collect()
 }
 
 /// Returns the model with the overrides of a choice and a criterion applied.
@@ -118,8 +135,12 @@ pub fn simulate_choice(
     choice: &AnswerChoice,
     seed: u64,
 ) -> Result<Option<Vec<CriterionResult>>, RunError> {
-    let Some(simulation) = &choice.simulation else { return Ok(None) };
-    let variant = model.variant(&simulation.variant).expect("choices are validated when the file is parsed");
+    let Some(simulation) = &choice.simulation else {
+        return Ok(None);
+    };
+    let variant = model
+        .variant(&simulation.variant)
+        .expect("choices are validated when the file is parsed");
     let mut runs: Vec<(toml::Table, Vec<Measurement>)> = Vec::new();
     let mut results = Vec::new();
     for criterion in &question.criteria {
@@ -138,7 +159,11 @@ pub fn simulate_choice(
             .find(|measurement| measurement.claim == criterion.claim)
             .map(|measurement| measurement.value);
         let met = measured.is_some_and(|measured| criterion.is_met(measured));
-        results.push(CriterionResult { claim: criterion.claim.clone(), measured, met });
+        results.push(CriterionResult {
+            claim: criterion.claim.clone(),
+            measured,
+            met,
+        });
         if !met {
             break;
         }
@@ -168,14 +193,20 @@ pub fn mark_correct_choices(model: &dyn LessonModel, question: &mut Question, se
     });
     let predictions = model.predict();
     let unit = |claim: &str| {
-        predictions.iter().find(|prediction| prediction.claim == claim).map_or("", |prediction| prediction.unit)
+        predictions
+            .iter()
+            .find(|prediction| prediction.claim == claim)
+            .map_or("", |prediction| prediction.unit)
     };
     for (choice, outcome) in question.choices.iter_mut().zip(outcomes) {
         let Some(outcome) = outcome? else { continue };
         choice.correct = outcome.iter().all(|outcome| outcome.met);
         if choice.explanation.is_empty() {
-            choice.explanation =
-                outcome.iter().map(|outcome| outcome.describe(unit(&outcome.claim))).collect::<Vec<_>>().join(" ");
+            choice.explanation = outcome
+                .iter()
+                .map(|outcome| outcome.describe(unit(&outcome.claim)))
+                .collect::<Vec<_>>()
+                .join(" ");
         }
     }
     let mut simulated = question.choices.iter().filter(|choice| choice.simulation.is_some());
@@ -192,7 +223,11 @@ mod tests {
         let text = find_builtin_lesson("retry-storm").unwrap().text;
         for (from, to, expected) in [
             ("simulation = { variant = \"budget\" }", "", "has no simulation"),
-            ("simulation = { variant = \"budget\" }", "not_simulated = \"it is obvious\"", "has no simulation"),
+            (
+                "simulation = { variant = \"budget\" }",
+                "not_simulated = \"it is obvious\"",
+                "has no simulation",
+            ),
             (
                 "simulation = { variant = \"budget\" }",
                 "simulation = { variant = \"bugdet\" }",
@@ -203,8 +238,13 @@ mod tests {
             ("at_least = 95.0\n", "", "has no bound"),
         ] {
             assert!(text.contains(from), "the lesson does not contain `{from}`");
-            let message = LessonFile::parse("own.toml", &text.replacen(from, to, 1)).unwrap_err().to_plain_text();
-            assert!(message.starts_with("own.toml:") && message.contains(expected), "{expected} in:\n{message}");
+            let message = LessonFile::parse("own.toml", &text.replacen(from, to, 1))
+                .unwrap_err()
+                .to_plain_text();
+            assert!(
+                message.starts_with("own.toml:") && message.contains(expected),
+                "{expected} in:\n{message}"
+            );
         }
     }
 }

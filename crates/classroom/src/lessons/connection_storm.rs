@@ -137,7 +137,11 @@ impl ConnectionStorm {
     fn settings(&self, variant: &str) -> TcpSettings {
         let has_longer_backlog = matches!(variant, LONGER_QUEUE | SLOW_ACCEPT | SERVER_CLOSES | RESET);
         TcpSettings {
-            syn_backlog: if has_longer_backlog { self.longer_backlog } else { self.syn_backlog } as usize,
+            syn_backlog: if has_longer_backlog {
+                self.longer_backlog
+            } else {
+                self.syn_backlog
+            } as usize,
             accept_backlog: self.accept_backlog as usize,
             ports: FIRST_PORT..=FIRST_PORT + (self.ports - 1),
             time_wait: Duration::from_secs_f64(self.time_wait_s),
@@ -191,7 +195,13 @@ impl ConnectionStorm {
                 percent_points,
                 "the SYN queue has far more slots than there are half-open connections",
             );
-            claims.add(SERVED_AT_END, variant, (100.0, "%"), percent_points, "every request gets a port");
+            claims.add(
+                SERVED_AT_END,
+                variant,
+                (100.0, "%"),
+                percent_points,
+                "every request gets a port",
+            );
             claims.add(
                 CLIENT_TIME_WAIT,
                 variant,
@@ -208,7 +218,13 @@ impl ConnectionStorm {
             relative,
             "the side that closes first enters TIME-WAIT, and each port is counted at most once",
         );
-        claims.add(SERVER_TIME_WAIT, RESET, (0.0, "ports"), Absolute(5.0), "a reset skips TIME-WAIT");
+        claims.add(
+            SERVER_TIME_WAIT,
+            RESET,
+            (0.0, "ports"),
+            Absolute(5.0),
+            "a reset skips TIME-WAIT",
+        );
         claims.add(
             LATENCY,
             POOL,
@@ -248,7 +264,10 @@ impl LessonModel for ConnectionStorm {
             ("longer_backlog", with_headroom(self.half_open()).ceil()..=8192.0),
             ("accepts_per_s", 10.0..=0.8 * rate),
             // The ports must run out before the final window.
-            ("ports", 1000.0..=(rate * (self.storm_s - FINAL_WINDOW_S - 0.2)).clamp(1000.0, 28_232.0)),
+            (
+                "ports",
+                1000.0..=(rate * (self.storm_s - FINAL_WINDOW_S - 0.2)).clamp(1000.0, 28_232.0),
+            ),
             ("time_wait_s", self.duration_s()..=240.0),
             ("pool_size", with_headroom(self.required_pool_size()).ceil()..=4000.0),
             // The pool must be small enough that waits exceed the timeout before the final window.
@@ -308,7 +327,13 @@ impl LessonModel for ConnectionStorm {
             percent_points,
             "the SYN queue has far more slots than are needed",
         );
-        claims.add(HALF_OPEN, LONGER_QUEUE, (self.half_open(), "slots"), relative, "arrival rate x RTT (Little's law)");
+        claims.add(
+            HALF_OPEN,
+            LONGER_QUEUE,
+            (self.half_open(), "slots"),
+            relative,
+            "arrival rate x RTT (Little's law)",
+        );
         claims.add(
             PORTS_EXHAUSTED_AFTER,
             LONGER_QUEUE,
@@ -316,7 +341,13 @@ impl LessonModel for ConnectionStorm {
             Relative(0.05),
             "number of ports / arrival rate",
         );
-        claims.add(SERVED_AT_END, LONGER_QUEUE, (0.0, "%"), percent_points, "no port is released until TIME-WAIT ends");
+        claims.add(
+            SERVED_AT_END,
+            LONGER_QUEUE,
+            (0.0, "%"),
+            percent_points,
+            "no port is released until TIME-WAIT ends",
+        );
         claims.add(
             CLIENT_TIME_WAIT,
             LONGER_QUEUE,
@@ -331,7 +362,8 @@ impl LessonModel for ConnectionStorm {
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut load = poisson_arrivals(&mut workload_rng(seed), self.requests_per_s, self.storm_s, 0);
-        load.iter_mut().for_each(|arrival| arrival.at_us += (STORM_START_S * 1e6) as u64);
+        load.iter_mut()
+            .for_each(|arrival| arrival.at_us += (STORM_START_S * 1e6) as u64);
         load
     }
 
@@ -396,24 +428,40 @@ impl Sim {
         for sample in 0.. {
             sleep_until(&host, secs_to_ns(STORM_START_S + f64::from(sample) * SAMPLE_INTERVAL_S)).await;
             let (half_open, counts) = tcp.with_stack(|stack, _| (stack.queue_lengths(PORT).0, stack.counters()));
-            self.log().samples.push(StackSample { at_ns: host.now_ns(), half_open, counts });
+            self.log().samples.push(StackSample {
+                at_ns: host.now_ns(),
+                half_open,
+                counts,
+            });
         }
     }
 
     async fn client(self: Rc<Self>, host: Host) {
         let tcp = self.start_stack(&host, 0);
         let pool_size = self.params.pool_size_of(self.variant).unwrap_or_default();
-        let pool = Rc::new(ConnectionPool { permits: Semaphore::new(0), idle: RefCell::default() });
+        let pool = Rc::new(ConnectionPool {
+            permits: Semaphore::new(0),
+            idle: RefCell::default(),
+        });
         for number in 0..pool_size {
             let (pool, tcp, task_host) = (pool.clone(), tcp.clone(), host.clone());
             host.spawn(async move {
-                sleep_until(&task_host, secs_to_ns(WARM_UP_S * f64::from(number) / f64::from(pool_size))).await;
-                let stream =
-                    tcp.connect(host_id(&task_host, API), PORT).await.expect("connections succeed during warm-up");
+                sleep_until(
+                    &task_host,
+                    secs_to_ns(WARM_UP_S * f64::from(number) / f64::from(pool_size)),
+                )
+                .await;
+                let stream = tcp
+                    .connect(host_id(&task_host, API), PORT)
+                    .await
+                    .expect("connections succeed during warm-up");
                 pool.put(stream);
             });
         }
-        self.offer(host, async move |sim, host, number| sim.request(host, &tcp, &pool, number).await).await;
+        self.offer(host, async move |sim, host, number| {
+            sim.request(host, &tcp, &pool, number).await
+        })
+        .await;
     }
 
     async fn request(&self, host: &Host, tcp: &TcpHandle, pool: &ConnectionPool, number: usize) -> bool {
@@ -427,8 +475,12 @@ impl Sim {
             }
         } else {
             let attempt = async {
-                let handshake =
-                    CallGuard::begin(host, None, "SYN sent: connecting to the api", self.params.round_trip_ns());
+                let handshake = CallGuard::begin(
+                    host,
+                    None,
+                    "SYN sent: connecting to the api",
+                    self.params.round_trip_ns(),
+                );
                 let stream = tcp.connect(host_id(host, API), PORT).await?;
                 handshake.complete();
                 self.send_request(host, &stream).await?;
@@ -443,7 +495,9 @@ impl Sim {
                 }
                 Ok(())
             };
-            with_timeout(self.params.timeout_s, attempt).await.unwrap_or(Err(TcpError::TimedOut))
+            with_timeout(self.params.timeout_s, attempt)
+                .await
+                .unwrap_or(Err(TcpError::TimedOut))
         };
         *self.detail(number) = result == Err(TcpError::NoPort);
         result.is_ok() && host.now_ns() - at_ns <= secs_to_ns(self.params.timeout_s)
@@ -451,11 +505,20 @@ impl Sim {
 
     async fn send_request(&self, host: &Host, stream: &TcpStream) -> Result<(), TcpError> {
         let call_key = Some(CallKey::Port(host.id(), stream.client_port()));
-        let call = CallGuard::begin(host, call_key, "established: request to the api", self.params.round_trip_ns() / 2);
+        let call = CallGuard::begin(
+            host,
+            call_key,
+            "established: request to the api",
+            self.params.round_trip_ns() / 2,
+        );
         stream.write(b"question").await?;
         let response = stream.read().await?;
         call.complete();
-        if response.is_empty() { Err(TcpError::Closed) } else { Ok(()) }
+        if response.is_empty() {
+            Err(TcpError::Closed)
+        } else {
+            Ok(())
+        }
     }
 
     fn measure(&self) -> Vec<Measurement> {
@@ -467,13 +530,21 @@ impl Sim {
         // The steady state lasts from the second round trip until the ports run out.
         let steady =
             secs_to_ns(STORM_START_S + 2.0 * p.round_trip_s())..no_port_ns.unwrap_or(secs_to_ns(p.storm_end_s()));
-        let half_open =
-            log.samples.iter().filter(|sample| steady.contains(&sample.at_ns)).map(|sample| sample.half_open as u64);
+        let half_open = log
+            .samples
+            .iter()
+            .filter(|sample| steady.contains(&sample.at_ns))
+            .map(|sample| sample.half_open as u64);
         let full = log.samples.iter().find(|sample| sample.counts.accept_queue_full > 0);
-        let full_ns = full.zip(log.first_accepted_ns).map(|(sample, from_ns)| sample.at_ns - from_ns);
+        let full_ns = full
+            .zip(log.first_accepted_ns)
+            .map(|(sample, from_ns)| sample.at_ns - from_ns);
         vec![
             Measurement::new(LATENCY, total_latency_ms / requests.served().count() as f64),
-            Measurement::new(SYNS_DROPPED, percent(dropped as usize, requests.count() - no_port.count())),
+            Measurement::new(
+                SYNS_DROPPED,
+                percent(dropped as usize, requests.count() - no_port.count()),
+            ),
             Measurement::new(HALF_OPEN, mean(half_open)),
             Measurement::new(QUEUE_FULL_AFTER, ns_to_secs_or_nan(full_ns)),
             Measurement::new(
@@ -482,7 +553,9 @@ impl Sim {
             ),
             Measurement::new(
                 SERVED_AT_END,
-                requests.offered_in((p.storm_end_s() - FINAL_WINDOW_S, p.duration_s())).percent_served(),
+                requests
+                    .offered_in((p.storm_end_s() - FINAL_WINDOW_S, p.duration_s()))
+                    .percent_served(),
             ),
             Measurement::new(CLIENT_TIME_WAIT, log.time_wait[0] as f64),
             Measurement::new(SERVER_TIME_WAIT, log.time_wait[1] as f64),
@@ -492,17 +565,34 @@ impl Sim {
     /// Builds a table of the counters of both hosts.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let (log, requests) = (self.log(), self.requests());
-        let header = ["s", "requests", "served in time", "median ms", "half open", "SYNs dropped", "no port"];
+        let header = [
+            "s",
+            "requests",
+            "served in time",
+            "median ms",
+            "half open",
+            "SYNs dropped",
+            "no port",
+        ];
         let mut table = EvidenceTable::new("gateway requests and server counters", &header);
         for row in 0..(self.params.storm_s / ROW_S).floor() as u32 {
-            let period_s = (STORM_START_S + f64::from(row) * ROW_S, STORM_START_S + f64::from(row + 1) * ROW_S);
-            let samples: Vec<&StackSample> =
-                log.samples.iter().filter(|sample| period_ns(period_s).contains(&sample.at_ns)).collect();
+            let period_s = (
+                STORM_START_S + f64::from(row) * ROW_S,
+                STORM_START_S + f64::from(row + 1) * ROW_S,
+            );
+            let samples: Vec<&StackSample> = log
+                .samples
+                .iter()
+                .filter(|sample| period_ns(period_s).contains(&sample.at_ns))
+                .collect();
             let dropped = |sample: Option<&&StackSample>| sample.map_or(0, |sample| sample.counts.syn_queue_full);
             let dropped = dropped(samples.last()) - dropped(samples.first());
             let half_open = samples.last().map_or(0, |sample| sample.half_open);
             let (at, offered) = (format!("{:.1}", f64::from(row) * ROW_S), requests.offered_in(period_s));
-            let (served, no_port) = (offered.served().count(), offered.filter(|request| request.detail).count());
+            let (served, no_port) = (
+                offered.served().count(),
+                offered.filter(|request| request.detail).count(),
+            );
             table.push_cells(&[
                 &at,
                 &offered.count(),
@@ -525,8 +615,15 @@ struct ConnectionPool {
 
 impl ConnectionPool {
     async fn take(&self) -> TcpStream {
-        self.permits.acquire().await.expect("the semaphore is never closed").forget();
-        self.idle.borrow_mut().pop().expect("each permit has an idle connection")
+        self.permits
+            .acquire()
+            .await
+            .expect("the semaphore is never closed")
+            .forget();
+        self.idle
+            .borrow_mut()
+            .pop()
+            .expect("each permit has an idle connection")
     }
 
     fn put(&self, stream: TcpStream) {
@@ -542,7 +639,11 @@ mod tests {
     #[test]
     fn erlang_b_matches_published_tables() {
         for (slots, load, lost) in [(1, 1.0, 0.5), (2, 1.0, 0.2), (128, 500.0, 0.745), (512, 500.0, 0.0213)] {
-            assert!((erlang_b(slots, load) - lost).abs() < 5e-4, "{slots}, {load}: {}", erlang_b(slots, load));
+            assert!(
+                (erlang_b(slots, load) - lost).abs() < 5e-4,
+                "{slots}, {load}: {}",
+                erlang_b(slots, load)
+            );
         }
     }
 }

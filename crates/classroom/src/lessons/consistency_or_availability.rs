@@ -78,8 +78,10 @@ impl ConsistencyOrAvailability {
     /// Builds the partition scenario, with clients that either read or write.
     fn scenario(&self, setup: &VariantSetup) -> Scenario {
         let mut scenario = builtin_scenario("split-brain");
-        scenario.settings.sites =
-            vec![site("east", self.east, 2 * CLIENTS_PER_ROLE), site("west", self.west, 2 * CLIENTS_PER_ROLE)];
+        scenario.settings.sites = vec![
+            site("east", self.east, 2 * CLIENTS_PER_ROLE),
+            site("west", self.west, 2 * CLIENTS_PER_ROLE),
+        ];
         scenario.faults = setup.faults.clone();
         fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
         scenario.workload.cas = 0;
@@ -89,12 +91,19 @@ impl ConsistencyOrAvailability {
 
 impl LessonModel for ConsistencyOrAvailability {
     fn derived_values(&self) -> Vec<DerivedValue> {
-        [partition_derived_values(self.partition_at_s, self.partition_s), vec![("each", CLIENTS_PER_ROLE.into())]]
-            .concat()
+        [
+            partition_derived_values(self.partition_at_s, self.partition_s),
+            vec![("each", CLIENTS_PER_ROLE.into())],
+        ]
+        .concat()
     }
 
     fn diagrams(&self) -> Vec<NetworkDiagram> {
-        vec![NetworkDiagram::new("the partition", &[("east", self.east), ("west", self.west)], |_| None)]
+        vec![NetworkDiagram::new(
+            "the partition",
+            &[("east", self.east), ("west", self.west)],
+            |_| None,
+        )]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
@@ -130,7 +139,11 @@ impl LessonModel for ConsistencyOrAvailability {
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        let index = self.variants().iter().position(|variant| variant.name == setup.variant).unwrap_or_default();
+        let index = self
+            .variants()
+            .iter()
+            .position(|variant| variant.name == setup.variant)
+            .unwrap_or_default();
         let (system, ..) = DESIGNS[index];
         let scenario = self.scenario(setup);
 
@@ -139,20 +152,37 @@ impl LessonModel for ConsistencyOrAvailability {
             let key = scripted.op.key();
             let is_reader = scripted.client % 2 == 0;
             // By convention, a write's value is its operation ID.
-            scripted.op = if is_reader { Op::Get { key } } else { Op::Put { key, value: u64::from(scripted.id) } };
+            scripted.op = if is_reader {
+                Op::Get { key }
+            } else {
+                Op::Put {
+                    key,
+                    value: u64::from(scripted.id),
+                }
+            };
         }
 
         let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
         run_checked(&spec, system, availability_table, |run| {
             let availability = |site: &str, writes| {
-                percent_served(run, OperationFilter { sites: &[site], period_s, writes: Some(writes) })
+                percent_served(
+                    run,
+                    OperationFilter {
+                        sites: &[site],
+                        period_s,
+                        writes: Some(writes),
+                    },
+                )
             };
             let mut measured = Vec::new();
             for (side, site) in ["east", "west"].into_iter().enumerate() {
                 measured.push(Measurement::new(READS[side], availability(site, false)));
                 measured.push(Measurement::new(WRITES[side], availability(site, true)));
             }
-            measured.push(Measurement::new(LINEARIZABLE, run.outcome.linearizable.map_or(f64::NAN, indicator)));
+            measured.push(Measurement::new(
+                LINEARIZABLE,
+                run.outcome.linearizable.map_or(f64::NAN, indicator),
+            ));
             measured
         })
     }

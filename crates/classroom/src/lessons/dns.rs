@@ -35,7 +35,10 @@ fn encode(message: &Message) -> Vec<u8> {
 
 fn encode_query(id: u16, name: &str) -> Vec<u8> {
     let mut message = Message::new(id, MessageType::Query, OpCode::Query);
-    message.add_query(Query::query(Name::from_ascii(name).expect("names are ASCII"), RecordType::A));
+    message.add_query(Query::query(
+        Name::from_ascii(name).expect("names are ASCII"),
+        RecordType::A,
+    ));
     encode(&message)
 }
 
@@ -48,7 +51,9 @@ fn encode_response(request: &Message, name: &Name, response: DnsResponse) -> Vec
         }
         DnsResponse::Delegation(server, ttl_s) => {
             let zone = name.base_name();
-            let glue = Name::from_ascii("ns.").and_then(|ns| ns.append_domain(&zone)).unwrap_or_else(|_| zone.clone());
+            let glue = Name::from_ascii("ns.")
+                .and_then(|ns| ns.append_domain(&zone))
+                .unwrap_or_else(|_| zone.clone());
             message.add_authority(Record::from_rdata(zone, ttl_s, RData::NS(NS(glue.clone()))));
             message.add_additional(Record::from_rdata(glue, ttl_s, RData::A(A(server))));
         }
@@ -82,8 +87,12 @@ pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Dura
         format!("DNS query to {}", host.sim_state().host_name(server)),
         host.sim_state().network().one_way_latency(host.id(), server),
     );
-    let call =
-        CallGuard::begin(host, Some(CallKey::Port(host.id(), socket.port())), &label, one_way_ns.as_nanos() as u64);
+    let call = CallGuard::begin(
+        host,
+        Some(CallKey::Port(host.id(), socket.port())),
+        &label,
+        one_way_ns.as_nanos() as u64,
+    );
     socket.send(&encode_query(id, name), (server, PORT));
     let response = async {
         loop {
@@ -109,8 +118,12 @@ pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Dn
     let socket = Rc::new(host.bind_datagram_socket(Some(PORT)).expect("the DNS port is free"));
     loop {
         let datagram = socket.receive().await;
-        let Ok(request) = Message::from_vec(&datagram.bytes) else { continue };
-        let Some(name) = request.queries.first().map(|query| query.name().clone()) else { continue };
+        let Ok(request) = Message::from_vec(&datagram.bytes) else {
+            continue;
+        };
+        let Some(name) = request.queries.first().map(|query| query.name().clone()) else {
+            continue;
+        };
         let (from, port) = datagram.from;
         let (handler, server, ascii) = (handler.clone(), host.clone(), name.to_ascii());
         let response = request_tracing::handle_in_context(&host, &CallKey::Port(from, port), || async move {
@@ -157,9 +170,11 @@ mod tests {
         let request = Message::from_vec(&encode_query(7, "www.shop.example.")).unwrap();
         assert_eq!((request.metadata.id, request.queries[0].name()), (7, &name));
         let server = host_address(HostId(300));
-        for response in
-            [DnsResponse::Address(server, 60), DnsResponse::Delegation(server, 86_400), DnsResponse::Failure]
-        {
+        for response in [
+            DnsResponse::Address(server, 60),
+            DnsResponse::Delegation(server, 86_400),
+            DnsResponse::Failure,
+        ] {
             let message = Message::from_vec(&encode_response(&request, &name, response)).unwrap();
             assert_eq!((message.metadata.id, decode_response(&message)), (7, response));
         }

@@ -88,7 +88,11 @@ impl DnsFailover {
             LOWERED_LATE => self.move_at_min - self.late_fraction * self.old_ttl_s(),
             _ => f64::NEG_INFINITY,
         };
-        if t_s < lowered_s { self.old_ttl_min } else { self.new_ttl_min }
+        if t_s < lowered_s {
+            self.old_ttl_min
+        } else {
+            self.new_ttl_min
+        }
     }
 
     /// Returns the fraction of caches that hold a record with more than `remaining_s` left to live.
@@ -114,13 +118,31 @@ impl DnsFailover {
             claims.add(FAILED, variant, (failed, "lost"), Relative(0.15), rationale);
         }
         let rationale = "one round trip to connect and one for the 503";
-        claims.add(FAILURE_LATENCY, TTL_HOUR, (4.0 * self.one_way_s(), "min"), Relative(0.15), rationale);
+        claims.add(
+            FAILURE_LATENCY,
+            TTL_HOUR,
+            (4.0 * self.one_way_s(), "min"),
+            Relative(0.15),
+            rationale,
+        );
         let rationale = "no response arrives, so the client waits for its timeout";
-        claims.add(FAILURE_LATENCY, CRASHED_SERVER, (self.timeout_min, "min"), Relative(0.15), rationale);
+        claims.add(
+            FAILURE_LATENCY,
+            CRASHED_SERVER,
+            (self.timeout_min, "min"),
+            Relative(0.15),
+            rationale,
+        );
         let detection_time = (self.detection_time_s(), "min");
         let width = self.check_interval_min / 2.0 + 6.0 * self.one_way_s();
         let rationale = "(required failed checks - 1/2) x check interval + check timeout";
-        claims.add(LAST_STALE_REQUEST, CRASHED_BEHIND_BALANCER, detection_time, Absolute(width), rationale);
+        claims.add(
+            LAST_STALE_REQUEST,
+            CRASHED_BEHIND_BALANCER,
+            detection_time,
+            Absolute(width),
+            rationale,
+        );
         // Four round trips for the lookup, and two for each of three servers.
         let network_s = 20.0 * self.one_way_s();
         if self.balancer_timeout_min + network_s < self.timeout_min {
@@ -129,7 +151,13 @@ impl DnsFailover {
         } else if self.balancer_timeout_min > self.timeout_min {
             let rationale = "clients time out before the load balancer does, so every request fails until the old server is ejected";
             let tolerance = Absolute(per_s * width + 0.15 * per_s * detection_time.0);
-            claims.add(FAILED, CRASHED_BEHIND_BALANCER, (per_s * detection_time.0, "lost"), tolerance, rationale);
+            claims.add(
+                FAILED,
+                CRASHED_BEHIND_BALANCER,
+                (per_s * detection_time.0, "lost"),
+                tolerance,
+                rationale,
+            );
         }
     }
 
@@ -235,9 +263,19 @@ impl LessonModel for DnsFailover {
         // The resolver looks the name up at 0, TTL, 2 TTL, ...
         let cache_expiry_s = (self.move_at_min / old_s).ceil() * old_s - self.move_at_min;
         let rationale = "all clients share one cached record and switch when it expires";
-        let resolver_stale_fraction = if half_s + HALF_WINDOW_S < cache_expiry_s { 1.0 } else { 0.0 };
+        let resolver_stale_fraction = if half_s + HALF_WINDOW_S < cache_expiry_s {
+            1.0
+        } else {
+            0.0
+        };
         if (half_s - cache_expiry_s).abs() > HALF_WINDOW_S {
-            claims.add(STALE_REQUESTS, RESOLVER, as_percent(resolver_stale_fraction), one_point, rationale);
+            claims.add(
+                STALE_REQUESTS,
+                RESOLVER,
+                as_percent(resolver_stale_fraction),
+                one_point,
+                rationale,
+            );
         }
         // A client whose first request comes after the move uses the new address.
         let connected_fraction = 1.0 - (-self.requests_per_min * self.move_at_min).exp();
@@ -278,8 +316,12 @@ impl LessonModel for DnsFailover {
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let load =
-            poisson_arrivals(&mut stream, self.requests_per_min * f64::from(self.clients), self.duration_s() - 1.0, 0);
+        let load = poisson_arrivals(
+            &mut stream,
+            self.requests_per_min * f64::from(self.clients),
+            self.duration_s() - 1.0,
+            0,
+        );
         // Splitting a Poisson process at random gives each client a Poisson process.
         assign_random_kinds(load, &mut stream, self.clients)
     }
@@ -287,7 +329,9 @@ impl LessonModel for DnsFailover {
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let mut setup = setup.clone();
         if [CRASHED_SERVER, CRASHED_BEHIND_BALANCER].contains(&setup.variant) {
-            setup.faults.push(timed_fault(self.move_at_min, self.old_ttl_s() + 3.0, blackhole("old")));
+            setup
+                .faults
+                .push(timed_fault(self.move_at_min, self.old_ttl_s() + 3.0, blackhole("old")));
         }
         Sim::deploy(self, &setup, self.tick_ms, self.duration_s(), self.latency_ms)
             .host("root", |_, host| delegate(host, "tld"))
@@ -304,8 +348,10 @@ impl LessonModel for DnsFailover {
 
 /// Runs a name server that delegates every query to the host `to`.
 async fn delegate(host: Host, to: &'static str) {
-    dns::serve(host, async move |host, _| DnsResponse::Delegation(host_address(host_id(host, to)), DELEGATION_TTL_S))
-        .await;
+    dns::serve(host, async move |host, _| {
+        DnsResponse::Delegation(host_address(host_id(host, to)), DELEGATION_TTL_S)
+    })
+    .await;
 }
 
 fn now_s(host: &Host) -> f64 {
@@ -321,7 +367,10 @@ struct DnsCache {
 
 impl DnsCache {
     fn new(host: &Host, entry: Option<(Ipv4Addr, f64)>) -> DnsCache {
-        DnsCache { entry: Cell::new(entry), resolver: Cell::new(IterativeResolver::from_root(host_id(host, "root"))) }
+        DnsCache {
+            entry: Cell::new(entry),
+            resolver: Cell::new(IterativeResolver::from_root(host_id(host, "root"))),
+        }
     }
 
     /// Returns the address and its remaining TTL in seconds, unless the entry has expired.
@@ -347,7 +396,9 @@ async fn resolver(host: Host) {
             request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
             return DnsResponse::Address(address, left_s as u32);
         }
-        let Some((address, ttl_s)) = cache.resolve(host).await else { return DnsResponse::Failure };
+        let Some((address, ttl_s)) = cache.resolve(host).await else {
+            return DnsResponse::Failure;
+        };
         cache.entry.set(Some((address, now_s(host) + f64::from(ttl_s))));
         DnsResponse::Address(address, ttl_s)
     })
@@ -386,8 +437,15 @@ impl Sim {
     async fn backend(self: Rc<Self>, host: Host) {
         serve(host, async move |host, _| {
             let is_gone = host.name() == "old" && self.has_moved(host);
-            let status = if is_gone { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
-            HttpResponse { status, body: host.name().to_string().into() }
+            let status = if is_gone {
+                StatusCode::SERVICE_UNAVAILABLE
+            } else {
+                StatusCode::OK
+            };
+            HttpResponse {
+                status,
+                body: host.name().to_string().into(),
+            }
         })
         .await;
     }
@@ -413,13 +471,17 @@ impl Sim {
     /// Health-checks the old backend, and returns after the configured number of consecutive failures.
     async fn check_until_failed(self: Rc<Self>, host: Host) {
         let interval = Duration::from_secs_f64(self.params.check_interval_min);
-        host.sleep(interval.mul_f64(host.with_rng(|rng| rng.random_range(0.0..1.0)))).await;
+        host.sleep(interval.mul_f64(host.with_rng(|rng| rng.random_range(0.0..1.0))))
+            .await;
         let (mut failed, mut next_ns) = (0, host.now_ns());
         while failed < self.params.failed_checks {
             sleep_until(&host, next_ns).await;
             next_ns += interval.as_nanos() as u64;
-            failed =
-                if get_ok(&host, "old", "/", self.params.check_timeout_min).await.is_some() { 0 } else { failed + 1 };
+            failed = if get_ok(&host, "old", "/", self.params.check_timeout_min).await.is_some() {
+                0
+            } else {
+                failed + 1
+            };
         }
     }
 
@@ -437,14 +499,18 @@ impl Sim {
     }
 
     async fn clients(self: Rc<Self>, host: Host) {
-        let clients: Rc<[Client]> =
-            (0..self.params.clients).map(|number| self.steady_state_client(&host, number)).collect();
+        let clients: Rc<[Client]> = (0..self.params.clients)
+            .map(|number| self.steady_state_client(&host, number))
+            .collect();
         host.spawn(self.clone().sample_caches(host.clone(), clients.clone()));
         self.offer(host, async move |sim, host, number| {
             let (client, target) = (&clients[sim.load[number].kind as usize], Cell::new(None));
-            let reply = with_timeout(sim.params.timeout_min, sim.send_request(host, client, &target)).await.flatten();
-            *sim.detail(number) =
-                reply.as_ref().map_or(target.get() == Some(host_id(host, "old")), |reply| reply.body == "old");
+            let reply = with_timeout(sim.params.timeout_min, sim.send_request(host, client, &target))
+                .await
+                .flatten();
+            *sim.detail(number) = reply
+                .as_ref()
+                .map_or(target.get() == Some(host_id(host, "old")), |reply| reply.body == "old");
             reply.is_some_and(|reply| reply.status == StatusCode::OK)
         })
         .await;
@@ -452,9 +518,17 @@ impl Sim {
 
     /// Samples some clients' caches shortly after the move.
     async fn sample_caches(self: Rc<Self>, host: Host, clients: Rc<[Client]>) {
-        host.sleep(Duration::from_secs_f64(self.params.move_at_min + self.params.old_ttl_s() / 6.0)).await;
+        host.sleep(Duration::from_secs_f64(
+            self.params.move_at_min + self.params.old_ttl_s() / 6.0,
+        ))
+        .await;
         let old = host_address(host_id(&host, "old"));
-        let entry = |client: &Client| client.cache.get(&host).map(|(address, left_s)| (address == old, left_s));
+        let entry = |client: &Client| {
+            client
+                .cache
+                .get(&host)
+                .map(|(address, left_s)| (address == old, left_s))
+        };
         self.log().cache_samples = clients.iter().take(6).map(entry).collect();
     }
 
@@ -470,7 +544,9 @@ impl Sim {
             None => {
                 let server = host_at_address(self.look_up(host, client).await?);
                 target.set(Some(server));
-                HttpConnection::open(host, host.sim_state().host_name(server)).await.ok()?
+                HttpConnection::open(host, host.sim_state().host_name(server))
+                    .await
+                    .ok()?
             }
         };
         let reply = connection.get("/").await.ok();
@@ -513,7 +589,11 @@ impl Sim {
         let to_old_s: Vec<f64> = match self.variant {
             // A crashed server does not respond, so use the load balancer's log.
             CRASHED_BEHIND_BALANCER => log.forwarded_to_old_s.clone(),
-            _ => after.iter().filter(|request| request.detail).map(|request| request.at_ns as f64 / 1e9).collect(),
+            _ => after
+                .iter()
+                .filter(|request| request.detail)
+                .map(|request| request.at_ns as f64 / 1e9)
+                .collect(),
         };
         let failed = after.unserved();
         let latencies_us = failed
@@ -521,12 +601,22 @@ impl Sim {
             .filter(|request| request.detail)
             .map(|request| ((ns_to_secs_or_nan(request.ended_ns) - request.at_ns as f64 / 1e9) * 1e6) as u64);
         let first_s = p.move_at_min / 10.0;
-        let queries = log.queries_s.iter().filter(|t_s| (first_s..p.move_at_min).contains(*t_s)).count();
+        let queries = log
+            .queries_s
+            .iter()
+            .filter(|t_s| (first_s..p.move_at_min).contains(*t_s))
+            .count();
         vec![
             Measurement::new(STALE_REQUESTS, near.percent(|request| request.detail)),
-            Measurement::new(LAST_STALE_REQUEST, to_old_s.into_iter().fold(p.move_at_min, f64::max) - p.move_at_min),
+            Measurement::new(
+                LAST_STALE_REQUEST,
+                to_old_s.into_iter().fold(p.move_at_min, f64::max) - p.move_at_min,
+            ),
             Measurement::new(FAILED, failed.count() as f64),
-            Measurement::new(FAILURE_LATENCY, percentile(latencies_us, 0.5).map_or(f64::NAN, |us| us as f64 / 1e6)),
+            Measurement::new(
+                FAILURE_LATENCY,
+                percentile(latencies_us, 0.5).map_or(f64::NAN, |us| us as f64 / 1e6),
+            ),
             Measurement::new(QUERIES, queries as f64 / (p.move_at_min - first_s)),
         ]
     }
@@ -540,7 +630,9 @@ impl Sim {
         let mut errors = EvidenceTable::new("monitoring of both addresses", &header);
         let step_s = p.old_ttl_s() / 30.0;
         for from_s in (-2..5).map(|step| f64::from(step) * step_s) {
-            let responses = self.requests().ended_in((p.move_at_min + from_s, p.move_at_min + from_s + step_s));
+            let responses = self
+                .requests()
+                .ended_in((p.move_at_min + from_s, p.move_at_min + from_s + step_s));
             let refused = responses.unserved().filter(|request| request.detail).count();
             let minutes = format!("{from_s:.0} to {:.0}", from_s + step_s);
             errors.push_cells(&[&minutes, &responses.count(), &responses.served().count(), &refused]);

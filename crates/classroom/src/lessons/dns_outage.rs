@@ -38,8 +38,12 @@ const QUERIES: [&str; 4] = [
     "queries per request, half lost",
     "queries per request, slow",
 ];
-const SERVED: [&str; 4] =
-    ["served in time, partitioned", "served in time, most lost", "served in time, half lost", "served in time, slow"];
+const SERVED: [&str; 4] = [
+    "served in time, partitioned",
+    "served in time, most lost",
+    "served in time, half lost",
+    "served in time, slow",
+];
 /// The index of the first outage. The outages are, in order: a partition, heavy loss, 50 % loss, and high latency.
 const PARTITIONED: usize = 0;
 const SLOW: usize = 3;
@@ -121,7 +125,10 @@ type Sim = components::LessonSim<DnsOutage, Vec<u64>, u32>;
 impl LessonModel for DnsOutage {
     fn bounds(&self) -> Vec<ParameterBound> {
         vec![
-            ("attempt_timeout_ms", 2.0 * self.latency_ms as f64 + 3.0 * self.tick_ms as f64..=1000.0),
+            (
+                "attempt_timeout_ms",
+                2.0 * self.latency_ms as f64 + 3.0 * self.tick_ms as f64..=1000.0,
+            ),
             ("slow_s", self.attempt_timeout_ms as f64 / 1000.0..=60.0),
             ("outage_s", (self.max_request_s() + 4.0).ceil()..=60.0),
             // Every name must be cached before the first outage.
@@ -132,7 +139,11 @@ impl LessonModel for DnsOutage {
 
     fn derived_values(&self) -> Vec<DerivedValue> {
         let [stub_ms, resolver_ms, _] = self.timeouts(NAIVE).map(|timeout| timeout.as_millis() as f64);
-        vec![("resolver_ms", resolver_ms), ("stub_ms", stub_ms), ("longest_s", self.max_request_s())]
+        vec![
+            ("resolver_ms", resolver_ms),
+            ("stub_ms", stub_ms),
+            ("longest_s", self.max_request_s()),
+        ]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
@@ -148,7 +159,13 @@ impl LessonModel for DnsOutage {
                 let rationale = format!(
                     "(1 - p^{max_attempts}) / (1 - p), where the failure probability p is {failure_probability}"
                 );
-                claims.add(QUERIES[outage], variant, (queries, "queries"), Relative(0.15), rationale);
+                claims.add(
+                    QUERIES[outage],
+                    variant,
+                    (queries, "queries"),
+                    Relative(0.15),
+                    rationale,
+                );
                 let rationale = format!(
                     "1 - {failure_probability}^{max_attempts}, because a request fails only if all of its attempts fail"
                 );
@@ -165,7 +182,13 @@ impl LessonModel for DnsOutage {
             let recheck_s = RECHECK_MS as f64 / 1000.0;
             let queries = f64::from(self.names * self.attempts(variant)[2]) / (recheck_s * self.requests_per_s);
             let rationale = "each name is queried once per failure recheck interval";
-            claims.add(QUERIES[PARTITIONED], variant, (queries, "queries"), Absolute(queries.max(0.1)), rationale);
+            claims.add(
+                QUERIES[PARTITIONED],
+                variant,
+                (queries, "queries"),
+                Absolute(queries.max(0.1)),
+                rationale,
+            );
         }
     }
 
@@ -181,10 +204,18 @@ impl LessonModel for DnsOutage {
     fn faults(&self) -> Vec<Fault> {
         let target = |name: &str| vec![Target(name.into())];
         let kinds = [
-            Partition { groups: vec![target("resolver"), target("authority")] }.into(),
+            Partition {
+                groups: vec![target("resolver"), target("authority")],
+            }
+            .into(),
             packet_loss("resolver", "authority", (self.most_lost * 1e6) as u32),
             packet_loss("resolver", "authority", (self.half_lost * 1e6) as u32),
-            Latency { a: target("resolver"), b: target("authority"), extra_ms: (self.slow_s * 500.0) as u64 }.into(),
+            Latency {
+                a: target("resolver"),
+                b: target("authority"),
+                extra_ms: (self.slow_s * 500.0) as u64,
+            }
+            .into(),
         ];
         let ms = |s: f64| (s * 1000.0) as u64;
         let fault = |(n, kind)| Fault::new(ms(self.outage(n).0), Some(ms(self.outage_s)), kind);
@@ -210,7 +241,10 @@ struct CacheEntry {
 
 impl Sim {
     async fn authority(self: Rc<Self>, host: Host) {
-        dns::serve(host, async move |host, _| DnsResponse::Address(host_address(host.id()), self.params.ttl_s)).await;
+        dns::serve(host, async move |host, _| {
+            DnsResponse::Address(host_address(host.id()), self.params.ttl_s)
+        })
+        .await;
     }
 
     /// Runs the recursive resolver. Queried names have the form `request.name.example.`, where the first label
@@ -228,7 +262,11 @@ impl Sim {
     ) -> DnsResponse {
         let (request, name) = query_name.split_once('.').unwrap_or(("", query_name));
         let request = request.trim_start_matches('r').parse().unwrap_or_default();
-        let cached = cache.borrow().get(name).copied().filter(|_| [SERVE_STALE, BOTH].contains(&self.variant));
+        let cached = cache
+            .borrow()
+            .get(name)
+            .copied()
+            .filter(|_| [SERVE_STALE, BOTH].contains(&self.variant));
         if let Some(cached) = cached {
             if cached.until_ns > host.now_ns() {
                 request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
@@ -236,7 +274,9 @@ impl Sim {
             }
             // Serve other requests from the cache while this one refreshes the entry.
             let until_ns = host.now_ns() + RECHECK_MS * 1_000_000;
-            cache.borrow_mut().insert(name.into(), CacheEntry { until_ns, ..cached });
+            cache
+                .borrow_mut()
+                .insert(name.into(), CacheEntry { until_ns, ..cached });
         }
         let resolved = self.recurse(host, query_name, request).await;
         match (resolved, cached) {
@@ -299,23 +339,42 @@ impl Sim {
     fn measure(&self) -> Vec<Measurement> {
         let measure_outage = |outage: usize| {
             let (from_s, until_s) = self.params.outage(outage);
-            let measured = self.requests().offered_in((from_s + 0.1, until_s - self.params.max_request_s()));
+            let measured = self
+                .requests()
+                .offered_in((from_s + 0.1, until_s - self.params.max_request_s()));
             let queries = mean(measured.iter().map(|request| request.detail.into()));
-            [Measurement::new(QUERIES[outage], queries), Measurement::new(SERVED[outage], measured.percent_served())]
+            [
+                Measurement::new(QUERIES[outage], queries),
+                Measurement::new(SERVED[outage], measured.percent_served()),
+            ]
         };
         (0..QUERIES.len()).flat_map(measure_outage).collect()
     }
 
     /// Builds a per-second table around the start of the first outage.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let header = ["second", "offered", "served in time", "unserved", "median ms", "authoritative queries"];
+        let header = [
+            "second",
+            "offered",
+            "served in time",
+            "unserved",
+            "median ms",
+            "authoritative queries",
+        ];
         let mut table = EvidenceTable::new("application and resolver counters", &header);
         let (requests, start_s) = (self.requests(), self.params.outage(PARTITIONED).0 as u32);
         for second in start_s - 3..start_s + 4 {
             let period_s = (f64::from(second), f64::from(second + 1));
             let (offered, ended) = (requests.offered_in(period_s).count(), requests.ended_in(period_s));
             let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
-            table.push_cells(&[&second, &offered, &served, &unserved, &median, &count_in(&self.log(), period_s)]);
+            table.push_cells(&[
+                &second,
+                &offered,
+                &served,
+                &unserved,
+                &median,
+                &count_in(&self.log(), period_s),
+            ]);
         }
         vec![table]
     }

@@ -57,10 +57,22 @@ pub(super) struct FiveDataCentres {
 /// Returns the number of voters in each city, starting with the leader's.
 fn voters(variant: &str) -> &'static [(&'static str, u16)] {
     match variant {
-        TOKYO => &[("tokyo", 1), ("frankfurt", 1), ("dublin", 1), ("virginia", 1), ("oregon", 1)],
+        TOKYO => &[
+            ("tokyo", 1),
+            ("frankfurt", 1),
+            ("dublin", 1),
+            ("virginia", 1),
+            ("oregon", 1),
+        ],
         THREE_TWO => &[("frankfurt", 3), ("dublin", 2)],
         TWO_TWO_ONE => &[("frankfurt", 2), ("dublin", 2), ("virginia", 1)],
-        _ => &[("frankfurt", 1), ("dublin", 1), ("virginia", 1), ("oregon", 1), ("tokyo", 1)],
+        _ => &[
+            ("frankfurt", 1),
+            ("dublin", 1),
+            ("virginia", 1),
+            ("oregon", 1),
+            ("tokyo", 1),
+        ],
     }
 }
 
@@ -131,7 +143,11 @@ fn nodes_of_largest_sites(variant: &str, sites: usize) -> (Vec<String>, u16) {
         first += nodes;
     }
     sites_by_size.sort_by_key(|(nodes, range)| (std::cmp::Reverse(*nodes), range.start));
-    let crashed: Vec<u16> = sites_by_size.into_iter().take(sites).flat_map(|(_, range)| range).collect();
+    let crashed: Vec<u16> = sites_by_size
+        .into_iter()
+        .take(sites)
+        .flat_map(|(_, range)| range)
+        .collect();
     let remaining = first - 1 - crashed.len() as u16;
     (crashed.into_iter().map(|node| format!("n{node}")).collect(), remaining)
 }
@@ -156,7 +172,9 @@ impl LessonModel for FiveDataCentres {
         let latency = self.scenario(FRANKFURT).settings.latency;
         let diagram = |variant| {
             let title = format!("{} cities, with one-way delays from Frankfurt", voters(variant).len());
-            NetworkDiagram::new(title, voters(variant), |city| Some(latency.one_way_ms("frankfurt", city)))
+            NetworkDiagram::new(title, voters(variant), |city| {
+                Some(latency.one_way_ms("frankfurt", city))
+            })
         };
         [THREE_TWO, TWO_TWO_ONE, FRANKFURT].map(diagram).into()
     }
@@ -165,7 +183,11 @@ impl LessonModel for FiveDataCentres {
         for variant in self.variants() {
             let (scenario, voters_by_city) = (self.scenario(variant.name), voters(variant.name));
             let commit_ms = FiveDataCentres::commit_ms(&scenario, voters_by_city);
-            for (claim, city) in [(WRITE_NEAR, "frankfurt"), (READ_NEAR, "frankfurt"), (WRITE_FAR, "tokyo")] {
+            for (claim, city) in [
+                (WRITE_NEAR, "frankfurt"),
+                (READ_NEAR, "frankfurt"),
+                (WRITE_FAR, "tokyo"),
+            ] {
                 let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, voters_by_city[0].0) + commit_ms;
                 let rationale = "one round trip from the client to the leader, plus one from the leader to a quorum";
                 let latency = (latency_ms, "ms");
@@ -175,7 +197,11 @@ impl LessonModel for FiveDataCentres {
             let total_voters: u16 = voters_by_city.iter().map(|(_, nodes)| nodes).sum();
             for (claim, sites) in [(ONE_DOWN, 1), (TWO_DOWN, 2)] {
                 let (_, remaining) = nodes_of_largest_sites(variant.name, sites);
-                let availability = if remaining >= majority(total_voters) { 100.0 } else { 0.0 };
+                let availability = if remaining >= majority(total_voters) {
+                    100.0
+                } else {
+                    0.0
+                };
                 let rationale = format!("{remaining} of {total_voters} voters remain");
                 claims.add(claim, variant.name, (availability, "%"), Absolute(5.0), rationale);
             }
@@ -187,7 +213,10 @@ impl LessonModel for FiveDataCentres {
         scenario.faults = [(ONE_DOWN_S, 1), (TWO_DOWN_S, 2)]
             .into_iter()
             .flat_map(|(at_s, sites)| {
-                nodes_of_largest_sites(setup.variant, sites).0.into_iter().map(move |node| (at_s, node))
+                nodes_of_largest_sites(setup.variant, sites)
+                    .0
+                    .into_iter()
+                    .map(move |node| (at_s, node))
             })
             .map(|(at_s, node)| timed_fault(at_s, DOWN_S, Crash { target: Target(node) }.into()))
             .collect::<Vec<Fault>>();
@@ -198,7 +227,14 @@ impl LessonModel for FiveDataCentres {
             let cities = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
             let served_during_outage = |at_s: f64| {
                 let period_s = (at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.spec.settings));
-                percent_served(run, OperationFilter { sites: &cities, period_s, writes: None })
+                percent_served(
+                    run,
+                    OperationFilter {
+                        sites: &cities,
+                        period_s,
+                        writes: None,
+                    },
+                )
             };
             vec![
                 Measurement::new(WRITE_NEAR, undisturbed_ms(run, "frankfurt", true)),
@@ -214,8 +250,11 @@ impl LessonModel for FiveDataCentres {
 /// Returns the latency of a city's undisturbed writes or reads before the first fault, in milliseconds.
 fn undisturbed_ms(run: &CompletedRun, city: &str, writes: bool) -> f64 {
     let clients = run.spec.settings.client_sites();
-    let is_in_city =
-        |client: u32| clients.get(client as usize).is_some_and(|site| run.spec.settings.sites[*site].name == city);
+    let is_in_city = |client: u32| {
+        clients
+            .get(client as usize)
+            .is_some_and(|site| run.spec.settings.sites[*site].name == city)
+    };
     let fault_free_period = (FAULT_FREE_PERIOD_S.0 * 1e9) as u64..(FAULT_FREE_PERIOD_S.1 * 1e9) as u64;
     let latencies = run
         .history

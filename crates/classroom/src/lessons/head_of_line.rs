@@ -89,7 +89,11 @@ impl HeadOfLine {
 
     /// Returns the fraction of blocked responses, and its standard deviation over the pages of a run.
     fn blocked_fraction(&self, variant: &str) -> (f64, f64) {
-        let (n, k, pages) = (f64::from(self.resources), f64::from(self.packets), f64::from(self.pages));
+        let (n, k, pages) = (
+            f64::from(self.resources),
+            f64::from(self.packets),
+            f64::from(self.pages),
+        );
         if variant != HTTP_2 {
             let blocked = 1.0 - self.delivery_rate().powf(k);
             return (blocked, (blocked * (1.0 - blocked) / (n * pages)).sqrt());
@@ -113,13 +117,21 @@ impl HeadOfLine {
 
     /// Returns the approximate load time of a page of static resources.
     fn static_page_s(&self, variant: &str) -> f64 {
-        if variant == HTTP_1 { self.rounds() * self.round_trip_s() } else { self.round_trip_s() }
+        if variant == HTTP_1 {
+            self.rounds() * self.round_trip_s()
+        } else {
+            self.round_trip_s()
+        }
     }
 
     /// Returns a run duration that allows for all pages and their expected retransmission timeouts.
     fn duration_s(&self, variant: &str) -> f64 {
         let (blocked, _) = self.blocked_fraction(variant);
-        let timeouts = if variant == HTTP_1 { 2.0 + self.rounds() * blocked } else { 3.0 };
+        let timeouts = if variant == HTTP_1 {
+            2.0 + self.rounds() * blocked
+        } else {
+            3.0
+        };
         let page_s = self.static_page_s(variant) + timeouts * RETRANSMIT_S;
         self.loss_from_s() + 1.2 * f64::from(self.pages) * page_s
     }
@@ -148,11 +160,17 @@ impl LessonModel for HeadOfLine {
         let round_trip_ms = 2.0 * self.latency_ms as f64;
         // The HTTP/1.1 connections must not queue for the link.
         let line_ms = (round_trip_ms + self.work_ms) / f64::from(self.connections.max(1));
-        vec![("line_ms", 0.0..=line_ms.min(200.0)), ("tick_ms", 1.0..=(self.latency_ms / 4) as f64)]
+        vec![
+            ("line_ms", 0.0..=line_ms.min(200.0)),
+            ("tick_ms", 1.0..=(self.latency_ms / 4) as f64),
+        ]
     }
 
     fn derived_values(&self) -> Vec<DerivedValue> {
-        vec![("bytes", f64::from(self.packet_bytes - PACKET_OVERHEAD_BYTES) * f64::from(self.packets))]
+        vec![(
+            "bytes",
+            f64::from(self.packet_bytes - PACKET_OVERHEAD_BYTES) * f64::from(self.packets),
+        )]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
@@ -162,9 +180,21 @@ impl LessonModel for HeadOfLine {
                 HTTP_2 => "2 RTT + RTT + work + n b",
                 _ => "RTT + RTT + work + n b",
             };
-            claims.add(PAGE_LOAD_TIME, name, (self.page_s(name), "s"), Relative(0.15), rationale);
+            claims.add(
+                PAGE_LOAD_TIME,
+                name,
+                (self.page_s(name), "s"),
+                Relative(0.15),
+                rationale,
+            );
             let packets = f64::from(self.resources * self.packets);
-            claims.add(PACKETS, name, (packets, ""), Relative(0.1), "resources per page x packets per resource");
+            claims.add(
+                PACKETS,
+                name,
+                (packets, ""),
+                Relative(0.1),
+                "resources per page x packets per resource",
+            );
             let (blocked, deviation) = self.blocked_fraction(name);
             // Losses are rare, so the variance is high. About 7 runs in 10,000 exceed this tolerance.
             let tolerance = Absolute(100.0 * (0.15 * blocked).max(3.4 * deviation));
@@ -184,10 +214,16 @@ impl LessonModel for HeadOfLine {
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(self, setup, self.tick_ms, self.duration_s(setup.variant), self.latency_ms)
-            .host("server", Sim::server)
-            .host("browser", Sim::browser)
-            .run(Sim::measure, |sim| vec![sim.waterfall(), sim.loss_summary()])
+        Sim::deploy(
+            self,
+            setup,
+            self.tick_ms,
+            self.duration_s(setup.variant),
+            self.latency_ms,
+        )
+        .host("server", Sim::server)
+        .host("browser", Sim::browser)
+        .run(Sim::measure, |sim| vec![sim.waterfall(), sim.loss_summary()])
     }
 }
 
@@ -234,14 +270,18 @@ impl Sim {
     /// Loads the first page, the baseline pages, and then the pages with packet loss.
     async fn browse(&self, host: &Host) -> io::Result<()> {
         let paths = |prefix: &str| {
-            (0..self.params.resources).map(|number| format!("{prefix}/{number}")).collect::<Rc<[String]>>()
+            (0..self.params.resources)
+                .map(|number| format!("{prefix}/{number}"))
+                .collect::<Rc<[String]>>()
         };
         self.log().started_ns = host.now_ns();
         let mut browser = Browser::open(host, "server", self.page_config()).await?;
         let page = browser.load(paths(DYNAMIC_PATH)).await?;
         self.log().page = page;
         let latencies = |loaded: Vec<ResourceTiming>| {
-            loaded.into_iter().map(|resource| resource.received_ns - resource.requested_ns)
+            loaded
+                .into_iter()
+                .map(|resource| resource.received_ns - resource.requested_ns)
         };
         let mut baseline_ns = Vec::new();
         for _ in 0..BASELINE_PAGES {
@@ -253,7 +293,9 @@ impl Sim {
         sleep_until(host, secs_to_ns(self.params.loss_from_s()) + 1).await;
         for _ in 0..self.params.pages {
             let pairs = latencies(browser.load(paths(STATIC_PATH)).await?).zip(&baseline_ns);
-            self.log().delays_ns.extend(pairs.map(|(latency_ns, baseline_ns)| latency_ns.saturating_sub(*baseline_ns)));
+            self.log()
+                .delays_ns
+                .extend(pairs.map(|(latency_ns, baseline_ns)| latency_ns.saturating_sub(*baseline_ns)));
         }
         Ok(())
     }
@@ -273,7 +315,12 @@ impl Sim {
         vec![
             Measurement::new(
                 PAGE_LOAD_TIME,
-                ns_to_secs_or_nan(log.page.iter().map(|resource| resource.received_ns - log.started_ns).max()),
+                ns_to_secs_or_nan(
+                    log.page
+                        .iter()
+                        .map(|resource| resource.received_ns - log.started_ns)
+                        .max(),
+                ),
             ),
             Measurement::new(PACKETS, log.packets.map_or(f64::NAN, f64::from)),
             Measurement::new(BLOCKED, percent(blocked, log.delays_ns.len())),
@@ -285,8 +332,9 @@ impl Sim {
         let header = ["file", "requested at", "received at", "duration"];
         let mut table = EvidenceTable::new("browser waterfall of the first page (selected files), in ms", &header);
         let log = self.log();
-        for (number, resource) in
-            (1..).zip(&log.page).filter(|(number, _)| number % 6 == 1 || *number == log.page.len())
+        for (number, resource) in (1..)
+            .zip(&log.page)
+            .filter(|(number, _)| number % 6 == 1 || *number == log.page.len())
         {
             let spans_ns = [
                 resource.requested_ns - log.started_ns,
@@ -301,8 +349,10 @@ impl Sim {
 
     /// Builds a summary of the pages with packet loss.
     fn loss_summary(&self) -> EvidenceTable {
-        let mut table =
-            EvidenceTable::new("pages with packet loss: files delayed relative to the baseline", &["", "total"]);
+        let mut table = EvidenceTable::new(
+            "pages with packet loss: files delayed relative to the baseline",
+            &["", "total"],
+        );
         table.push_cells(&[&"files", &self.log().delays_ns.len()]);
         table.push_cells(&[&"delayed files", &self.blocked_delays_ns().len()]);
         table.push_cells(&[&"median delay, ms", &percentile_ms(self.blocked_delays_ns(), 0.5)]);

@@ -43,7 +43,10 @@ impl HttpResponse {
 
     /// Creates an empty response with the given status.
     pub(crate) fn from_status(status: StatusCode) -> HttpResponse {
-        HttpResponse { status, body: Bytes::new() }
+        HttpResponse {
+            status,
+            body: Bytes::new(),
+        }
     }
 }
 
@@ -94,7 +97,10 @@ pub(crate) async fn get(host: &Host, server: &str, path: &str) -> io::Result<Htt
 
 /// Sends a request like [`get`], but returns `None` unless a `200 OK` arrives within `timeout_s`.
 pub(crate) async fn get_ok(host: &Host, server: &str, path: &str, timeout_s: f64) -> Option<HttpResponse> {
-    with_timeout(timeout_s, get(host, server, path)).await?.ok().filter(|reply| reply.status == StatusCode::OK)
+    with_timeout(timeout_s, get(host, server, path))
+        .await?
+        .ok()
+        .filter(|reply| reply.status == StatusCode::OK)
 }
 
 /// A persistent client connection, which is closed on drop.
@@ -112,20 +118,26 @@ impl HttpConnection {
     /// Returns an error if [`Host::connect`] or the HTTP handshake fails.
     pub(crate) async fn open(host: &Host, server: &str) -> io::Result<HttpConnection> {
         let sim_state = host.sim_state();
-        let round_trip_ns = sim_state
-            .host_by_name(server)
-            .map_or(0, |to| sim_state.network().round_trip_latency(host.id(), to).as_nanos() as u64);
+        let round_trip_ns = sim_state.host_by_name(server).map_or(0, |to| {
+            sim_state.network().round_trip_latency(host.id(), to).as_nanos() as u64
+        });
         let call = CallGuard::begin(host, None, &format!("connecting to {server}"), round_trip_ns);
         let stream = host.connect(server, PORT).await?;
         call.complete();
         let (server, connection_id) = (stream.peer(), stream.connection_id());
-        let (requests, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        let (requests, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
+            .await
+            .map_err(io::Error::other)?;
         host.spawn(async move {
             // Connection errors are reported through the requests.
             let _ = connection.await;
         });
-        Ok(HttpConnection { requests, host: host.clone(), server, connection_id })
+        Ok(HttpConnection {
+            requests,
+            host: host.clone(),
+            server,
+            connection_id,
+        })
     }
 
     /// Returns whether another request can be sent.
@@ -139,10 +151,16 @@ impl HttpConnection {
     /// Returns an error if the connection closes first.
     pub(crate) async fn get(&mut self, path: &str) -> io::Result<HttpResponse> {
         self.requests.ready().await.map_err(io::Error::other)?;
-        let request = Request::get(path).header("host", "story").body(Empty::new()).map_err(io::Error::other)?;
+        let request = Request::get(path)
+            .header("host", "story")
+            .body(Empty::new())
+            .map_err(io::Error::other)?;
         let sim_state = self.host.sim_state();
         let (one_way_ns, name) = (
-            sim_state.network().one_way_latency(self.host.id(), self.server).as_nanos() as u64,
+            sim_state
+                .network()
+                .one_way_latency(self.host.id(), self.server)
+                .as_nanos() as u64,
             sim_state.host_name(self.server),
         );
         let call = CallGuard::begin(
@@ -153,7 +171,12 @@ impl HttpConnection {
         );
         let response = self.requests.send_request(request).await.map_err(io::Error::other)?;
         let status = response.status();
-        let body = response.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
+        let body = response
+            .into_body()
+            .collect()
+            .await
+            .map_err(io::Error::other)?
+            .to_bytes();
         call.complete();
         Ok(HttpResponse { status, body })
     }

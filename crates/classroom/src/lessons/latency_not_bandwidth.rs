@@ -45,7 +45,11 @@ pub(super) struct LatencyNotBandwidth {
 
 impl LatencyNotBandwidth {
     fn latency(&self, variant: &str) -> u64 {
-        if variant == NEARER { self.nearer_ms } else { self.latency_ms }
+        if variant == NEARER {
+            self.nearer_ms
+        } else {
+            self.latency_ms
+        }
     }
 
     /// Returns the transmission time of one resource, in milliseconds.
@@ -62,7 +66,11 @@ impl LatencyNotBandwidth {
 
     /// Returns the number of requests per page and of resources per request.
     fn requests(&self, variant: &str) -> (u32, u32) {
-        if variant == ONE_REQUEST { (1, self.resources) } else { (self.resources, 1) }
+        if variant == ONE_REQUEST {
+            (1, self.resources)
+        } else {
+            (self.resources, 1)
+        }
     }
 
     /// Returns a page's propagation delay, queueing delay and total load time, in milliseconds.
@@ -103,7 +111,13 @@ impl LessonModel for LatencyNotBandwidth {
             let (propagation, wait, page) = self.page_ms(variant.name);
             let rationale = "requests x (RTT + queueing time + service time + bytes / bandwidth) + RTT";
             claims.add(PAGE_LOAD_TIME, variant.name, (page, "ms"), relative, rationale);
-            claims.add(PROPAGATION, variant.name, (propagation, "ms"), relative, "(requests + 1) x RTT");
+            claims.add(
+                PROPAGATION,
+                variant.name,
+                (propagation, "ms"),
+                relative,
+                "(requests + 1) x RTT",
+            );
             // One request per page gives too few samples for a mean.
             if variant.name == FAR && self.utilization > 0.0 {
                 let tolerance = Relative(0.3);
@@ -116,15 +130,29 @@ impl LessonModel for LatencyNotBandwidth {
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let per_s = self.utilization * 1000.0 / self.work_ms;
-        let until_s = self.variants().iter().map(|variant| self.duration_s(variant.name)).fold(0.0, f64::max);
-        if per_s > 0.0 { poisson_arrivals(&mut workload_rng(seed), per_s, until_s, 0) } else { Vec::new() }
+        let until_s = self
+            .variants()
+            .iter()
+            .map(|variant| self.duration_s(variant.name))
+            .fold(0.0, f64::max);
+        if per_s > 0.0 {
+            poisson_arrivals(&mut workload_rng(seed), per_s, until_s, 0)
+        } else {
+            Vec::new()
+        }
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(self, setup, self.tick_ms, self.duration_s(setup.variant), self.latency(setup.variant))
-            .host("server", Sim::server)
-            .host("browser", Sim::browser)
-            .run(Sim::measure, Sim::evidence)
+        Sim::deploy(
+            self,
+            setup,
+            self.tick_ms,
+            self.duration_s(setup.variant),
+            self.latency(setup.variant),
+        )
+        .host("server", Sim::server)
+        .host("browser", Sim::browser)
+        .run(Sim::measure, Sim::evidence)
     }
 }
 
@@ -132,8 +160,10 @@ impl Sim {
     /// Runs the server, which also handles background load. A request for `/n` returns n resources in one response.
     /// Each response is delayed by its transmission time.
     async fn server(self: Rc<Self>, host: Host) {
-        let (work_ns, transfer_ns) =
-            ((self.params.work_ms * 1e6) as u64, (self.params.transfer_ms(self.variant) * 1e6) as u64);
+        let (work_ns, transfer_ns) = (
+            (self.params.work_ms * 1e6) as u64,
+            (self.params.transfer_ms(self.variant) * 1e6) as u64,
+        );
         let queue = Rc::new(FifoQueue::default());
         let (task_host, shared) = (host.clone(), queue.clone());
         host.spawn(async move {
@@ -149,7 +179,11 @@ impl Sim {
             if let Some(context) = request_tracing::current_context() {
                 context.begin_span(now_ns, SpanKind::Queueing, "waits in the server's queue");
                 context.begin_span(now_ns + queueing_ns, SpanKind::Processing, "server processing");
-                context.begin_span(now_ns + queueing_ns + processing_ns, SpanKind::Transfer, "response transmission");
+                context.begin_span(
+                    now_ns + queueing_ns + processing_ns,
+                    SpanKind::Transfer,
+                    "response transmission",
+                );
             }
             sleep_until(host, now_ns + queueing_ns + processing_ns + transmission_ns).await;
             HttpResponse {
@@ -180,7 +214,10 @@ impl Sim {
             page.processing_ns += processing_ns;
             page.transfer_ns += transmission_ns;
         }
-        Ok(PageTimings { total_ns: host.now_ns() - started_ns, ..page })
+        Ok(PageTimings {
+            total_ns: host.now_ns() - started_ns,
+            ..page
+        })
     }
 
     fn measure(&self) -> Vec<Measurement> {

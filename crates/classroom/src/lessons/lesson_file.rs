@@ -68,7 +68,10 @@ impl LessonFile {
     /// Returns the lesson with its choices shuffled for `seed`. Presenting, parsing and grading must all use this copy,
     /// because the letters of the choices depend on the seed.
     pub fn with_shuffled_choices(&self, seed: u64) -> LessonFile {
-        LessonFile { lesson: self.lesson.clone().shuffled(seed), ..self.clone() }
+        LessonFile {
+            lesson: self.lesson.clone().shuffled(seed),
+            ..self.clone()
+        }
     }
 }
 
@@ -108,10 +111,16 @@ impl LessonFile {
         };
         let parameters = &root.get_ref()["parameters"];
         let model = (builtin.parse_model)(document, parameters)?;
-        let perturbed =
-            (builtin.parse_model)(document, &merge_parameters(document, parameters, &root.get_ref()["perturbed"])?)?;
+        let perturbed = (builtin.parse_model)(
+            document,
+            &merge_parameters(document, parameters, &root.get_ref()["perturbed"])?,
+        )?;
         let predictions = model.predict();
-        if let Some(decides) = raw.decides.as_ref().filter(|decides| !is_predicted(&predictions, &decides.claim)) {
+        if let Some(decides) = raw
+            .decides
+            .as_ref()
+            .filter(|decides| !is_predicted(&predictions, &decides.claim))
+        {
             let help = allowed_names_help(&decides.claim, claim_names(&predictions));
             return Err(document.error(span_of("decides"), format!("unknown claim `{}`", decides.claim), help));
         }
@@ -124,8 +133,18 @@ impl LessonFile {
             lesson.adapt_to_parameters(&*model, &*original.model, &original.lesson);
         }
         lesson.validate(&*model).map_err(|error| error_in("lesson", error))?;
-        lesson.questions.iter_mut().for_each(|question| question.apply_prediction(&predictions));
-        Ok(LessonFile { name: raw.name, title: raw.title, model, perturbed, decides: raw.decides, lesson })
+        lesson
+            .questions
+            .iter_mut()
+            .for_each(|question| question.apply_prediction(&predictions));
+        Ok(LessonFile {
+            name: raw.name,
+            title: raw.title,
+            model,
+            perturbed,
+            decides: raw.decides,
+            lesson,
+        })
     }
 }
 
@@ -136,10 +155,23 @@ fn merge_parameters<'i>(
     changes: &Spanned<DeValue<'i>>,
 ) -> Result<Spanned<DeValue<'i>>, ScenarioError> {
     let not_a_table = |span: Range<usize>| {
-        document.error(span, "expected a table", "write `[parameters]` and `[perturbed]` as tables")
+        document.error(
+            span,
+            "expected a table",
+            "write `[parameters]` and `[perturbed]` as tables",
+        )
     };
-    let mut merged = parameters.get_ref().as_table().ok_or_else(|| not_a_table(parameters.span()))?.clone();
-    for (key, value) in changes.get_ref().as_table().ok_or_else(|| not_a_table(changes.span()))?.iter() {
+    let mut merged = parameters
+        .get_ref()
+        .as_table()
+        .ok_or_else(|| not_a_table(parameters.span()))?
+        .clone();
+    for (key, value) in changes
+        .get_ref()
+        .as_table()
+        .ok_or_else(|| not_a_table(changes.span()))?
+        .iter()
+    {
         merged.insert(key.clone(), value.clone());
     }
     Ok(Spanned::new(changes.span(), DeValue::Table(merged)))
@@ -153,7 +185,9 @@ mod tests {
     fn error_after_edit(from: &str, to: &str) -> String {
         let text = find_builtin_lesson("retry-storm").unwrap().text;
         assert!(text.contains(from), "the lesson does not contain `{from}`");
-        LessonFile::parse("own.toml", &text.replacen(from, to, 1)).unwrap_err().to_plain_text()
+        LessonFile::parse("own.toml", &text.replacen(from, to, 1))
+            .unwrap_err()
+            .to_plain_text()
     }
 
     #[test]
@@ -170,7 +204,11 @@ mod tests {
             );
             let ModelDescription { bounds, variants, .. } = lesson_file.model.description();
             let mut texts = lesson_file.model.assumptions();
-            texts.extend(variants.iter().map(|variant| lesson_file.model.describe_variant(variant)));
+            texts.extend(
+                variants
+                    .iter()
+                    .map(|variant| lesson_file.model.describe_variant(variant)),
+            );
             assert!(texts.iter().all(|text| !text.contains(['{', '}'])), "{texts:?}");
             for (name, value) in lesson_file.model.parameters() {
                 let is_derived = lesson_file.model.bounds().iter().any(|(bounded, _)| *bounded == name);
@@ -191,12 +229,19 @@ mod tests {
             ("stall_s = 2.0", "stall_s = \"two\"", "expected f64"),
             ("stall_s = 2.0", "stall_s = -1.0", "`stall_s` is -1\n"),
             ("latency_ms = 5", "latency_ms = 18446744073709551615", "help: "),
-            ("model = \"retry-storm\"", "model = \"retry-strom\"", "did you mean `retry-storm`?"),
+            (
+                "model = \"retry-storm\"",
+                "model = \"retry-strom\"",
+                "did you mean `retry-storm`?",
+            ),
             ("version = 1", "version = 2", "unsupported format version 2"),
             ("correct = true\n", "", "must be correct"),
         ] {
             let message = error_after_edit(from, to);
-            assert!(message.starts_with("own.toml:") && message.contains(expected), "{expected} in:\n{message}");
+            assert!(
+                message.starts_with("own.toml:") && message.contains(expected),
+                "{expected} in:\n{message}"
+            );
         }
     }
 }

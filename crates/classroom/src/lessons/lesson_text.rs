@@ -50,10 +50,15 @@ impl LessonText {
     pub(crate) fn validate(&self, model: &dyn LessonModel) -> Result<(), ValidationError> {
         if model.variant(&self.evidence).is_none() {
             let help = format!("allowed: {}", model.variant_names().join(", "));
-            return Err(ValidationError::new(format!("unknown variant `{}`", self.evidence), help));
+            return Err(ValidationError::new(
+                format!("unknown variant `{}`", self.evidence),
+                help,
+            ));
         }
-        if let Some(animation) =
-            self.animation.as_ref().filter(|animation| scenario::find_built_in(animation).is_none())
+        if let Some(animation) = self
+            .animation
+            .as_ref()
+            .filter(|animation| scenario::find_built_in(animation).is_none())
         {
             let names = scenario::built_in_sources().iter().map(|(name, _)| *name).collect();
             return Err(ValidationError::new(
@@ -62,7 +67,10 @@ impl LessonText {
             ));
         }
         if self.questions.is_empty() && self.skipped.is_empty() {
-            return Err(ValidationError::new("the lesson has no questions", "write `[[lesson.questions]]`"));
+            return Err(ValidationError::new(
+                "the lesson has no questions",
+                "write `[[lesson.questions]]`",
+            ));
         }
         for (number, question) in (1..).zip(&self.questions) {
             validate_question(question, model).map_err(|ValidationError { problem, help }| {
@@ -95,8 +103,13 @@ impl LessonText {
             return;
         }
         if self.background == builtin.background {
-            let changes = changed.iter().map(|(name, value)| format!("{name} is {value}, not {}", defaults[*name]));
-            self.background.push_str(&format!("\nChanged in this file: {}.\n", changes.collect::<Vec<_>>().join("; ")));
+            let changes = changed
+                .iter()
+                .map(|(name, value)| format!("{name} is {value}, not {}", defaults[*name]));
+            self.background.push_str(&format!(
+                "\nChanged in this file: {}.\n",
+                changes.collect::<Vec<_>>().join("; ")
+            ));
         }
         self.changed = changed.into_iter().map(|(name, _)| name.clone()).collect();
         let questions = || builtin.questions.iter();
@@ -112,7 +125,11 @@ impl LessonText {
                 .iter_mut()
                 .filter(|text| is_builtin(text))
                 .for_each(|text| text.insert_str(0, DEFAULTS_PREFIX));
-            for choice in question.choices.iter_mut().filter(|choice| is_builtin(&choice.explanation)) {
+            for choice in question
+                .choices
+                .iter_mut()
+                .filter(|choice| is_builtin(&choice.explanation))
+            {
                 // A simulated choice is explained by its run.
                 choice.explanation = choice
                     .simulation
@@ -146,7 +163,12 @@ impl LessonText {
             let is_unaffected = !question.is_builtin || !parameters.any(is_changed);
             let is_answerable = question.criteria.is_empty()
                 || is_unaffected && choice_simulation::mark_correct_choices(model, &mut question, seed)?;
-            if is_answerable { &mut self.questions } else { &mut self.skipped }.push(question);
+            if is_answerable {
+                &mut self.questions
+            } else {
+                &mut self.skipped
+            }
+            .push(question);
         }
         Ok(())
     }
@@ -171,7 +193,11 @@ impl LessonText {
                 help,
             ));
         }
-        self.questions.iter().zip(parts).map(|(question, part)| question.parse_answer(&part)).collect()
+        self.questions
+            .iter()
+            .zip(parts)
+            .map(|(question, part)| question.parse_answer(&part))
+            .collect()
     }
 
     /// Returns an example of well-formed answers.
@@ -191,8 +217,10 @@ fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(),
     let predictions = model.predict();
     let prediction = question.find_prediction(&predictions);
     if question.measurement().is_some() && prediction.is_none() {
-        let known: Vec<_> =
-            predictions.iter().map(|known| format!("`{}` of `{}`", known.claim, known.variant)).collect();
+        let known: Vec<_> = predictions
+            .iter()
+            .map(|known| format!("`{}` of `{}`", known.claim, known.variant))
+            .collect();
         return invalid("unknown claim or variant", &format!("allowed: {}", known.join(", ")));
     }
     let has_claim = prediction.is_some();
@@ -204,7 +232,11 @@ fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(),
         }
     } else if question.answers.is_some() {
         return invalid("`answers` is only allowed on a numeric question", "remove `answers`");
-    } else if question.choices.iter().any(|choice| choice.value.is_some() != has_claim || has_claim && choice.correct) {
+    } else if question
+        .choices
+        .iter()
+        .any(|choice| choice.value.is_some() != has_claim || has_claim && choice.correct)
+    {
         let help = "set `claim` and `variant` with a `value` for every choice, or else `correct = true` for one choice";
         return invalid("missing or misplaced `value`", help);
     } else if question.choices.iter().filter(is_correct).count() != 1 || question.choices.len() > 26 {
@@ -216,7 +248,12 @@ fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(),
 
 /// Grades the answers to all questions against the measured claims.
 pub fn grade_answers(lesson: &LessonText, answer: &[String], claims: &[CheckedClaim]) -> Vec<GradedAnswer> {
-    lesson.questions.iter().zip(answer).map(|(question, answer)| question.grade(answer, claims)).collect()
+    lesson
+        .questions
+        .iter()
+        .zip(answer)
+        .map(|(question, answer)| question.grade(answer, claims))
+        .collect()
 }
 
 /// Returns the number of correct answers.
@@ -254,7 +291,10 @@ mod tests {
             ("-1,a", "allowed: 0 to 100"),
         ] {
             let ValidationError { problem, help } = lesson.parse_answers(text).unwrap_err();
-            assert!(format!("{problem} {help}").contains(expected), "{text}: {problem}, {help}");
+            assert!(
+                format!("{problem} {help}").contains(expected),
+                "{text}: {problem}, {help}"
+            );
         }
         assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "a"]);
         assert!(lesson.parse_answers(&lesson.example_answers()).is_ok());
@@ -278,16 +318,35 @@ mod tests {
             holds: false,
             rationale: String::new(),
         }];
-        let correct = lesson.questions[1].choices.iter().position(|choice| choice.correct).unwrap();
+        let correct = lesson.questions[1]
+            .choices
+            .iter()
+            .position(|choice| choice.correct)
+            .unwrap();
         let letter = |index: usize| super::super::question::choice_letter(index).to_string();
         let near = [(39.9 + tolerance).to_string(), letter(correct)];
-        assert!(grade_answers(&lesson, &near, &claims).iter().all(|graded| graded.is_correct));
+        assert!(
+            grade_answers(&lesson, &near, &claims)
+                .iter()
+                .all(|graded| graded.is_correct)
+        );
         let is_approximate = |number: f64| grade_answers(&lesson, &[number.to_string()], &claims)[0].is_approximate;
-        assert_eq!([40.0, 39.9 + tolerance, 40.1 + tolerance].map(is_approximate), [false, true, false]);
+        assert_eq!(
+            [40.0, 39.9 + tolerance, 40.1 + tolerance].map(is_approximate),
+            [false, true, false]
+        );
         let far = [(40.1 + tolerance).to_string(), letter((correct + 1) % 3)];
         let graded = grade_answers(&lesson, &far, &claims);
-        assert!(graded.iter().all(|graded| !graded.is_correct && !graded.solution.is_empty()), "{graded:?}");
-        assert!(!grade_answers(&lesson, &near, &[])[0].is_correct, "an unmeasured claim makes no answer correct");
+        assert!(
+            graded
+                .iter()
+                .all(|graded| !graded.is_correct && !graded.solution.is_empty()),
+            "{graded:?}"
+        );
+        assert!(
+            !grade_answers(&lesson, &near, &[])[0].is_correct,
+            "an unmeasured claim makes no answer correct"
+        );
     }
 
     #[test]
@@ -301,7 +360,11 @@ mod tests {
         };
         let claim = claim.to_owned().leak();
         assert_eq!(grades(&[Measurement::new(claim, 2.0)]), [true, false, false]);
-        assert_eq!(grades(&[Measurement::new(claim, 4.0)]), [false, false, true], "the run overrides the prediction");
+        assert_eq!(
+            grades(&[Measurement::new(claim, 4.0)]),
+            [false, false, true],
+            "the run overrides the prediction"
+        );
         assert_eq!(grades(&[]), [false; 3]);
     }
 

@@ -109,7 +109,9 @@ impl MillionConnections {
     /// Returns the number of phones, out of all, that eventually connect.
     fn connected(&self, variant: &str) -> f64 {
         let files = f64::from(self.open_files) / self.descriptors(variant);
-        let ports = self.simulated_ports(variant).map_or(f64::INFINITY, |ports| self.extrapolate(f64::from(ports)));
+        let ports = self
+            .simulated_ports(variant)
+            .map_or(f64::INFINITY, |ports| self.extrapolate(f64::from(ports)));
         f64::from(self.phones).min(ports).min(files)
     }
 
@@ -171,14 +173,23 @@ impl LessonModel for MillionConnections {
         let min = (f64::from(self.phones) / 20_000.0).ceil().max(1.0);
         vec![
             // Simulate 500 to 20,000 phones, with at least ten ports per address.
-            ("one_in", min..=(f64::from(self.phones) / 500.0).min(EPHEMERAL_PORTS / 10.0).floor()),
-            ("accepted_per_s", f64::from(self.phones) / 300.0..=f64::from(self.phones) / 50.0),
+            (
+                "one_in",
+                min..=(f64::from(self.phones) / 500.0).min(EPHEMERAL_PORTS / 10.0).floor(),
+            ),
+            (
+                "accepted_per_s",
+                f64::from(self.phones) / 300.0..=f64::from(self.phones) / 50.0,
+            ),
             ("tick_ms", 1.0..=self.latency_ms as f64),
         ]
     }
 
     fn derived_values(&self) -> Vec<DerivedValue> {
-        vec![("run_phones", self.simulated_phones().into()), ("again_s", MAX_RETRY_DELAY_S)]
+        vec![
+            ("run_phones", self.simulated_phones().into()),
+            ("again_s", MAX_RETRY_DELAY_S),
+        ]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
@@ -196,7 +207,13 @@ impl LessonModel for MillionConnections {
             claims.add(CONNECTED, name, (percent, "%"), Absolute(1.0), rationale);
             // Phones that cannot connect retry forever.
             if connected >= f64::from(self.phones) {
-                claims.add(RECONNECT_TIME, name, (self.reconnect_s(), "s"), relative, "phones / accept rate");
+                claims.add(
+                    RECONNECT_TIME,
+                    name,
+                    (self.reconnect_s(), "s"),
+                    relative,
+                    "phones / accept rate",
+                );
             }
             if *name != SHARED {
                 let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
@@ -229,11 +246,17 @@ impl LessonModel for MillionConnections {
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(self, setup, self.tick_ms, self.keep_alive_window_s().1 + 1.0, self.latency_ms)
-            .host("backend", |_, host| backend(host))
-            .host("gateway", Sim::gateway)
-            .host("phones", Sim::phones)
-            .run(Sim::measure, Sim::evidence)
+        Sim::deploy(
+            self,
+            setup,
+            self.tick_ms,
+            self.keep_alive_window_s().1 + 1.0,
+            self.latency_ms,
+        )
+        .host("backend", |_, host| backend(host))
+        .host("gateway", Sim::gateway)
+        .host("phones", Sim::phones)
+        .run(Sim::measure, Sim::evidence)
     }
 }
 
@@ -291,7 +314,11 @@ impl Sim {
             let idle_ns = host.now_ns();
             let stream = listener.accept().await;
             // Schedule from the exact end of the previous accept, even though its timer was rounded up to a tick.
-            let start_ns = if host.now_ns() > idle_ns { host.now_ns() } else { free_ns };
+            let start_ns = if host.now_ns() > idle_ns {
+                host.now_ns()
+            } else {
+                free_ns
+            };
             free_ns = start_ns + accept_ns;
             sleep_until(&host, free_ns).await;
             // The task ends when the phone disconnects.
@@ -301,8 +328,12 @@ impl Sim {
 
     /// Forwards queued calls over one connection, one at a time.
     async fn forward_calls(self: Rc<Self>, host: Host, mut calls: mpsc::UnboundedReceiver<BackendCall>) {
-        let Some(_descriptor) = self.open_descriptor() else { return };
-        let Ok(mut stream) = host.connect("backend", PORT).await else { return };
+        let Some(_descriptor) = self.open_descriptor() else {
+            return;
+        };
+        let Ok(mut stream) = host.connect("backend", PORT).await else {
+            return;
+        };
         while let Some((context, done)) = calls.recv().await {
             context
                 .into_iter()
@@ -330,7 +361,9 @@ impl Sim {
         let Some(ports) = self.params.simulated_ports(self.variant) else {
             request_tracing::begin_span(&host, SpanKind::Queueing, "waits for a shared connection");
             let (SharedConnections(picker, connections), (done, completion)) = (&*connections, oneshot::channel());
-            connections[picker.next()].send((request_tracing::current_context(), done)).map_err(io::Error::other)?;
+            connections[picker.next()]
+                .send((request_tracing::current_context(), done))
+                .map_err(io::Error::other)?;
             return completion.await.map(|()| None).map_err(io::Error::other);
         };
         if self.log().ports.used.get() == ports {
@@ -377,14 +410,18 @@ impl Sim {
         loop {
             // Reconnect after any error.
             let _ = self.run_session(&host, number).await;
-            host.sleep(Duration::from_nanos(host.random_below(secs_to_ns(MAX_RETRY_DELAY_S)))).await;
+            host.sleep(Duration::from_nanos(host.random_below(secs_to_ns(MAX_RETRY_DELAY_S))))
+                .await;
         }
     }
 
     async fn run_session(&self, host: &Host, number: u32) -> io::Result<()> {
         let connecting = async {
-            let one_way_ns =
-                host.sim_state().network().one_way_latency(host.id(), host_id(host, "gateway")).as_nanos() as u64;
+            let one_way_ns = host
+                .sim_state()
+                .network()
+                .one_way_latency(host.id(), host_id(host, "gateway"))
+                .as_nanos() as u64;
             let connect_call = CallGuard::begin(host, None, "connecting to the gateway", 2 * one_way_ns);
             let connected = host.connect("gateway", PORT).await;
             // A refusal also counts as a response.
@@ -425,9 +462,18 @@ impl Sim {
         let sockets = f64::from(log.sockets.peak.get());
         let memory_kb = sockets * p.socket_kb + f64::from(log.sessions.peak.get()) * p.session_kb;
         vec![
-            Measurement::new(CONNECTED, percent(log.connected_ns.len(), p.simulated_phones() as usize)),
-            Measurement::new(RECONNECT_TIME, ns_to_secs_or_nan(log.connected_ns.values().max().copied()) - RESTART_S),
-            Measurement::new(ADDRESSES, f64::from(log.ports.peak.get().div_ceil(p.ports_per_address()))),
+            Measurement::new(
+                CONNECTED,
+                percent(log.connected_ns.len(), p.simulated_phones() as usize),
+            ),
+            Measurement::new(
+                RECONNECT_TIME,
+                ns_to_secs_or_nan(log.connected_ns.values().max().copied()) - RESTART_S,
+            ),
+            Measurement::new(
+                ADDRESSES,
+                f64::from(log.ports.peak.get().div_ceil(p.ports_per_address())),
+            ),
             Measurement::new(DESCRIPTORS, p.extrapolate(sockets)),
             Measurement::new(MEMORY, p.extrapolate(memory_kb) / 1e6),
             Measurement::new(
@@ -445,10 +491,16 @@ impl Sim {
         for after_s in (1..=7).map(|step| f64::from(step) * (p.reconnect_s() / 5.0).ceil()) {
             progress.push_cells(&[
                 &after_s,
-                &log.connected_ns.values().filter(|at_ns| **at_ns <= secs_to_ns(RESTART_S + after_s)).count(),
+                &log.connected_ns
+                    .values()
+                    .filter(|at_ns| **at_ns <= secs_to_ns(RESTART_S + after_s))
+                    .count(),
             ]);
         }
-        let title = format!("measured with 1 of every {} phones, and extrapolated to all phones", p.one_in);
+        let title = format!(
+            "measured with 1 of every {} phones, and extrapolated to all phones",
+            p.one_in
+        );
         let mut scaled = EvidenceTable::new(title, &["", "measured", "extrapolated"]);
         let mut row = |name: &str, simulated: u32| {
             scaled.push_cells(&[&name, &simulated, &(u64::from(simulated) * u64::from(p.one_in))])

@@ -69,7 +69,11 @@ fn evaluate_placeholder(placeholder: &str, values: &toml::Table) -> Option<Strin
         (_, Some((dividend, name))) => dividend.parse::<f64>().ok()? / named(name)?,
         _ => named(term)?,
     };
-    Some(if decimals.is_empty() { value.to_string() } else { format!("{value:.*}", decimals.parse().ok()?) })
+    Some(if decimals.is_empty() {
+        value.to_string()
+    } else {
+        format!("{value:.*}", decimals.parse().ok()?)
+    })
 }
 
 #[cfg(test)]
@@ -80,7 +84,10 @@ mod tests {
     fn placeholders_are_converted_and_rounded() {
         let values = "rate = 70.0\nretries = 3\nside = 'east'".parse().unwrap();
         let text = "{rate}/s, {1000/rate:.1} ms apart, {2*retries} tries in the {side}";
-        assert_eq!(fill_placeholders(text, &values), "70/s, 14.3 ms apart, 6 tries in the east");
+        assert_eq!(
+            fill_placeholders(text, &values),
+            "70/s, 14.3 ms apart, 6 tries in the east"
+        );
         assert_eq!(
             ["rat", "x*rate", "rate:.x"].map(|placeholder| evaluate_placeholder(placeholder, &values)),
             [None, None, None]

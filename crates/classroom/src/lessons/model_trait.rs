@@ -29,7 +29,10 @@ pub struct ValidationError {
 
 impl ValidationError {
     pub(crate) fn new(problem: impl Into<String>, help: impl Into<String>) -> ValidationError {
-        ValidationError { problem: problem.into(), help: help.into() }
+        ValidationError {
+            problem: problem.into(),
+            help: help.into(),
+        }
     }
 }
 
@@ -141,7 +144,11 @@ impl dyn LessonModel + '_ {
 
     /// Returns the conditions under which the predictions apply, with units.
     pub(crate) fn assumptions(&self) -> Vec<String> {
-        self.description().assumptions.iter().map(|text| self.render(text)).collect()
+        self.description()
+            .assumptions
+            .iter()
+            .map(|text| self.render(text))
+            .collect()
     }
 
     /// Returns the effects that are modelled by a constant instead of being simulated.
@@ -151,7 +158,11 @@ impl dyn LessonModel + '_ {
 
     fn render(&self, text: &str) -> String {
         let mut values = self.parameters();
-        values.extend(self.derived_values().into_iter().map(|(name, value)| (name.into(), value.into())));
+        values.extend(
+            self.derived_values()
+                .into_iter()
+                .map(|(name, value)| (name.into(), value.into())),
+        );
         fill_placeholders(text, &values)
     }
 
@@ -167,7 +178,12 @@ impl dyn LessonModel + '_ {
 
     /// Builds the input of a variant's run for a seed.
     pub(crate) fn setup(&self, variant: &LessonVariant, seed: u64) -> VariantSetup {
-        VariantSetup { variant: variant.name, seed, load: self.generate_load(seed), faults: self.faults() }
+        VariantSetup {
+            variant: variant.name,
+            seed,
+            load: self.generate_load(seed),
+            faults: self.faults(),
+        }
     }
 }
 
@@ -190,7 +206,10 @@ impl<M: LessonModel + Serialize + DeserializeOwned + 'static> ModelParameters fo
     fn with_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError> {
         let merged: toml::Table = self.parameters().into_iter().chain(changes.clone()).collect();
         let changed: M = merged.try_into().map_err(|error: toml::de::Error| {
-            ValidationError::new(error.message(), "use the parameter names and types that are listed in `[parameters]`")
+            ValidationError::new(
+                error.message(),
+                "use the parameter names and types that are listed in `[parameters]`",
+            )
         })?;
         match find_out_of_range(&changed) {
             Some((_, error)) => Err(error),
@@ -209,7 +228,9 @@ pub(super) fn parse_model<M: LessonModel + DeserializeOwned + 'static>(
     document.deserialize::<toml::Table>(value)?;
     if let Some((field, ValidationError { problem, help })) = find_out_of_range(&model) {
         let table = value.get_ref().as_table();
-        let span = table.and_then(|table| table.get(field)).map_or(value.span(), Spanned::span);
+        let span = table
+            .and_then(|table| table.get(field))
+            .map_or(value.span(), Spanned::span);
         return Err(document.error(span, problem, help));
     }
     Ok(Arc::new(model))
@@ -223,6 +244,12 @@ fn find_out_of_range(model: &impl LessonModel) -> Option<(&'static str, Validati
         let help = format!("allowed: {} to {}", allowed.start(), allowed.end());
         (!allowed.contains(&value)).then(|| (field, ValidationError::new(format!("`{field}` is {value}"), help)))
     };
-    let mut constant = model.description().bounds.iter().map(|(field, (min, max))| (*field, *min..=*max));
-    constant.find_map(check).or_else(|| model.bounds().into_iter().find_map(check))
+    let mut constant = model
+        .description()
+        .bounds
+        .iter()
+        .map(|(field, (min, max))| (*field, *min..=*max));
+    constant
+        .find_map(check)
+        .or_else(|| model.bounds().into_iter().find_map(check))
 }

@@ -36,6 +36,9 @@ impl NetworkDiagram {
             nodes: names.by_ref().take(nodes.into()).collect(),
             delay_ms: delay_ms(name),
         });
-        NetworkDiagram { title: title.into(), sites: sites.collect() }
+        NetworkDiagram {
+            title: title.into(),
+            sites: sites.collect(),
+        }
     }
 }

@@ -80,14 +80,24 @@ struct User {
 
 impl User {
     fn kind(self) -> u32 {
-        let User { region, provider, has_v6, is_public } = self;
+        let User {
+            region,
+            provider,
+            has_v6,
+            is_public,
+        } = self;
         (region * 8 + provider * 4 + usize::from(has_v6) * 2 + usize::from(is_public)) as u32
     }
 
     fn from_kind(kind: u32) -> User {
         let bit = |index: u32| kind >> index & 1 == 1;
         let region = (kind >> 3) as usize % REGIONS.len();
-        User { region, provider: usize::from(bit(2)), has_v6: bit(1), is_public: bit(0) }
+        User {
+            region,
+            provider: usize::from(bit(2)),
+            has_v6: bit(1),
+            is_public: bit(0),
+        }
     }
 
     fn is_affected(self) -> bool {
@@ -97,12 +107,19 @@ impl User {
 
 impl OneRegion {
     fn provider_b_fraction(&self, region: usize) -> f64 {
-        if region == 0 { self.north_b_share } else { self.elsewhere_b_share }
+        if region == 0 {
+            self.north_b_share
+        } else {
+            self.elsewhere_b_share
+        }
     }
 
     /// Returns the fraction of all users who have provider B. The regions are equal in size.
     fn overall_provider_b_fraction(&self) -> f64 {
-        (0..REGIONS.len()).map(|region| self.provider_b_fraction(region)).sum::<f64>() / REGIONS.len() as f64
+        (0..REGIONS.len())
+            .map(|region| self.provider_b_fraction(region))
+            .sum::<f64>()
+            / REGIONS.len() as f64
     }
 
     /// Returns the time needed to connect.
@@ -121,11 +138,20 @@ impl OneRegion {
 
     /// Returns each group's claim, failure rate without a fix, size and formula.
     fn groups(&self) -> Vec<(&'static str, f64, f64, &'static str)> {
-        let (all, b, b_v6) = (self.measured_users(), self.overall_provider_b_fraction(), self.b_ipv6_share);
+        let (all, b, b_v6) = (
+            self.measured_users(),
+            self.overall_provider_b_fraction(),
+            self.b_ipv6_share,
+        );
         let v6 = b * b_v6 + (1.0 - b) * self.a_ipv6_share;
         let region = all / REGIONS.len() as f64;
         vec![
-            (ALL, b * b_v6, all, "the fraction of all users who use IPv6 through provider B"),
+            (
+                ALL,
+                b * b_v6,
+                all,
+                "the fraction of all users who use IPv6 through provider B",
+            ),
             (
                 NORTH,
                 self.provider_b_fraction(0) * b_v6,
@@ -139,7 +165,12 @@ impl OneRegion {
                 "the fraction of eastern users who use IPv6 through provider B",
             ),
             (BY_B, b_v6, all * b, "the fraction of provider B's users who use IPv6"),
-            (BY_V6, b * b_v6 / v6, all * v6, "the fraction of IPv6 users whose provider is B"),
+            (
+                BY_V6,
+                b * b_v6 / v6,
+                all * v6,
+                "the fraction of IPv6 users whose provider is B",
+            ),
             (
                 BY_PUBLIC,
                 b * b_v6,
@@ -182,13 +213,25 @@ impl LessonModel for OneRegion {
     fn add_predictions(&self, claims: &mut Predictions) {
         let groups = self.groups();
         for (claim, rate, group_size, rationale) in &groups {
-            claims.add(claim, V6_FIRST, (100.0 * rate, "%"), Tolerance::for_proportion(*rate, *group_size), *rationale);
+            claims.add(
+                claim,
+                V6_FIRST,
+                (100.0 * rate, "%"),
+                Tolerance::for_proportion(*rate, *group_size),
+                *rationale,
+            );
         }
         let (_, rate, group_size, _) = groups[0];
         let rationale =
             "the broken route is at the user's provider, so changing the resolver or the servers does not help";
         for variant in [PUBLIC, OTHER_REGION] {
-            claims.add(ALL, variant, (100.0 * rate, "%"), Tolerance::for_proportion(rate, group_size), rationale);
+            claims.add(
+                ALL,
+                variant,
+                (100.0 * rate, "%"),
+                Tolerance::for_proportion(rate, group_size),
+                rationale,
+            );
         }
         for variant in [V6_FIRST, PUBLIC, OTHER_REGION] {
             claims.add(
@@ -206,12 +249,34 @@ impl LessonModel for OneRegion {
                 1000.0 * self.ipv6_timeout_s + connect_ms,
                 "the full IPv6 timeout, then a round trip over IPv4",
             ),
-            (EYEBALLS, 1000.0 * self.fallback_s + connect_ms, "IPv6's head start, then a round trip over IPv4"),
+            (
+                EYEBALLS,
+                1000.0 * self.fallback_s + connect_ms,
+                "IPv6's head start, then a round trip over IPv4",
+            ),
             (NO_V6, connect_ms, "a round trip over IPv4"),
         ] {
-            claims.add(ALL, variant, (0.0, "%"), Absolute(1.0), "the affected users connect over IPv4 instead");
-            claims.add(CONNECTED, variant, (100.0, "%"), Absolute(1.0), "the affected users connect over IPv4 instead");
-            claims.add(CONNECT_TIME, variant, (connect_time_ms, "ms"), Relative(0.15), rationale);
+            claims.add(
+                ALL,
+                variant,
+                (0.0, "%"),
+                Absolute(1.0),
+                "the affected users connect over IPv4 instead",
+            );
+            claims.add(
+                CONNECTED,
+                variant,
+                (100.0, "%"),
+                Absolute(1.0),
+                "the affected users connect over IPv4 instead",
+            );
+            claims.add(
+                CONNECT_TIME,
+                variant,
+                (connect_time_ms, "ms"),
+                Relative(0.15),
+                rationale,
+            );
         }
     }
 
@@ -224,7 +289,13 @@ impl LessonModel for OneRegion {
             let is_b = stream.random_bool(self.provider_b_fraction(region));
             let has_v6 = stream.random_bool(if is_b { self.b_ipv6_share } else { self.a_ipv6_share });
             let is_public = stream.random_bool(self.public_share);
-            arrival.kind = User { region, provider: usize::from(is_b), has_v6, is_public }.kind();
+            arrival.kind = User {
+                region,
+                provider: usize::from(is_b),
+                has_v6,
+                is_public,
+            }
+            .kind();
         }
         load
     }
@@ -232,18 +303,26 @@ impl LessonModel for OneRegion {
     fn faults(&self) -> Vec<Fault> {
         let names = REGIONS.map(|region| server_name(region, V6));
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        vec![partition([&[PROVIDERS[1]], &names], ROUTE_FAILS_AT_S, self.ends_at_s() - ROUTE_FAILS_AT_S)]
+        vec![partition(
+            [&[PROVIDERS[1]], &names],
+            ROUTE_FAILS_AT_S,
+            self.ends_at_s() - ROUTE_FAILS_AT_S,
+        )]
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let mut sim = Sim::deploy(self, setup, self.tick_ms, self.ends_at_s(), self.latency_ms);
-        for name in REGIONS.iter().flat_map(|region| [server_name(region, V4), server_name(region, V6)]) {
+        for name in REGIONS
+            .iter()
+            .flat_map(|region| [server_name(region, V4), server_name(region, V6)])
+        {
             sim = sim.host(&name, |_, host| serve(host, async |_, _| HttpResponse::ok()));
         }
         for name in PROVIDERS.map(provider_resolver).into_iter().chain([PUBLIC.to_string()]) {
             sim = sim.host(&name, |_, host| dns::serve(host, resolve));
         }
-        sim.hosts(PROVIDERS.len(), |index| PROVIDERS[index].into(), Sim::users).run(Sim::measure, Sim::evidence)
+        sim.hosts(PROVIDERS.len(), |index| PROVIDERS[index].into(), Sim::users)
+            .run(Sim::measure, Sim::evidence)
     }
 }
 
@@ -263,22 +342,32 @@ async fn resolve(host: &Host, name: String) -> DnsResponse {
         .next()
         .zip(labels.next())
         .and_then(|(family, region)| host.sim_state().host_by_name(&server_name(region, family)));
-    found.map_or(DnsResponse::Failure, |server| DnsResponse::Address(host_address(server), 60))
+    found.map_or(DnsResponse::Failure, |server| {
+        DnsResponse::Address(host_address(server), 60)
+    })
 }
 
 impl Sim {
     /// Runs the users of one provider.
     async fn users(self: Rc<Self>, host: Host, provider: usize) {
-        self.offer_kinds(host, |kind| User::from_kind(kind).provider == provider, Sim::request).await;
+        self.offer_kinds(host, |kind| User::from_kind(kind).provider == provider, Sim::request)
+            .await;
     }
 
     async fn request(&self, host: &Host, number: usize) -> bool {
-        with_timeout(self.params.timeout_s, self.fetch(host, number)).await.flatten().is_some()
+        with_timeout(self.params.timeout_s, self.fetch(host, number))
+            .await
+            .flatten()
+            .is_some()
     }
 
     async fn fetch(&self, host: &Host, number: usize) -> Option<HttpResponse> {
         let user = User::from_kind(self.load[number].kind);
-        let region = if self.variant == OTHER_REGION && user.region == 0 { REGIONS[1] } else { REGIONS[user.region] };
+        let region = if self.variant == OTHER_REGION && user.region == 0 {
+            REGIONS[1]
+        } else {
+            REGIONS[user.region]
+        };
         let v4 = self.look_up(host, user, V4, region).await?;
         let v6 = match user.has_v6 && self.variant != NO_V6 {
             true => Some(self.look_up(host, user, V6, region).await?),
@@ -306,7 +395,9 @@ impl Sim {
     }
 
     async fn connect(&self, host: &Host, v4: &str, v6: Option<&str>) -> io::Result<HttpConnection> {
-        let Some(v6) = v6 else { return HttpConnection::open(host, v4).await };
+        let Some(v6) = v6 else {
+            return HttpConnection::open(host, v4).await;
+        };
         let mut over_v6 = std::pin::pin!(HttpConnection::open(host, v6));
         let ipv6_head_start_s = match self.variant {
             LATE_FALLBACK => self.params.ipv6_timeout_s,
@@ -354,7 +445,14 @@ impl Sim {
     /// Builds one table of outcomes for each user attribute.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let table = |(attribute, groups): (&str, &[Group])| {
-            let header = [attribute, "users", "name resolved", "connected", "timed out", "failure rate"];
+            let header = [
+                attribute,
+                "users",
+                "name resolved",
+                "connected",
+                "timed out",
+                "failure rate",
+            ];
             let mut table = EvidenceTable::new(format!("users over ten seconds, by {attribute}"), &header);
             for (name, is_member) in groups {
                 let users = self.measured_requests(*is_member);
@@ -388,8 +486,17 @@ const GROUPS: [(&str, &[Group]); 4] = [
             (REGIONS[2], |user| user.region == 2),
         ],
     ),
-    ("provider", &[("A", |user| user.provider == 0), ("B", |user| user.provider == 1)]),
-    ("address", &[("IPv4 only", |user| !user.has_v6), ("IPv4 and IPv6", |user| user.has_v6)]),
+    (
+        "provider",
+        &[("A", |user| user.provider == 0), ("B", |user| user.provider == 1)],
+    ),
+    (
+        "address",
+        &[
+            ("IPv4 only", |user| !user.has_v6),
+            ("IPv4 and IPv6", |user| user.has_v6),
+        ],
+    ),
     (
         "resolver",
         &[

@@ -109,7 +109,11 @@ impl Browser {
     /// Returns an error if the server is unreachable.
     pub(crate) async fn open(host: &Host, server: &str, config: PageConfig) -> io::Result<Browser> {
         let server_id = host.sim_state().host_by_name(server).ok_or(io::ErrorKind::NotFound)?;
-        let count = if let HttpVersion::Http1(connections) = config.protocol { connections } else { 1 };
+        let count = if let HttpVersion::Http1(connections) = config.protocol {
+            connections
+        } else {
+            1
+        };
         let mut opening = Vec::new();
         for _ in 0..count {
             let (task_host, server, config) = (host.clone(), server.to_string(), config.clone());
@@ -119,7 +123,12 @@ impl Browser {
         for connection in opening {
             opened.push(connection.await.map_err(io::Error::other)??);
         }
-        Ok(Browser { host: host.clone(), server: server_id, config, connections: opened })
+        Ok(Browser {
+            host: host.clone(),
+            server: server_id,
+            config,
+            connections: opened,
+        })
     }
 
     /// Loads resources, starting them in order as connections become available.
@@ -151,7 +160,10 @@ impl Browser {
                     if request_tracing::trace_request(host.clone(), request).await? != length {
                         return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
                     }
-                    loaded.borrow_mut()[number] = ResourceTiming { requested_ns, received_ns: host.now_ns() };
+                    loaded.borrow_mut()[number] = ResourceTiming {
+                        requested_ns,
+                        received_ns: host.now_ns(),
+                    };
                 }
                 Ok(connection)
             }));
@@ -176,13 +188,15 @@ enum PageConnection {
 impl PageConnection {
     async fn open(host: &Host, server: &str, config: &PageConfig) -> io::Result<PageConnection> {
         match config.protocol {
-            HttpVersion::Http1(_) => {
-                Ok(PageConnection::Http1(http_over_tcp::Http1Connection::open(host, server, config).await?))
-            }
-            HttpVersion::Http2 => {
-                Ok(PageConnection::Http2(http_over_tcp::Http2Connection::open(host, server, config).await?))
-            }
-            HttpVersion::Http3 => Ok(PageConnection::Http3(http3::Http3Connection::open(host, server, config).await?)),
+            HttpVersion::Http1(_) => Ok(PageConnection::Http1(
+                http_over_tcp::Http1Connection::open(host, server, config).await?,
+            )),
+            HttpVersion::Http2 => Ok(PageConnection::Http2(
+                http_over_tcp::Http2Connection::open(host, server, config).await?,
+            )),
+            HttpVersion::Http3 => Ok(PageConnection::Http3(
+                http3::Http3Connection::open(host, server, config).await?,
+            )),
         }
     }
 
@@ -218,11 +232,17 @@ mod tests {
         let count = move |length| {
             server_log.with(|(_, count): &mut (Vec<ResourceTiming>, u32)| *count += u32::from(length > 600))
         };
-        let config =
-            PageConfig { protocol, max_packet_bytes: 1200, packets_per_resource, on_packet_sent: Arc::new(count) };
+        let config = PageConfig {
+            protocol,
+            max_packet_bytes: 1200,
+            packets_per_resource,
+            on_packet_sent: Arc::new(count),
+        };
         let server_config = config.clone();
         let sim = SimulationBuilder::new(5, 1, 5.0, 10)
-            .with_host("server", move |host| serve(host, server_config.clone(), |_| std::future::ready(())))
+            .with_host("server", move |host| {
+                serve(host, server_config.clone(), |_| std::future::ready(()))
+            })
             .with_host("browser", move |host| {
                 let (config, log) = (config.clone(), browser_log.clone());
                 async move {

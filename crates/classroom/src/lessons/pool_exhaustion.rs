@@ -88,7 +88,10 @@ impl PoolExhaustion {
     /// Returns the measurement window, in which the pool is in its steady state and every call completes before the run
     /// ends.
     fn measured_period_s(&self) -> (f64, f64) {
-        (self.slow_at_s + 6.0 + self.wait_timeout_s, self.duration_s - 4.0 - self.wait_timeout_s)
+        (
+            self.slow_at_s + 6.0 + self.wait_timeout_s,
+            self.duration_s - 4.0 - self.wait_timeout_s,
+        )
     }
 }
 
@@ -101,9 +104,15 @@ impl LessonModel for PoolExhaustion {
     fn bounds(&self) -> Vec<ParameterBound> {
         vec![
             // Before the slowdown, the pool and each half of it must suffice.
-            ("calls_per_s", 10.0..=(0.9 * f64::from(self.connections) / self.hold_s(self.work_s)).min(2000.0)),
+            (
+                "calls_per_s",
+                10.0..=(0.9 * f64::from(self.connections) / self.hold_s(self.work_s)).min(2000.0),
+            ),
             // A call of the bigger pool must end before the run does.
-            ("slow_concurrency", (self.slow_work_s * f64::from(self.bigger_connections) / 4.0)..=10_000.0),
+            (
+                "slow_concurrency",
+                (self.slow_work_s * f64::from(self.bigger_connections) / 4.0)..=10_000.0,
+            ),
             ("duration_s", self.slow_at_s + 12.0 + 2.0 * self.wait_timeout_s..=300.0),
             ("tick_ms", 1.0..=self.latency_ms as f64),
         ]
@@ -123,7 +132,11 @@ impl LessonModel for PoolExhaustion {
             let percent_served = (100.0 * served / rate_per_kind, "%");
             let rationale = "throughput / offered rate, where throughput is limited by the pool size or by the database's \
              capacity for slow calls";
-            let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
+            let tolerance = if served < rate_per_kind {
+                relative
+            } else {
+                Absolute(2.0)
+            };
             claims.add(FAST, variant, percent_served, tolerance, rationale);
             claims.add(SLOW, variant, percent_served, tolerance, rationale);
             claims.add(
@@ -169,9 +182,19 @@ impl LessonModel for PoolExhaustion {
         let half = f64::from(self.connections / 2);
         for (claim, hold_s) in [(FAST, fast_s), (SLOW, slow_s)] {
             let served = (half / hold_s).min(rate_per_kind);
-            let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
+            let tolerance = if served < rate_per_kind {
+                relative
+            } else {
+                Absolute(2.0)
+            };
             let rationale = "each kind of call gets half the pool: (pool size / 2) / (hold time x arrival rate)";
-            claims.add(claim, BULKHEAD, (100.0 * served / rate_per_kind, "%"), tolerance, rationale);
+            claims.add(
+                claim,
+                BULKHEAD,
+                (100.0 * served / rate_per_kind, "%"),
+                tolerance,
+                rationale,
+            );
         }
     }
 
@@ -205,7 +228,11 @@ impl managed::Manager for ConnectionManager {
     }
 
     async fn recycle(&self, connection: &mut HttpConnection, _: &Metrics) -> RecycleResult<io::Error> {
-        if connection.is_open() { Ok(()) } else { Err(RecycleError::message("the connection was closed")) }
+        if connection.is_open() {
+            Ok(())
+        } else {
+            Err(RecycleError::message("the connection was closed"))
+        }
     }
 }
 
@@ -216,13 +243,21 @@ impl Sim {
         serve(host, async move |host, path| {
             let is_slow = path == "/slow" && host.now_ns() >= secs_to_ns(self.params.slow_at_s);
             if is_slow {
-                request_tracing::begin_span(host, SpanKind::Queueing, "waits behind other slow calls in the database");
+                request_tracing::begin_span(
+                    host,
+                    SpanKind::Queueing,
+                    "waits behind other slow calls in the database",
+                );
             }
             // The semaphore is never closed.
             let _slot = if is_slow { slots.acquire().await.ok() } else { None };
             request_tracing::begin_span(host, SpanKind::Processing, "database processing");
-            host.sleep(Duration::from_secs_f64(if is_slow { self.params.slow_work_s } else { self.params.work_s }))
-                .await;
+            host.sleep(Duration::from_secs_f64(if is_slow {
+                self.params.slow_work_s
+            } else {
+                self.params.work_s
+            }))
+            .await;
             HttpResponse::ok()
         })
         .await;
@@ -231,10 +266,14 @@ impl Sim {
     /// Runs the service that owns the pool.
     async fn service(self: Rc<Self>, host: Host) {
         let pool = |connections: u32| {
-            let builder =
-                Pool::builder(ConnectionManager(host.clone())).max_size(connections as usize).runtime(Runtime::Tokio1);
+            let builder = Pool::builder(ConnectionManager(host.clone()))
+                .max_size(connections as usize)
+                .runtime(Runtime::Tokio1);
             let wait_timeout = Duration::from_secs_f64(self.params.wait_timeout_s);
-            builder.wait_timeout(Some(wait_timeout)).build().expect("the pool has a runtime")
+            builder
+                .wait_timeout(Some(wait_timeout))
+                .build()
+                .expect("the pool has a runtime")
         };
         // One pool per kind of call. Clones of a pool share its connections.
         let pools: Vec<Pool<ConnectionManager>> = match self.variant {
@@ -242,15 +281,22 @@ impl Sim {
             BIGGER => vec![pool(self.params.bigger_connections); 2],
             _ => vec![pool(self.params.connections); 2],
         };
-        host.spawn(self.clone().sample_pool(host.clone(), pools[SLOW_KIND as usize].clone()));
-        self.offer(host, async move |sim, host, number| sim.call(host, &pools, number).await).await;
+        host.spawn(
+            self.clone()
+                .sample_pool(host.clone(), pools[SLOW_KIND as usize].clone()),
+        );
+        self.offer(host, async move |sim, host, number| {
+            sim.call(host, &pools, number).await
+        })
+        .await;
     }
 
     /// Samples the pool's status at every tick.
     async fn sample_pool(self: Rc<Self>, host: Host, pool: Pool<ConnectionManager>) {
         loop {
             let status = pool.status();
-            self.log().push((host.now_ns(), status.size - status.available, status.waiting));
+            self.log()
+                .push((host.now_ns(), status.size - status.available, status.waiting));
             host.sleep(Duration::from_millis(self.params.tick_ms)).await;
         }
     }
@@ -258,10 +304,16 @@ impl Sim {
     async fn call(&self, host: &Host, pools: &[Pool<ConnectionManager>], number: usize) -> bool {
         let kind = self.load[number].kind;
         request_tracing::begin_span(host, SpanKind::Queueing, "waits for a pooled connection");
-        let Ok(mut connection) = pools[kind as usize].get().await else { return false };
+        let Ok(mut connection) = pools[kind as usize].get().await else {
+            return false;
+        };
         request_tracing::begin_span(host, SpanKind::Idle, "connection acquired");
         *self.detail(number) = Some(host.now_ns());
-        let timeout_s = if self.variant == TIMEOUT { self.params.timeout_s } else { f64::from(u16::MAX) };
+        let timeout_s = if self.variant == TIMEOUT {
+            self.params.timeout_s
+        } else {
+            f64::from(u16::MAX)
+        };
         let path = if kind == SLOW_KIND { "/slow" } else { "/fast" };
         let ok = matches!(with_timeout(timeout_s, connection.get(path)).await, Some(Ok(_)));
         if !ok {
@@ -275,31 +327,60 @@ impl Sim {
         let (log, measured) = (self.log(), self.requests().offered_in(self.params.measured_period_s()));
         let [fast, slow] = [FAST_KIND, SLOW_KIND].map(|kind| measured.filter(|call| call.kind == kind));
         let waits = fast.iter().filter_map(|call| Some(call.detail? - call.at_ns));
-        let holds = slow.iter().filter(|call| call.ok).filter_map(|call| Some(call.ended_ns? - call.detail?));
+        let holds = slow
+            .iter()
+            .filter(|call| call.ok)
+            .filter_map(|call| Some(call.ended_ns? - call.detail?));
         let slow_at_ns = secs_to_ns(self.params.slow_at_s);
-        let exhausted =
-            log.iter().find(|(at_ns, in_use, _)| *at_ns >= slow_at_ns && *in_use >= self.params.connections as usize);
+        let exhausted = log
+            .iter()
+            .find(|(at_ns, in_use, _)| *at_ns >= slow_at_ns && *in_use >= self.params.connections as usize);
         vec![
             Measurement::new(FAST, fast.percent_served()),
             Measurement::new(SLOW, slow.percent_served()),
             Measurement::new(WAIT, ns_to_secs_or_nan(percentile(waits, 0.5))),
             Measurement::new(HOLD_TIME, ns_to_secs_or_nan(percentile(holds, 0.5))),
-            Measurement::new(EXHAUSTED_AFTER, ns_to_secs_or_nan(exhausted.map(|(at_ns, ..)| at_ns - slow_at_ns))),
+            Measurement::new(
+                EXHAUSTED_AFTER,
+                ns_to_secs_or_nan(exhausted.map(|(at_ns, ..)| at_ns - slow_at_ns)),
+            ),
         ]
     }
 
     /// Builds a table in half-second steps, until three seconds after the slowdown.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let (log, calls) = (self.log(), self.requests());
-        let header = ["second", "offered", "served in time", "unserved", "median ms", "in use", "waiting"];
+        let header = [
+            "second",
+            "offered",
+            "served in time",
+            "unserved",
+            "median ms",
+            "in use",
+            "waiting",
+        ];
         let mut table = EvidenceTable::new("service metrics (all calls) and pool status", &header);
         for half in ((self.params.slow_at_s - 1.0) * 2.0) as u32..((self.params.slow_at_s + 3.0) * 2.0) as u32 {
             let (from_s, until_s) = (f64::from(half) / 2.0, f64::from(half + 1) / 2.0);
-            let (offered, ended) = (calls.offered_in((from_s, until_s)).count(), calls.ended_in((from_s, until_s)));
+            let (offered, ended) = (
+                calls.offered_in((from_s, until_s)).count(),
+                calls.ended_in((from_s, until_s)),
+            );
             let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
-            let (_, in_use, waiting) =
-                log.iter().rfind(|(at_ns, ..)| *at_ns < secs_to_ns(until_s)).copied().unwrap_or_default();
-            table.push_cells(&[&format!("{from_s:.1}"), &offered, &served, &unserved, &median, &in_use, &waiting]);
+            let (_, in_use, waiting) = log
+                .iter()
+                .rfind(|(at_ns, ..)| *at_ns < secs_to_ns(until_s))
+                .copied()
+                .unwrap_or_default();
+            table.push_cells(&[
+                &format!("{from_s:.1}"),
+                &offered,
+                &served,
+                &unserved,
+                &median,
+                &in_use,
+                &waiting,
+            ]);
         }
         vec![table]
     }

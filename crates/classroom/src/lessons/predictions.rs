@@ -94,8 +94,15 @@ pub struct DecidingClaim {
 /// Checks the predictions for `variant` against the measurements of its run.
 pub fn check_predictions(predictions: &[Prediction], variant: &str, measured: &[Measurement]) -> Vec<CheckedClaim> {
     let for_variant = predictions.iter().filter(|prediction| prediction.variant == variant);
-    let value_of = |claim| measured.iter().find(|measured| measured.claim == claim).map(|measured| measured.value);
-    for_variant.map(|prediction| prediction.check(value_of(prediction.claim))).collect()
+    let value_of = |claim| {
+        measured
+            .iter()
+            .find(|measured| measured.claim == claim)
+            .map(|measured| measured.value)
+    };
+    for_variant
+        .map(|prediction| prediction.check(value_of(prediction.claim)))
+        .collect()
 }
 
 /// Returns whether any variant has a prediction for `claim`.
@@ -140,7 +147,14 @@ impl Predictions {
         tolerance: Tolerance,
         rationale: impl Into<String>,
     ) {
-        self.0.push(Prediction { claim, variant, value, unit, tolerance, rationale: rationale.into() });
+        self.0.push(Prediction {
+            claim,
+            variant,
+            value,
+            unit,
+            tolerance,
+            rationale: rationale.into(),
+        });
     }
 
     /// Appends the prediction of a whole number, which must be met exactly.
@@ -180,11 +194,23 @@ mod tests {
     use super::*;
 
     fn prediction(value: f64, tolerance: Tolerance) -> Prediction {
-        Prediction { claim: "served", variant: "naive", value, unit: "%", tolerance, rationale: String::new() }
+        Prediction {
+            claim: "served",
+            variant: "naive",
+            value,
+            unit: "%",
+            tolerance,
+            rationale: String::new(),
+        }
     }
 
     fn holds(prediction: &Prediction, measured: f64) -> bool {
-        check_predictions(std::slice::from_ref(prediction), "naive", &[Measurement::new("served", measured)])[0].holds
+        check_predictions(
+            std::slice::from_ref(prediction),
+            "naive",
+            &[Measurement::new("served", measured)],
+        )[0]
+        .holds
     }
 
     #[test]
@@ -213,7 +239,10 @@ mod tests {
 
     #[test]
     fn claim_applies_only_to_its_variant() {
-        let fixed = Prediction { variant: "fixed", ..prediction(1.0, Tolerance::Absolute(1.0)) };
+        let fixed = Prediction {
+            variant: "fixed",
+            ..prediction(1.0, Tolerance::Absolute(1.0))
+        };
         assert!(check_predictions(&[fixed], "naive", &[Measurement::new("served", 1.0)]).is_empty());
     }
 }

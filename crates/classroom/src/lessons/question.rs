@@ -118,8 +118,11 @@ pub struct GradedAnswer {
 /// Authors can then order the choices in a file for readability.
 pub(super) fn shuffle<T>(choices: &mut Vec<T>, seed: u64, question: usize) {
     let sort_key = |number: usize| rng::hash(seed, &[SHUFFLE_DOMAIN, question as u64, number as u64]);
-    let mut keyed: Vec<(u64, T)> =
-        choices.drain(..).enumerate().map(|(number, choice)| (sort_key(number), choice)).collect();
+    let mut keyed: Vec<(u64, T)> = choices
+        .drain(..)
+        .enumerate()
+        .map(|(number, choice)| (sort_key(number), choice))
+        .collect();
     keyed.sort_by_key(|(sort_key, _)| *sort_key);
     choices.extend(keyed.into_iter().map(|(_, choice)| choice));
 }
@@ -149,16 +152,22 @@ impl Question {
 
     /// Returns the prediction of [`Question::measurement`].
     pub(super) fn find_prediction<'p>(&self, predictions: &'p [Prediction]) -> Option<&'p Prediction> {
-        predictions.iter().find(|prediction| self.measurement() == Some((prediction.claim, prediction.variant)))
+        predictions
+            .iter()
+            .find(|prediction| self.measurement() == Some((prediction.claim, prediction.variant)))
     }
 
     /// Copies the unit from the question's prediction, or marks the predicted choice for reports that have no run.
     pub(super) fn apply_prediction(&mut self, predictions: &[Prediction]) {
-        let Some(prediction) = self.find_prediction(predictions) else { return };
+        let Some(prediction) = self.find_prediction(predictions) else {
+            return;
+        };
         if self.choices.is_empty() {
             self.unit = prediction.unit;
         }
-        self.choices.iter_mut().for_each(|choice| choice.correct = choice.value == Some(prediction.value));
+        self.choices
+            .iter_mut()
+            .for_each(|choice| choice.correct = choice.value == Some(prediction.value));
     }
 
     /// Parses and normalizes one answer.
@@ -189,14 +198,23 @@ impl Question {
 
     pub(super) fn grade(&self, answer: &str, claims: &[CheckedClaim]) -> GradedAnswer {
         let answer = answer.to_string();
-        let claim = claims.iter().find(|claim| self.measurement() == Some((&claim.name, &claim.variant)));
+        let claim = claims
+            .iter()
+            .find(|claim| self.measurement() == Some((&claim.name, &claim.variant)));
         let measured = claim.and_then(|claim| claim.measured);
         let Some((_, _, tolerance)) = self.as_numeric() else {
             let is_solution =
                 |choice: &AnswerChoice| choice.value.map_or(choice.correct, |value| measured == Some(value));
             let correct_choices = self.choices.iter().zip('a'..).filter(|(choice, _)| is_solution(choice));
-            let solution = correct_choices.map(|(_, letter)| letter.to_string()).collect::<Vec<_>>().join(" or ");
-            let chosen = self.choices.iter().zip('a'..).find(|(_, letter)| answer == letter.to_string());
+            let solution = correct_choices
+                .map(|(_, letter)| letter.to_string())
+                .collect::<Vec<_>>()
+                .join(" or ");
+            let chosen = self
+                .choices
+                .iter()
+                .zip('a'..)
+                .find(|(_, letter)| answer == letter.to_string());
             let chosen = chosen.map(|(choice, _)| choice);
             let explanation = chosen.map_or(String::new(), |choice| choice.explanation.clone());
             let is_correct = chosen.is_some_and(is_solution);
@@ -210,13 +228,22 @@ impl Question {
             };
         };
         let number = answer.parse::<f64>().ok();
-        let is_correct = measured.zip(number).is_some_and(|(measured, number)| (measured - number).abs() <= tolerance);
+        let is_correct = measured
+            .zip(number)
+            .is_some_and(|(measured, number)| (measured - number).abs() <= tolerance);
         let unit = claim.map_or("", |claim| claim.unit.as_str());
         let format_value = |value: f64| format!("{value:.1} {unit}").trim_end().to_string();
         let solution = measured.map_or("not measured".into(), format_value);
         let is_approximate = is_correct && number.is_some_and(|number| format_value(number) != solution);
         let explanation = self.explanation.clone().unwrap_or_default();
-        GradedAnswer { answer, is_correct, is_approximate, solution, explanation, chosen: None }
+        GradedAnswer {
+            answer,
+            is_correct,
+            is_approximate,
+            solution,
+            explanation,
+            chosen: None,
+        }
     }
 }
 
@@ -227,8 +254,12 @@ impl Question {
 pub(crate) fn parse_choice(text: &str, choices: usize) -> Result<usize, ValidationError> {
     let text = text.trim().to_lowercase();
     let letters: Vec<String> = (0..choices).map(|index| choice_letter(index).to_string()).collect();
-    let invalid =
-        || ValidationError::new(format!("`{text}` is not a choice"), format!("allowed: {}", letters.join(", ")));
+    let invalid = || {
+        ValidationError::new(
+            format!("`{text}` is not a choice"),
+            format!("allowed: {}", letters.join(", ")),
+        )
+    };
     letters.iter().position(|letter| *letter == text).ok_or_else(invalid)
 }
 
@@ -237,7 +268,13 @@ pub(crate) fn parse_choice(text: &str, choices: usize) -> Result<usize, Validati
 /// # Panics
 /// Panics if no choice matches.
 pub fn find_choice_letter<T>(choices: &[T], predicate: impl Fn(&T) -> bool) -> String {
-    choice_letter(choices.iter().position(predicate).expect("a choice matches the predicate")).to_string()
+    choice_letter(
+        choices
+            .iter()
+            .position(predicate)
+            .expect("a choice matches the predicate"),
+    )
+    .to_string()
 }
 
 /// Returns the letter of the choice with the given zero-based index.

@@ -65,7 +65,9 @@ pub(crate) async fn connect(host: &Host, to: HostId, protocol: &[u8], mtu: u16) 
     let rng_host = host.clone();
     config.transport_config(transport_config(mtu));
     config.initial_dst_cid_provider(Arc::new(move || random_cid(&rng_host)));
-    endpoint(host, None, None, Arc::new(|_| ()))?.connect(config, (to, PORT), tls::SERVER_NAME).await
+    endpoint(host, None, None, Arc::new(|_| ()))?
+        .connect(config, (to, PORT), tls::SERVER_NAME)
+        .await
 }
 
 fn endpoint(
@@ -173,32 +175,40 @@ mod tests {
         let log = SharedValue::new(None);
         let client_log = log.clone();
         let sent: Vec<u8> = (0..length).map(|at| at as u8).collect();
-        let sim = SimulationBuilder::new(seed, 1, 20.0, 5).with_faults(faults).with_host("server", |host| async move {
-            let endpoint = bind_server(&host, b"echo", 1200, Arc::new(|_| ())).unwrap();
-            loop {
-                let connection = endpoint.accept().await;
-                connection.established().await.unwrap();
-                let mut requests =
-                    h3::server::builder().send_grease(false).build::<_, Bytes>(connection).await.unwrap();
-                // Serve until the client disconnects.
-                while let Ok(Some(request)) = requests.accept().await {
-                    let (_, mut stream) = request.resolve_request().await.unwrap();
-                    let mut body = Vec::new();
-                    while let Some(chunk) = stream.recv_data().await.unwrap() {
-                        body.extend_from_slice(chunk.chunk());
+        let sim = SimulationBuilder::new(seed, 1, 20.0, 5)
+            .with_faults(faults)
+            .with_host("server", |host| async move {
+                let endpoint = bind_server(&host, b"echo", 1200, Arc::new(|_| ())).unwrap();
+                loop {
+                    let connection = endpoint.accept().await;
+                    connection.established().await.unwrap();
+                    let mut requests = h3::server::builder()
+                        .send_grease(false)
+                        .build::<_, Bytes>(connection)
+                        .await
+                        .unwrap();
+                    // Serve until the client disconnects.
+                    while let Ok(Some(request)) = requests.accept().await {
+                        let (_, mut stream) = request.resolve_request().await.unwrap();
+                        let mut body = Vec::new();
+                        while let Some(chunk) = stream.recv_data().await.unwrap() {
+                            body.extend_from_slice(chunk.chunk());
+                        }
+                        stream.send_response(Response::new(())).await.unwrap();
+                        stream.send_data(body.into()).await.unwrap();
+                        stream.finish().await.unwrap();
                     }
-                    stream.send_response(Response::new(())).await.unwrap();
-                    stream.send_data(body.into()).await.unwrap();
-                    stream.finish().await.unwrap();
                 }
-            }
-        });
+            });
         let sim = sim.with_host("client", move |host| {
             let (client_log, sent) = (client_log.clone(), sent.clone());
             async move {
                 let connection = connect(&host, host_id(&host, "server"), b"echo", 1200).await.unwrap();
-                let (mut driver, mut requests) =
-                    h3::client::builder().send_grease(false).build(connection).await.unwrap();
+                let (mut driver, mut requests) = h3::client::builder()
+                    .send_grease(false)
+                    .build(connection)
+                    .await
+                    .unwrap();
                 host.spawn(async move { driver.wait_idle().await });
                 let request = Request::put(format!("https://{}/", tls::SERVER_NAME)).body(()).unwrap();
                 let mut stream = requests.send_request(request).await.unwrap();
@@ -218,8 +228,16 @@ mod tests {
     }
 
     fn loss(loss_ppm: u32) -> Vec<Fault> {
-        let chaos = MessageChaos { loss_ppm, ..MessageChaos::NONE };
-        let kind = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos };
+        let chaos = MessageChaos {
+            loss_ppm,
+            ..MessageChaos::NONE
+        };
+        let kind = Messages {
+            from: Vec::new(),
+            to: Vec::new(),
+            kinds: Vec::new(),
+            chaos,
+        };
         vec![Fault::new(0, None, kind)]
     }
 
@@ -229,13 +247,21 @@ mod tests {
         for faults in [Vec::new(), loss(100_000)] {
             assert!(echo(3, 100_000, &faults).1.as_ref() == Some(&sent), "{faults:?}");
         }
-        assert_eq!(echo(3, 10, &loss(1_000_000)).1, None, "nothing is echoed if every packet is lost");
+        assert_eq!(
+            echo(3, 10, &loss(1_000_000)).1,
+            None,
+            "nothing is echoed if every packet is lost"
+        );
     }
 
     #[test]
     fn connection_is_deterministic() {
         let (first, _) = echo(3, 50_000, &loss(50_000));
         assert_eq!(first, echo(3, 50_000, &loss(50_000)).0);
-        assert_ne!(echo(3, 10, &[]).0, echo(4, 10, &[]).0, "random bytes must depend on the seed");
+        assert_ne!(
+            echo(3, 10, &[]).0,
+            echo(4, 10, &[]).0,
+            "random bytes must depend on the seed"
+        );
     }
 }

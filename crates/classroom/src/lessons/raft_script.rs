@@ -30,7 +30,12 @@ const KEY: Key = Key(0);
 /// The registry has more in a native build. They would make it differ from the WebAssembly build, and let a request to
 /// the playground start a third-party server.
 pub(crate) fn classroom_systems() -> Vec<System> {
-    [&schism_kv::SYSTEMS[..], schism_engines::systems::DESIGNS, &[RAFT_PAPER, RAFT_PAPER_FIGURE_8]].concat()
+    [
+        &schism_kv::SYSTEMS[..],
+        schism_engines::systems::DESIGNS,
+        &[RAFT_PAPER, RAFT_PAPER_FIGURE_8],
+    ]
+    .concat()
 }
 
 /// Returns the names of the [`classroom_systems`].
@@ -82,12 +87,24 @@ impl RaftScript {
 
     /// Makes the election timer of `node` expire.
     pub(super) fn time_out(&mut self, at_ms: u64, node: u16) {
-        self.inject(at_ms, None, ElectionTimeout { target: node_target(node) });
+        self.inject(
+            at_ms,
+            None,
+            ElectionTimeout {
+                target: node_target(node),
+            },
+        );
     }
 
     /// Crashes `node`, and restarts it at `until_ms`.
     pub(super) fn crash(&mut self, at_ms: u64, until_ms: u64, node: u16) {
-        self.inject(at_ms, Some(until_ms - at_ms), Crash { target: node_target(node) });
+        self.inject(
+            at_ms,
+            Some(until_ms - at_ms),
+            Crash {
+                target: node_target(node),
+            },
+        );
     }
 
     /// Separates the nodes in `group` from the other nodes, if there are any. Clients still reach all nodes.
@@ -96,14 +113,27 @@ impl RaftScript {
         let nodes = (1..=self.sites.iter().map(|(_, nodes)| nodes).sum()).map(node_target);
         let others: Vec<Target> = nodes.filter(|node| !group.contains(node)).collect();
         if !others.is_empty() {
-            self.inject(at_ms, Some(until_ms - at_ms), Partition { groups: vec![group, others] });
+            self.inject(
+                at_ms,
+                Some(until_ms - at_ms),
+                Partition {
+                    groups: vec![group, others],
+                },
+            );
         }
     }
 
     /// Sends a write to `node`, which must be at the first site. It arrives after `LOCAL_MS` if an earlier request
     /// has left an idle connection to that node, and otherwise after `3 * LOCAL_MS`.
     pub(super) fn write(&mut self, at_ms: u64, node: u16) {
-        self.requests.push((at_ms, node, Op::Put { key: KEY, value: self.requests.len() as u64 + 1 }));
+        self.requests.push((
+            at_ms,
+            node,
+            Op::Put {
+                key: KEY,
+                value: self.requests.len() as u64 + 1,
+            },
+        ));
     }
 
     /// Like [`RaftScript::write`], but reads.
@@ -113,7 +143,11 @@ impl RaftScript {
 
     /// Returns whether two scripts differ at most in their systems.
     pub(crate) fn has_same_schedule(&self, other: &RaftScript) -> bool {
-        *self == RaftScript { system: self.system, ..other.clone() }
+        *self
+            == RaftScript {
+                system: self.system,
+                ..other.clone()
+            }
     }
 
     /// Runs and checks the script.
@@ -121,11 +155,19 @@ impl RaftScript {
     /// # Errors
     /// Returns an error if the simulation cannot be run; see [`run`].
     pub(crate) fn run(&self, seed: u64) -> Result<CompletedRun, RunError> {
-        execute(&self.to_spec(seed)?, self.system, &RunOptions::default().with_message_descriptions(true))
+        execute(
+            &self.to_spec(seed)?,
+            self.system,
+            &RunOptions::default().with_message_descriptions(true),
+        )
     }
 
     fn to_spec(&self, seed: u64) -> Result<RunSpec, RunError> {
-        let mut spec = generate(find_built_in("raft-basics").expect("the scenario is built in"), self.system, seed)?;
+        let mut spec = generate(
+            find_built_in("raft-basics").expect("the scenario is built in"),
+            self.system,
+            seed,
+        )?;
         // A lesson shows single messages, so its faults need not be exercised by clients.
         spec.requirements.faults = FaultRule::AllSupported;
         spec.faults = self.faults.clone();
@@ -158,7 +200,11 @@ impl RaftScript {
 
         spec.settings = RunSettings {
             sites: self.sites.iter().map(site).collect(),
-            latency: LatencyConfig { local_ms: LOCAL_MS, wan_ms: REMOTE_MS, between: Vec::new() },
+            latency: LatencyConfig {
+                local_ms: LOCAL_MS,
+                wan_ms: REMOTE_MS,
+                between: Vec::new(),
+            },
             timing: TimingConfig {
                 duration_ms: self.end_ms,
                 heartbeat_ms: 1000,

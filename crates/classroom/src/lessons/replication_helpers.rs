@@ -18,12 +18,20 @@ use std::collections::BTreeSet;
 
 /// Returns the built-in scenario with the given name.
 pub(crate) fn builtin_scenario(name: &str) -> Scenario {
-    find_built_in(name).expect("the lesson's scenario is built in").prefer_fast()
+    find_built_in(name)
+        .expect("the lesson's scenario is built in")
+        .prefer_fast()
 }
 
 /// Creates a site with the given numbers of nodes and clients.
 pub(crate) fn site(name: &str, nodes: u16, clients: u16) -> SiteConfig {
-    SiteConfig { name: name.into(), nodes, clients, witness: false, standby: false }
+    SiteConfig {
+        name: name.into(),
+        nodes,
+        clients,
+        witness: false,
+        standby: false,
+    }
 }
 
 /// Returns the size of the smallest majority of `voters`.
@@ -34,7 +42,14 @@ pub(crate) fn majority(voters: u16) -> u16 {
 /// Creates a partition between two groups of hosts.
 pub(crate) fn partition(groups: [&[&str]; 2], at_s: f64, for_s: f64) -> Fault {
     let targets = |names: &[&str]| names.iter().map(|name| Target(name.to_string())).collect();
-    timed_fault(at_s, for_s, Partition { groups: groups.map(targets).to_vec() }.into())
+    timed_fault(
+        at_s,
+        for_s,
+        Partition {
+            groups: groups.map(targets).to_vec(),
+        }
+        .into(),
+    )
 }
 
 /// The time that all nodes need to react to a partition, as a multiple of the maximum election timeout.
@@ -53,7 +68,10 @@ pub(crate) fn timeout_s(settings: &RunSettings) -> f64 {
 /// heals, so that no measured operation can succeed by waiting for the partition to end.
 pub(crate) fn settled_period_s(scenario: &Scenario, partition_at_s: f64, partition_s: f64) -> (f64, f64) {
     let election_s = scenario.settings.timing.election_max_ms as f64 / 1000.0;
-    (partition_at_s + SETTLE_TIMEOUTS * election_s, partition_at_s + partition_s - timeout_s(&scenario.settings))
+    (
+        partition_at_s + SETTLE_TIMEOUTS * election_s,
+        partition_at_s + partition_s - timeout_s(&scenario.settings),
+    )
 }
 
 /// Returns the placeholder values that describe a partition in the `split-brain` scenario and its measurement period.
@@ -70,7 +88,10 @@ pub(crate) fn partition_derived_values(partition_at_s: f64, partition_s: f64) ->
 
 /// Resizes a scenario to outlast its faults, keeping the operation rate.
 pub(crate) fn fit_duration(scenario: &mut Scenario, fault_ends_s: f64) {
-    let (before_ms, ms) = (scenario.settings.timing.duration_ms, ((fault_ends_s + RECOVERY_S) * 1000.0) as u64);
+    let (before_ms, ms) = (
+        scenario.settings.timing.duration_ms,
+        ((fault_ends_s + RECOVERY_S) * 1000.0) as u64,
+    );
     scenario.workload.operations = (u64::from(scenario.workload.operations) * ms / before_ms) as u32;
     scenario.settings.timing.duration_ms = ms;
 }
@@ -96,8 +117,12 @@ pub(crate) fn run_checked(
 /// Returns the spans of the scripted operations, ordered by planned start time.
 pub(super) fn request_spans(run: &CompletedRun) -> Vec<RequestTimeline> {
     let scripted: BTreeSet<_> = run.plan.load.script.iter().map(|op| op.id).collect();
-    let mut operations: Vec<&Operation> =
-        run.history.operations.iter().filter(|operation| scripted.contains(&operation.id)).collect();
+    let mut operations: Vec<&Operation> = run
+        .history
+        .operations
+        .iter()
+        .filter(|operation| scripted.contains(&operation.id))
+        .collect();
     operations.sort_by_key(|operation| (operation.planned_ns, operation.id));
     operation_spans::operation_timelines(run, operations)
 }
@@ -117,10 +142,16 @@ pub(crate) struct OperationFilter<'a> {
 /// from each operation's planned start. An operation counts as not served if its client was still blocked on the
 /// previous operation and never sent it.
 pub(crate) fn percent_served(run: &CompletedRun, selected: OperationFilter<'_>) -> f64 {
-    let OperationFilter { sites, period_s: (from_s, until_s), writes } = selected;
+    let OperationFilter {
+        sites,
+        period_s: (from_s, until_s),
+        writes,
+    } = selected;
     let clients = run.spec.settings.client_sites();
     let is_selected_client = |client: u32| {
-        let site = clients.get(client as usize).map(|site| run.spec.settings.sites[*site].name.as_str());
+        let site = clients
+            .get(client as usize)
+            .map(|site| run.spec.settings.sites[*site].name.as_str());
         site.is_some_and(|site| sites.contains(&site))
     };
     let script = &run.plan.load.script;
@@ -149,8 +180,14 @@ pub(crate) fn has_split_brain(outcome: &RunOutcome) -> bool {
 
 /// Builds a table of each site's availability around the first fault, in two-second steps.
 pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
-    let sites: Vec<&str> =
-        run.spec.settings.sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
+    let sites: Vec<&str> = run
+        .spec
+        .settings
+        .sites
+        .iter()
+        .filter(|site| site.clients > 0)
+        .map(|site| site.name.as_str())
+        .collect();
     let mut header = vec!["offered at second"];
     header.extend(&sites);
     let mut table = EvidenceTable::new("percentage of each site's operations that were served in time", &header);
@@ -159,9 +196,19 @@ pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
     for step in -2..3 {
         let from_s = first_s + 2.0 * f64::from(step);
         let availability = |site: &&str| {
-            let availability =
-                percent_served(run, OperationFilter { sites: &[site], period_s: (from_s, from_s + 2.0), writes: None });
-            if availability.is_nan() { "-".into() } else { format!("{availability:.0} %") }
+            let availability = percent_served(
+                run,
+                OperationFilter {
+                    sites: &[site],
+                    period_s: (from_s, from_s + 2.0),
+                    writes: None,
+                },
+            );
+            if availability.is_nan() {
+                "-".into()
+            } else {
+                format!("{availability:.0} %")
+            }
         };
         let second = format!("{from_s:.0} to {:.0}", from_s + 2.0);
         table.push_row([second].into_iter().chain(sites.iter().map(availability)));
@@ -177,17 +224,29 @@ pub(crate) fn last_contact_table(run: &CompletedRun, at_s: f64) -> EvidenceTable
     let mut header = vec!["receiver".to_string()];
     header.extend(nodes.iter().map(|node| format!("from {}", run.trace.name(*node))));
     let title = format!("server logs at {at_s:.1} s: milliseconds since the last message");
-    let mut table = EvidenceTable { title, header, rows: Vec::new() };
+    let mut table = EvidenceTable {
+        title,
+        header,
+        rows: Vec::new(),
+    };
     for receiver in &nodes {
         let since = |sender: &HostId| {
-            let received =
-                run.trace.events.iter().take_while(|event| event.t_ns <= at_ns).filter(|event| event.host == *receiver);
+            let received = run
+                .trace
+                .events
+                .iter()
+                .take_while(|event| event.t_ns <= at_ns)
+                .filter(|event| event.host == *receiver);
             let received =
                 received.filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if from == *sender));
-            received.last().map_or("-".into(), |event| ((at_ns - event.t_ns) / 1_000_000).to_string())
+            received
+                .last()
+                .map_or("-".into(), |event| ((at_ns - event.t_ns) / 1_000_000).to_string())
         };
         let topology = &run.plan.spec.topology;
-        let site = topology.site_index(*receiver).map(|site| topology.sites[site].name.clone());
+        let site = topology
+            .site_index(*receiver)
+            .map(|site| topology.sites[site].name.clone());
         let name = format!("{} ({})", run.trace.name(*receiver), site.unwrap_or_default());
         table.push_row([name].into_iter().chain(nodes.iter().map(since)));
     }

@@ -127,7 +127,12 @@ fn intern(label: &str) -> Arc<str> {
 /// Returns the request timelines of the simulation that ran on this thread. Message delays are rounded to simulation
 /// ticks, and `slack_ns` is the most that this rounding can add.
 pub(super) fn finish_tracing(slack_ns: u64) -> Vec<RequestTimeline> {
-    TRACER.with(|tracer| tracer.take()).requests.into_iter().map(|trace| trace.into_timeline(slack_ns)).collect()
+    TRACER
+        .with(|tracer| tracer.take())
+        .requests
+        .into_iter()
+        .map(|trace| trace.into_timeline(slack_ns))
+        .collect()
 }
 
 /// Returns the trace context of the current task, if it has one.
@@ -139,9 +144,18 @@ pub(super) fn current_context() -> Option<TraceContext> {
 pub(super) async fn trace_request<F: Future<Output: RequestOutcome>>(host: Host, request: F) -> F::Output {
     let at_ns = host.now_ns();
     let context = TRACER.with_borrow_mut(|tracer| {
-        tracer.calls.push(CallState { parent: None, is_open: true });
-        tracer.requests.push(RequestTrace { at_ns, ..RequestTrace::default() });
-        TraceContext { request: tracer.requests.len() - 1, call: tracer.calls.len() - 1 }
+        tracer.calls.push(CallState {
+            parent: None,
+            is_open: true,
+        });
+        tracer.requests.push(RequestTrace {
+            at_ns,
+            ..RequestTrace::default()
+        });
+        TraceContext {
+            request: tracer.requests.len() - 1,
+            call: tracer.calls.len() - 1,
+        }
     });
     context.begin_span(at_ns, SpanKind::Idle, &location_label(&host));
     let output = CONTEXT.scope(context, request).await;
@@ -163,22 +177,38 @@ fn location_label(host: &Host) -> String {
 
 /// Starts a new span in the current task's request.
 pub(super) fn begin_span(host: &Host, kind: SpanKind, label: &str) {
-    current_context().into_iter().for_each(|context| context.begin_span(host.now_ns(), kind, label));
+    current_context()
+        .into_iter()
+        .for_each(|context| context.begin_span(host.now_ns(), kind, label));
 }
 
 /// Adds a zero-length span, such as a cache hit, to the current task's request.
 pub(super) fn annotate(host: &Host, kind: SpanKind, label: &str) {
-    current_context().into_iter().for_each(|context| context.annotate(host.now_ns(), kind, label));
+    current_context()
+        .into_iter()
+        .for_each(|context| context.annotate(host.now_ns(), kind, label));
 }
 
 impl TraceContext {
     /// Starts a span at `t_ns`, which may be in the future if work is scheduled ahead.
     pub(crate) fn begin_span(self, t_ns: u64, kind: SpanKind, label: &str) {
-        self.record(SpanStart { t_ns, kind, label: intern(label), min_ns: 0, is_annotation: false });
+        self.record(SpanStart {
+            t_ns,
+            kind,
+            label: intern(label),
+            min_ns: 0,
+            is_annotation: false,
+        });
     }
 
     fn annotate(self, t_ns: u64, kind: SpanKind, label: &str) {
-        self.record(SpanStart { t_ns, kind, label: intern(label), min_ns: 0, is_annotation: true });
+        self.record(SpanStart {
+            t_ns,
+            kind,
+            label: intern(label),
+            min_ns: 0,
+            is_annotation: true,
+        });
     }
 
     /// Records the start of a span, unless the call has been abandoned.
@@ -187,7 +217,9 @@ impl TraceContext {
             if !tracer.is_open(self.call) {
                 return;
             }
-            let Some(RequestTrace { span_starts, .. }) = tracer.requests.get_mut(self.request) else { return };
+            let Some(RequestTrace { span_starts, .. }) = tracer.requests.get_mut(self.request) else {
+                return;
+            };
             // Spans that were scheduled for later no longer happen.
             while span_starts.last().is_some_and(|last| last.t_ns > span_start.t_ns) {
                 span_starts.pop();
@@ -225,16 +257,33 @@ impl CallGuard {
     pub(crate) fn begin(host: &Host, key: Option<CallKey>, label: &str, min_ns: u64) -> CallGuard {
         let context = current_context().map(|outer| {
             let context = TRACER.with_borrow_mut(|tracer| {
-                tracer.calls.push(CallState { parent: Some(outer.call), is_open: true });
-                let context = TraceContext { request: outer.request, call: tracer.calls.len() - 1 };
+                tracer.calls.push(CallState {
+                    parent: Some(outer.call),
+                    is_open: true,
+                });
+                let context = TraceContext {
+                    request: outer.request,
+                    call: tracer.calls.len() - 1,
+                };
                 tracer.in_flight.extend(key.clone().map(|key| (key, (context, min_ns))));
                 context
             });
             let (t_ns, kind) = (host.now_ns(), SpanKind::Distance);
-            context.record(SpanStart { t_ns, kind, label: intern(label), min_ns, is_annotation: false });
+            context.record(SpanStart {
+                t_ns,
+                kind,
+                label: intern(label),
+                min_ns,
+                is_annotation: false,
+            });
             context
         });
-        CallGuard { host: host.clone(), context, key, is_complete: false }
+        CallGuard {
+            host: host.clone(),
+            context,
+            key,
+            is_complete: false,
+        }
     }
 
     /// Records that the response has arrived.
@@ -250,7 +299,10 @@ impl Drop for CallGuard {
         if !self.is_complete {
             TRACER.with_borrow_mut(|tracer| {
                 let is_open = tracer.is_open(context.call);
-                let last = tracer.requests.get_mut(context.request).and_then(|trace| trace.span_starts.last_mut());
+                let last = tracer
+                    .requests
+                    .get_mut(context.request)
+                    .and_then(|trace| trace.span_starts.last_mut());
                 // Either the request or its response was lost.
                 if let Some(last) = last.filter(|last| is_open && last.kind == SpanKind::Distance && last.t_ns < t_ns) {
                     last.kind = SpanKind::Lost;
@@ -283,14 +335,20 @@ where
     let in_flight = TRACER.with_borrow(|tracer| tracer.in_flight.get(key).copied());
     let handler_future = match in_flight {
         Some((context, _)) => {
-            context.begin_span(host.now_ns(), SpanKind::Processing, &format!("processing on {}", host.name()));
+            context.begin_span(
+                host.now_ns(),
+                SpanKind::Processing,
+                &format!("processing on {}", host.name()),
+            );
             CONTEXT.sync_scope(context, handler)
         }
         None => handler(),
     };
     let host = host.clone();
     Box::pin(async move {
-        let Some((context, return_ns)) = in_flight else { return handler_future.await };
+        let Some((context, return_ns)) = in_flight else {
+            return handler_future.await;
+        };
         let response = CONTEXT.scope(context, handler_future).await;
         let label = intern(&format!("response from {}", host.name()));
         context.record(SpanStart {
@@ -309,22 +367,53 @@ impl RequestTrace {
         let ended_ns = self.ended_ns;
         let last_ns =
             ended_ns.unwrap_or_else(|| self.span_starts.last().map_or(self.at_ns, |span_start| span_start.t_ns));
-        let ends =
-            self.span_starts.iter().skip(1).map(|span_start| span_start.t_ns).chain([last_ns]).collect::<Vec<_>>();
+        let ends = self
+            .span_starts
+            .iter()
+            .skip(1)
+            .map(|span_start| span_start.t_ns)
+            .chain([last_ns])
+            .collect::<Vec<_>>();
         let mut spans = Vec::new();
         for (span_start, until_ns) in self.span_starts.into_iter().zip(ends) {
             let until_ns = until_ns.min(last_ns);
-            let SpanStart { t_ns: from_ns, kind, label, min_ns, is_annotation } = span_start;
+            let SpanStart {
+                t_ns: from_ns,
+                kind,
+                label,
+                min_ns,
+                is_annotation,
+            } = span_start;
             let longest_ns = min_ns + slack_ns;
             if kind == SpanKind::Distance && min_ns > 0 && until_ns.saturating_sub(from_ns) > longest_ns {
                 let late = intern(&format!("{label}: retransmitted or delayed"));
-                spans.push(RequestSpan { kind: SpanKind::Lost, label: late, from_ns, until_ns: until_ns - longest_ns });
-                spans.push(RequestSpan { kind, label, from_ns: until_ns - longest_ns, until_ns });
+                spans.push(RequestSpan {
+                    kind: SpanKind::Lost,
+                    label: late,
+                    from_ns,
+                    until_ns: until_ns - longest_ns,
+                });
+                spans.push(RequestSpan {
+                    kind,
+                    label,
+                    from_ns: until_ns - longest_ns,
+                    until_ns,
+                });
             } else if from_ns < until_ns || (is_annotation && from_ns == until_ns) {
-                spans.push(RequestSpan { kind, label, from_ns, until_ns });
+                spans.push(RequestSpan {
+                    kind,
+                    label,
+                    from_ns,
+                    until_ns,
+                });
             }
         }
-        RequestTimeline { at_ns: self.at_ns, ended_ns, served: self.served, spans }
+        RequestTimeline {
+            at_ns: self.at_ns,
+            ended_ns,
+            served: self.served,
+            spans,
+        }
     }
 }
 
@@ -335,46 +424,94 @@ mod tests {
     fn timeline(ended_ns: Option<u64>, span_starts: &[(u64, SpanKind, u64)]) -> RequestTimeline {
         let span_start = |(t_ns, kind, min_ns): &(u64, SpanKind, u64)| {
             let (t_ns, kind, min_ns) = (*t_ns, *kind, *min_ns);
-            SpanStart { t_ns, kind, label: format!("{kind:?}").into(), min_ns, is_annotation: false }
+            SpanStart {
+                t_ns,
+                kind,
+                label: format!("{kind:?}").into(),
+                min_ns,
+                is_annotation: false,
+            }
         };
-        RequestTrace { at_ns: 10, ended_ns, served: None, span_starts: span_starts.iter().map(span_start).collect() }
-            .into_timeline(2)
+        RequestTrace {
+            at_ns: 10,
+            ended_ns,
+            served: None,
+            span_starts: span_starts.iter().map(span_start).collect(),
+        }
+        .into_timeline(2)
     }
 
     fn spans(timeline: &RequestTimeline) -> Vec<(SpanKind, u64, u64)> {
-        timeline.spans.iter().map(|span| (span.kind, span.from_ns, span.until_ns)).collect()
+        timeline
+            .spans
+            .iter()
+            .map(|span| (span.kind, span.from_ns, span.until_ns))
+            .collect()
     }
 
     #[test]
     fn spans_are_contiguous() {
-        let finished =
-            timeline(Some(50), &[(10, SpanKind::Idle, 0), (10, SpanKind::Distance, 19), (30, SpanKind::Queueing, 0)]);
-        assert_eq!(spans(&finished), [(SpanKind::Distance, 10, 30), (SpanKind::Queueing, 30, 50)]);
+        let finished = timeline(
+            Some(50),
+            &[
+                (10, SpanKind::Idle, 0),
+                (10, SpanKind::Distance, 19),
+                (30, SpanKind::Queueing, 0),
+            ],
+        );
+        assert_eq!(
+            spans(&finished),
+            [(SpanKind::Distance, 10, 30), (SpanKind::Queueing, 30, 50)]
+        );
         let unfinished = timeline(None, &[(10, SpanKind::Distance, 5), (16, SpanKind::Queueing, 0)]);
-        assert_eq!((spans(&unfinished), unfinished.ended_ns), (vec![(SpanKind::Distance, 10, 16)], None));
+        assert_eq!(
+            (spans(&unfinished), unfinished.ended_ns),
+            (vec![(SpanKind::Distance, 10, 16)], None)
+        );
     }
 
     #[test]
     fn time_beyond_propagation_delay_counts_as_lost() {
         let delayed = timeline(Some(230), &[(10, SpanKind::Distance, 18)]);
-        assert_eq!(spans(&delayed), [(SpanKind::Lost, 10, 210), (SpanKind::Distance, 210, 230)]);
+        assert_eq!(
+            spans(&delayed),
+            [(SpanKind::Lost, 10, 210), (SpanKind::Distance, 210, 230)]
+        );
     }
 
     #[test]
     fn abandoned_call_drops_scheduled_spans() {
         start_tracing();
         TRACER.with_borrow_mut(|tracer| {
-            tracer.calls =
-                vec![CallState { parent: None, is_open: true }, CallState { parent: Some(0), is_open: true }];
-            tracer.requests.push(RequestTrace { at_ns: 0, ended_ns: Some(40), ..RequestTrace::default() });
+            tracer.calls = vec![
+                CallState {
+                    parent: None,
+                    is_open: true,
+                },
+                CallState {
+                    parent: Some(0),
+                    is_open: true,
+                },
+            ];
+            tracer.requests.push(RequestTrace {
+                at_ns: 0,
+                ended_ns: Some(40),
+                ..RequestTrace::default()
+            });
         });
-        let (client, server) = (TraceContext { request: 0, call: 0 }, TraceContext { request: 0, call: 1 });
+        let (client, server) = (
+            TraceContext { request: 0, call: 0 },
+            TraceContext { request: 0, call: 1 },
+        );
         server.begin_span(0, SpanKind::Queueing, "queue");
         server.begin_span(90, SpanKind::Processing, "work");
         client.begin_span(30, SpanKind::Idle, "gives up");
         TRACER.with_borrow_mut(|tracer| tracer.calls[1].is_open = false);
         server.begin_span(35, SpanKind::Processing, "too late");
         let timelines = finish_tracing(0);
-        assert_eq!(spans(&timelines[0]), [(SpanKind::Queueing, 0, 30), (SpanKind::Idle, 30, 40)]);
+        assert_eq!(
+            spans(&timelines[0]),
+            [(SpanKind::Queueing, 0, 30), (SpanKind::Idle, 30, 40)]
+        );
     }
 }

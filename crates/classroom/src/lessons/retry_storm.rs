@@ -113,7 +113,10 @@ impl LessonModel for RetryStorm {
     fn bounds(&self) -> Vec<ParameterBound> {
         vec![
             ("requests_per_s", 1.0..=(0.95 * self.served_per_s).min(500.0)),
-            ("duration_s", (self.recovered_s() + self.max_request_s() + WINDOW_S + 2.0).ceil()..=300.0),
+            (
+                "duration_s",
+                (self.recovered_s() + self.max_request_s() + WINDOW_S + 2.0).ceil()..=300.0,
+            ),
             ("tick_ms", 1.0..=self.latency_ms as f64),
         ]
     }
@@ -152,13 +155,20 @@ impl LessonModel for RetryStorm {
                          overloaded";
                     ((0.0, "%"), rationale.to_string())
                 }
-                IMMEDIATE | BACKOFF => {
-                    (healthy, "the backlog is served before any client times out and retries".to_string())
-                }
+                IMMEDIATE | BACKOFF => (
+                    healthy,
+                    "the backlog is served before any client times out and retries".to_string(),
+                ),
                 // Only successes fund retries, so the system may still recover. Predict nothing.
                 BUDGET if self.requests_per_s * (1.0 + self.budget_share) >= self.served_per_s => continue,
-                BUDGET => (healthy, "the budget keeps the load below capacity, so the queue shrinks".to_string()),
-                DEADLINE => (healthy, "the server only works on requests that can meet their deadline".to_string()),
+                BUDGET => (
+                    healthy,
+                    "the budget keeps the load below capacity, so the queue shrinks".to_string(),
+                ),
+                DEADLINE => (
+                    healthy,
+                    "the server only works on requests that can meet their deadline".to_string(),
+                ),
                 _ => (healthy, "the load is below capacity, so the queue shrinks".to_string()),
             };
             claims.add(AFTER, name, after, Absolute(4.0), rationale);
@@ -243,15 +253,26 @@ impl Sim {
         host.spawn(self.clone().work(host.clone(), jobs));
         serve(host, async move |host, path| {
             let [number, attempt, deadline_ns] = parse_numbers(&path);
-            if rng::bernoulli(rng::hash(self.seed, &[number, attempt]), (self.params.failing_share * 1e6) as u32) {
+            if rng::bernoulli(
+                rng::hash(self.seed, &[number, attempt]),
+                (self.params.failing_share * 1e6) as u32,
+            ) {
                 return HttpResponse::from_status(StatusCode::SERVICE_UNAVAILABLE);
             }
             let (done, served) = oneshot::channel();
             self.record_queue_change(host, 1);
             request_tracing::begin_span(host, SpanKind::Queueing, "waits in the server's queue");
             // The receiver lives as long as the process.
-            let _ = queue.send(QueuedAttempt { deadline_ns, context: request_tracing::current_context(), done });
-            served.await.map_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT), |()| HttpResponse::ok())
+            let _ = queue.send(QueuedAttempt {
+                deadline_ns,
+                context: request_tracing::current_context(),
+                done,
+            });
+            served
+                .await
+                .map_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT), |()| {
+                    HttpResponse::ok()
+                })
         })
         .await;
     }
@@ -264,8 +285,10 @@ impl Sim {
     /// Serves queued attempts one at a time.
     async fn work(self: Rc<Self>, host: Host, mut jobs: mpsc::UnboundedReceiver<QueuedAttempt>) {
         let p = &self.params;
-        let (service_ns, stall_ns) =
-            (secs_to_ns(1.0 / p.served_per_s), secs_to_ns(p.stall_at_s)..secs_to_ns(p.stall_at_s + p.stall_s));
+        let (service_ns, stall_ns) = (
+            secs_to_ns(1.0 / p.served_per_s),
+            secs_to_ns(p.stall_at_s)..secs_to_ns(p.stall_at_s + p.stall_s),
+        );
         // The one-way delay, plus one tick at each end.
         let return_delay_ns = (p.latency_ms + 2 * p.tick_ms) * 1_000_000;
         // Schedule work at exact times, so that timer rounding does not change the rate.
@@ -294,21 +317,39 @@ impl Sim {
 
     async fn clients(self: Rc<Self>, host: Host) {
         // Create the budget here, so that its windows start on the simulated clock.
-        let budget = Rc::new(TpsBudget::new(Duration::from_secs(BUDGET_WINDOW_S), 0, self.params.budget_share as f32));
+        let budget = Rc::new(TpsBudget::new(
+            Duration::from_secs(BUDGET_WINDOW_S),
+            0,
+            self.params.budget_share as f32,
+        ));
         self.offer(host, async move |sim, host, number| {
             let attempts = service_fn(|attempt| sim.attempt(host, number, attempt));
-            Retry::new(sim.policy(number, &budget), attempts).oneshot(0).await.is_ok()
+            Retry::new(sim.policy(number, &budget), attempts)
+                .oneshot(0)
+                .await
+                .is_ok()
         })
         .await;
     }
 
     fn policy(&self, number: usize, budget: &Rc<TpsBudget>) -> RetryPolicy {
-        let jitter = Jitter { seed: self.seed, number: number as u64, counter: 0 };
-        let (min, max) = (Duration::from_secs_f64(BACKOFF_S.0), Duration::from_secs_f64(BACKOFF_S.1));
+        let jitter = Jitter {
+            seed: self.seed,
+            number: number as u64,
+            counter: 0,
+        };
+        let (min, max) = (
+            Duration::from_secs_f64(BACKOFF_S.0),
+            Duration::from_secs_f64(BACKOFF_S.1),
+        );
         let mut maker = ExponentialBackoffMaker::new(min, max, 1.0, jitter)
             .expect("the minimum backoff does not exceed the maximum");
         RetryPolicy {
-            max_retries: if self.variant == NO_RETRY { 0 } else { self.params.retries },
+            max_retries: if self.variant == NO_RETRY {
+                0
+            } else {
+                self.params.retries
+            },
             budget: (self.variant == BUDGET).then(|| budget.clone()),
             backoff: (self.variant == BACKOFF).then(|| maker.make_backoff()),
         }
@@ -318,18 +359,27 @@ impl Sim {
     async fn attempt(&self, host: &Host, number: usize, attempt: u32) -> Result<(), AttemptFailed> {
         let deadline_ns = host.now_ns() + Duration::from_secs_f64(self.params.timeout_s).as_nanos() as u64;
         let path = format!("/{number}/{attempt}/{deadline_ns}");
-        get_ok(host, "server", &path, self.params.timeout_s).await.map(drop).ok_or(AttemptFailed)
+        get_ok(host, "server", &path, self.params.timeout_s)
+            .await
+            .map(drop)
+            .ok_or(AttemptFailed)
     }
 
     /// Returns the queue length just before `t_s`.
     fn queue_at(&self, t_s: f64) -> usize {
-        self.log().iter().rfind(|(at_ns, _)| *at_ns < secs_to_ns(t_s)).map_or(0, |(_, length)| *length)
+        self.log()
+            .iter()
+            .rfind(|(at_ns, _)| *at_ns < secs_to_ns(t_s))
+            .map_or(0, |(_, length)| *length)
     }
 
     fn measure(&self) -> Vec<Measurement> {
         let (p, requests) = (&self.params, self.requests());
         vec![
-            Measurement::new(BEFORE, requests.offered_in((1.0, p.stall_at_s - p.timeout_s)).percent_served()),
+            Measurement::new(
+                BEFORE,
+                requests.offered_in((1.0, p.stall_at_s - p.timeout_s)).percent_served(),
+            ),
             Measurement::new(BACKLOG, self.queue_at(p.stall_at_s + p.stall_s) as f64),
             Measurement::new(AFTER, requests.offered_in(p.measured_period_s()).percent_served()),
         ]
@@ -338,13 +388,24 @@ impl Sim {
     /// Builds a per-second table from before the stall until two seconds after it.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let (p, requests) = (&self.params, self.requests());
-        let header = ["second", "offered", "served in time", "unserved", "median ms", "p99 ms", "in queue"];
+        let header = [
+            "second",
+            "offered",
+            "served in time",
+            "unserved",
+            "median ms",
+            "p99 ms",
+            "in queue",
+        ];
         let mut table = EvidenceTable::new("client metrics and server queue length, per second", &header);
         for second in (p.stall_at_s - 3.0) as u32..(p.stall_at_s + p.stall_s + 2.0).ceil() as u32 {
             let period_s = (f64::from(second), f64::from(second + 1));
             let (offered, ended) = (requests.offered_in(period_s).count(), requests.ended_in(period_s));
-            let (served, unserved, queue) =
-                (ended.served().count(), ended.unserved().count(), self.queue_at(period_s.1));
+            let (served, unserved, queue) = (
+                ended.served().count(),
+                ended.unserved().count(),
+                self.queue_at(period_s.1),
+            );
             table.push_cells(&[
                 &second,
                 &offered,

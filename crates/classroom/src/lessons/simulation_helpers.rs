@@ -32,14 +32,23 @@ pub(crate) struct SimulationBuilder {
 
 /// Returns the ID of the host with the given name.
 pub(crate) fn host_id(host: &Host, name: &str) -> HostId {
-    host.sim_state().host_by_name(name).expect("the lesson defines this host")
+    host.sim_state()
+        .host_by_name(name)
+        .expect("the lesson defines this host")
 }
 
 impl SimulationBuilder {
     /// Creates a simulation without hosts, with a one-way delay of `latency_ms` between any two hosts.
     pub(crate) fn new(seed: u64, tick_ms: u64, duration_s: f64, latency_ms: u64) -> SimulationBuilder {
         let duration_ms = (duration_s * 1000.0).round() as u64;
-        SimulationBuilder { seed, tick_ms, duration_ms, latency_ms, faults: Vec::new(), hosts: Vec::new() }
+        SimulationBuilder {
+            seed,
+            tick_ms,
+            duration_ms,
+            latency_ms,
+            faults: Vec::new(),
+            hosts: Vec::new(),
+        }
     }
 
     /// Adds faults.
@@ -53,7 +62,8 @@ impl SimulationBuilder {
     where
         F: Future<Output = ()> + 'static,
     {
-        self.hosts.push((name.into(), Box::new(move |host| Box::pin(process(host)))));
+        self.hosts
+            .push((name.into(), Box::new(move |host| Box::pin(process(host)))));
         self
     }
 
@@ -69,7 +79,9 @@ impl SimulationBuilder {
             is_witness: false,
         };
         let (hosts, tick_ms) = (self.hosts.len(), self.tick_ms);
-        let names = ["world".into()].into_iter().chain(self.hosts.iter().map(|(name, _)| name.clone()));
+        let names = ["world".into()]
+            .into_iter()
+            .chain(self.hosts.iter().map(|(name, _)| name.clone()));
         let topology = Topology {
             host_names: names.collect(),
             node_count: hosts,
@@ -89,7 +101,10 @@ impl SimulationBuilder {
             topology,
         };
         request_tracing::start_tracing();
-        let (output, ()) = simulate(&config, &Rc::new(move |host: Host| (self.hosts[host.id().index() - 1].1)(host)))?;
+        let (output, ()) = simulate(
+            &config,
+            &Rc::new(move |host: Host| (self.hosts[host.id().index() - 1].1)(host)),
+        )?;
         Ok(VariantResults {
             measured: Vec::new(),
             evidence: Vec::new(),
@@ -113,18 +128,32 @@ pub(crate) fn period_ns((from_s, until_s): (f64, f64)) -> Range<u64> {
 
 /// Counts the timestamps that fall within a period given in seconds.
 pub(crate) fn count_in(instants_ns: &[u64], period_s: (f64, f64)) -> usize {
-    instants_ns.iter().filter(|at_ns| period_ns(period_s).contains(*at_ns)).count()
+    instants_ns
+        .iter()
+        .filter(|at_ns| period_ns(period_s).contains(*at_ns))
+        .count()
 }
 
 /// Returns the future's output, or `None` if it takes longer than `timeout_s`.
 pub(crate) async fn with_timeout<F: Future>(timeout_s: f64, future: F) -> Option<F::Output> {
-    tokio::time::timeout(Duration::from_secs_f64(timeout_s), future).await.ok()
+    tokio::time::timeout(Duration::from_secs_f64(timeout_s), future)
+        .await
+        .ok()
 }
 
 /// Returns a fault that drops each message from one host to another independently, at `loss_ppm` parts per million.
 pub(crate) fn packet_loss(from: &str, to: &str, loss_ppm: u32) -> FaultKind {
     let (from, to) = (vec![Target(from.into())], vec![Target(to.into())]);
-    Messages { from, to, kinds: Vec::new(), chaos: MessageChaos { loss_ppm, ..MessageChaos::NONE } }.into()
+    Messages {
+        from,
+        to,
+        kinds: Vec::new(),
+        chaos: MessageChaos {
+            loss_ppm,
+            ..MessageChaos::NONE
+        },
+    }
+    .into()
 }
 
 /// Schedules a fault with a start time and a duration, both in seconds.
@@ -135,7 +164,11 @@ pub(crate) fn timed_fault(at_s: f64, for_s: f64, kind: FaultKind) -> Fault {
 
 /// Returns a fault that isolates a host completely, which models a machine without power.
 pub(crate) fn blackhole(host: impl Into<String>) -> FaultKind {
-    Isolate { target: Target(host.into()), from_clients: true }.into()
+    Isolate {
+        target: Target(host.into()),
+        from_clients: true,
+    }
+    .into()
 }
 
 /// Sleeps until the given simulated time.
@@ -152,7 +185,12 @@ pub(crate) fn paced_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64, k
     let count = (per_s * until_s).floor() as u64;
     let interval_us = 1e6 / per_s;
     let at = |number: u64, offset: f64| ((number as f64 + offset) * interval_us) as u64;
-    (0..count).map(|number| RequestArrival { at_us: at(number, stream.random_range(0.0..1.0)), kind }).collect()
+    (0..count)
+        .map(|number| RequestArrival {
+            at_us: at(number, stream.random_range(0.0..1.0)),
+            kind,
+        })
+        .collect()
 }
 
 /// Generates paced arrivals, followed by a surge with its own rate and duration. Each request gets a random kind below
@@ -167,7 +205,10 @@ pub(crate) fn paced_arrivals_with_surge(
     let mut load = paced_arrivals(stream, per_s, until_s, 0);
     let surge_us = (until_s * 1e6) as u64;
     let surge = paced_arrivals(stream, surge_per_s, surge_s, 0);
-    load.extend(surge.into_iter().map(|arrival| RequestArrival { at_us: surge_us + arrival.at_us, ..arrival }));
+    load.extend(surge.into_iter().map(|arrival| RequestArrival {
+        at_us: surge_us + arrival.at_us,
+        ..arrival
+    }));
     assign_random_kinds(load, stream, kinds)
 }
 
@@ -181,7 +222,10 @@ pub(crate) fn poisson_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64,
         if at_s >= until_s {
             return arrivals;
         }
-        arrivals.push(RequestArrival { at_us: (at_s * 1e6) as u64, kind });
+        arrivals.push(RequestArrival {
+            at_us: (at_s * 1e6) as u64,
+            kind,
+        });
     }
 }
 
@@ -191,7 +235,8 @@ pub(crate) fn assign_random_kinds(
     stream: &mut RngStream,
     kinds: u32,
 ) -> Vec<RequestArrival> {
-    load.iter_mut().for_each(|arrival| arrival.kind = stream.random_range(0..kinds));
+    load.iter_mut()
+        .for_each(|arrival| arrival.kind = stream.random_range(0..kinds));
     load
 }
 

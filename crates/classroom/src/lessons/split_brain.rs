@@ -66,7 +66,11 @@ impl SplitBrain {
     /// Returns the fault that partitions the witness from one side. Clients on the other side can still reach the
     /// witness. This is necessary because the witness may be elected leader and must then serve their requests.
     fn witness_partition(&self) -> Fault {
-        let unreachable_side = if self.witness_side == Side::East { "west" } else { "east" };
+        let unreachable_side = if self.witness_side == Side::East {
+            "west"
+        } else {
+            "east"
+        };
         partition([&["north"], &[unreachable_side]], self.partition_at_s, self.partition_s)
     }
 }
@@ -77,8 +81,15 @@ impl LessonModel for SplitBrain {
     }
 
     fn diagrams(&self) -> Vec<NetworkDiagram> {
-        let title = format!("the partition; in dual-primary, n1 is the primary and n{} the standby", self.east + 1);
-        vec![NetworkDiagram::new(title, &[("east", self.east), ("west", self.west)], |_| None)]
+        let title = format!(
+            "the partition; in dual-primary, n1 is the primary and n{} the standby",
+            self.east + 1
+        );
+        vec![NetworkDiagram::new(
+            title,
+            &[("east", self.east), ("west", self.west)],
+            |_| None,
+        )]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
@@ -95,16 +106,34 @@ impl LessonModel for SplitBrain {
             "the primary keeps serving the east, while the standby in the west assumes a crash and takes over";
         predict(DUAL_PRIMARY, [true, true], true, rationale);
         let voters = self.voters();
-        let rationale = format!("only a quorum of {} out of {voters} voters can commit", majority(voters));
-        predict(RAFT, [has_quorum(self.east, voters), has_quorum(self.west, voters)], false, &rationale);
+        let rationale = format!(
+            "only a quorum of {} out of {voters} voters can commit",
+            majority(voters)
+        );
+        predict(
+            RAFT,
+            [has_quorum(self.east, voters), has_quorum(self.west, voters)],
+            false,
+            &rationale,
+        );
         let voters = self.voters_with_witness();
         let witness_vote = |side| u16::from(self.witness_side == side);
         let east = self.east_with_witness + witness_vote(Side::East);
         let west = self.west_with_witness + witness_vote(Side::West);
         let rationale = format!("including the witness, the east has {east} of {voters} votes and the west has {west}");
-        predict(WITNESS, [has_quorum(east, voters), has_quorum(west, voters)], false, &rationale);
+        predict(
+            WITNESS,
+            [has_quorum(east, voters), has_quorum(west, voters)],
+            false,
+            &rationale,
+        );
         let rationale = "with the east lost, the west can serve requests only if it has a quorum by itself";
-        predict(SITE_LOST, [false, has_quorum(self.west, self.voters())], false, rationale);
+        predict(
+            SITE_LOST,
+            [false, has_quorum(self.west, self.voters())],
+            false,
+            rationale,
+        );
     }
 
     fn faults(&self) -> Vec<Fault> {
@@ -112,8 +141,11 @@ impl LessonModel for SplitBrain {
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        let mut scenario =
-            builtin_scenario(if setup.variant == WITNESS { "split-brain-witness" } else { "split-brain" });
+        let mut scenario = builtin_scenario(if setup.variant == WITNESS {
+            "split-brain-witness"
+        } else {
+            "split-brain"
+        });
         scenario.faults = setup.faults.clone();
         fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
         let clients = scenario.settings.sites[0].clients;
@@ -126,27 +158,55 @@ impl LessonModel for SplitBrain {
             _ => scenario.settings.sites = vec![site("east", self.east, clients), site("west", self.west, clients)],
         }
         if setup.variant == SITE_LOST {
-            let crash = |node| Crash { target: Target(format!("n{node}")) }.into();
+            let crash = |node| {
+                Crash {
+                    target: Target(format!("n{node}")),
+                }
+                .into()
+            };
             scenario
                 .faults
                 .extend((1..=self.east).map(|node| timed_fault(self.partition_at_s, self.partition_s, crash(node))));
         }
         scenario.settings.sites[1].standby = setup.variant == DUAL_PRIMARY;
-        let system = if setup.variant == DUAL_PRIMARY { schism_kv::DUAL_PRIMARY } else { schism_kv::RAFT };
+        let system = if setup.variant == DUAL_PRIMARY {
+            schism_kv::DUAL_PRIMARY
+        } else {
+            schism_kv::RAFT
+        };
         let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
         let evidence = |run: &_| last_contact_table(run, self.partition_at_s + LOG_SNAPSHOT_S);
-        run_checked(&generate(scenario.clone(), system, setup.seed)?, system, evidence, |run| {
-            vec![
-                Measurement::new(
-                    EAST,
-                    percent_served(run, OperationFilter { sites: &["east"], period_s, writes: None }),
-                ),
-                Measurement::new(
-                    WEST,
-                    percent_served(run, OperationFilter { sites: &["west"], period_s, writes: None }),
-                ),
-                Measurement::new(SPLIT_BRAIN, indicator(has_split_brain(&run.outcome))),
-            ]
-        })
+        run_checked(
+            &generate(scenario.clone(), system, setup.seed)?,
+            system,
+            evidence,
+            |run| {
+                vec![
+                    Measurement::new(
+                        EAST,
+                        percent_served(
+                            run,
+                            OperationFilter {
+                                sites: &["east"],
+                                period_s,
+                                writes: None,
+                            },
+                        ),
+                    ),
+                    Measurement::new(
+                        WEST,
+                        percent_served(
+                            run,
+                            OperationFilter {
+                                sites: &["west"],
+                                period_s,
+                                writes: None,
+                            },
+                        ),
+                    ),
+                    Measurement::new(SPLIT_BRAIN, indicator(has_split_brain(&run.outcome))),
+                ]
+            },
+        )
     }
 }

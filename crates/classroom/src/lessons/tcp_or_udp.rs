@@ -72,7 +72,12 @@ impl TcpOrUdp {
             let mut at_ns = frame.captured_ns;
             let mut push_span = |until_ns: u64, kind, label: &str| {
                 if until_ns > at_ns {
-                    spans.push(RequestSpan { kind, label: label.into(), from_ns: at_ns, until_ns });
+                    spans.push(RequestSpan {
+                        kind,
+                        label: label.into(),
+                        from_ns: at_ns,
+                        until_ns,
+                    });
                     at_ns = until_ns;
                 }
             };
@@ -97,8 +102,13 @@ impl TcpOrUdp {
                 spans,
             )
         };
-        let mut timelines: Vec<RequestTimeline> =
-            log.frames.iter().flatten().filter(|frame| frame.captured_ns > 0).map(timeline).collect();
+        let mut timelines: Vec<RequestTimeline> = log
+            .frames
+            .iter()
+            .flatten()
+            .filter(|frame| frame.captured_ns > 0)
+            .map(timeline)
+            .collect();
         timelines.sort_by_key(|timeline| timeline.at_ns);
         timelines
     }
@@ -108,7 +118,11 @@ impl TcpOrUdp {
     }
 
     fn playout_delay_ms(&self, variant: &str) -> f64 {
-        if variant == TCP_BUFFERED { self.waiting_due_ms } else { self.due_ms }
+        if variant == TCP_BUFFERED {
+            self.waiting_due_ms
+        } else {
+            self.due_ms
+        }
     }
 
     fn frames(&self) -> u32 {
@@ -190,13 +204,25 @@ impl LessonModel for TcpOrUdp {
         let late = self.loss_percent * self.late_frames_per_loss(self.due_ms);
         let rationale = "the loss rate times the number of frames that become due while a lost packet is retransmitted";
         claims.add(MISSING, TCP, (late, "%"), relative, rationale);
-        claims.add(LATE, TCP, (late, "%"), relative, "every missing frame is late, not lost");
+        claims.add(
+            LATE,
+            TCP,
+            (late, "%"),
+            relative,
+            "every missing frame is late, not lost",
+        );
         claims.add(LOST, TCP, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
         for claim in [MISSING, LATE] {
             let rationale = "even a packet that is lost twice arrives before it is due";
             claims.add(claim, TCP_BUFFERED, (0.0, "%"), near_zero, rationale);
         }
-        claims.add(LOST, TCP_BUFFERED, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
+        claims.add(
+            LOST,
+            TCP_BUFFERED,
+            (0.0, "%"),
+            Absolute(0.0),
+            "lost packets are retransmitted",
+        );
         for claim in [MISSING, LOST] {
             let rationale = "the packet loss rate, because nothing is retransmitted";
             claims.add(claim, DATAGRAMS, (self.loss_percent, "%"), relative, rationale);
@@ -222,7 +248,13 @@ impl LessonModel for TcpOrUdp {
             );
         }
         for (variant, bytes) in [(DATAGRAMS, 1.0), (DATAGRAMS_TWICE, 2.0)] {
-            claims.add(BYTES, variant, (bytes, "bytes"), Relative(0.05), "the number of copies of each frame");
+            claims.add(
+                BYTES,
+                variant,
+                (bytes, "bytes"),
+                Relative(0.05),
+                "the number of copies of each frame",
+            );
         }
     }
 
@@ -230,7 +262,10 @@ impl LessonModel for TcpOrUdp {
         let mut stream = workload_rng(seed);
         let stream_start = |kind| {
             let at_ms = 1000.0 * START_S + stream.random_range(0.0..self.interval_ms);
-            RequestArrival { at_us: (1000.0 * at_ms) as u64, kind }
+            RequestArrival {
+                at_us: (1000.0 * at_ms) as u64,
+                kind,
+            }
         };
         let mut load: Vec<RequestArrival> = (0..self.streams).map(stream_start).collect();
         load.sort_by_key(|arrival| arrival.at_us);
@@ -246,16 +281,29 @@ impl LessonModel for TcpOrUdp {
         let deployment = Sim::deploy(self, setup, self.tick_ms, self.ends_s(), self.latency_ms);
         let sim = deployment.state.clone();
         sim.log().frames = vec![vec![Frame::default(); self.frames() as usize]; self.streams as usize];
-        let observed =
-            deployment.host(VIEWER, Sim::viewer).host(CAMERA, Sim::camera).run(Sim::measure, Sim::evidence)?;
-        Ok(VariantResults { timelines: self.timelines(&sim.log()), ..observed })
+        let observed = deployment
+            .host(VIEWER, Sim::viewer)
+            .host(CAMERA, Sim::camera)
+            .run(Sim::measure, Sim::evidence)?;
+        Ok(VariantResults {
+            timelines: self.timelines(&sim.log()),
+            ..observed
+        })
     }
 }
 
 impl Sim {
     /// Starts the host's TCP stack, in the variants that use TCP.
     fn start_stack(&self, host: &Host) -> Option<TcpHandle> {
-        let start = || TcpHandle::start(host, TcpSettings { no_delay: true, ..TcpSettings::default() });
+        let start = || {
+            TcpHandle::start(
+                host,
+                TcpSettings {
+                    no_delay: true,
+                    ..TcpSettings::default()
+                },
+            )
+        };
         matches!(self.variant, TCP | TCP_BUFFERED).then(|| start().expect("each process starts only one TCP stack"))
     }
 
@@ -310,7 +358,9 @@ impl Sim {
     }
 
     async fn receive_datagrams(self: Rc<Self>, host: Host, stream: u32) {
-        let socket = host.bind_datagram_socket(Some(PORT + stream as u16)).expect("the stream's port is free");
+        let socket = host
+            .bind_datagram_socket(Some(PORT + stream as u16))
+            .expect("the stream's port is free");
         loop {
             let datagram = socket.receive().await;
             for frame in datagram.bytes.chunks_exact(FRAME_BYTES) {
@@ -328,7 +378,9 @@ impl Sim {
                 let (tcp, task_host) = (tcp.clone(), host.clone());
                 host.spawn(async move {
                     let connection = tcp?.connect(host_id(&task_host, VIEWER), PORT + stream).await;
-                    Some(Rc::new(connection.expect("the viewer is listening and there is no loss yet")))
+                    Some(Rc::new(
+                        connection.expect("the viewer is listening and there is no loss yet"),
+                    ))
                 })
             })
             .collect();
@@ -336,8 +388,10 @@ impl Sim {
         for opened in opening {
             connections.push(opened.await.expect("the connect task does not panic"));
         }
-        let send =
-            |stream: RequestArrival| self.clone().send(host.clone(), stream, connections[stream.kind as usize].clone());
+        let send = |stream: RequestArrival| {
+            self.clone()
+                .send(host.clone(), stream, connections[stream.kind as usize].clone())
+        };
         self.spawn_each(&host, send).await;
     }
 
@@ -369,8 +423,16 @@ impl Sim {
 
     fn measure(&self) -> Vec<Measurement> {
         let log = self.log();
-        let frames: Vec<&Frame> = log.frames.iter().flatten().filter(|frame| frame.captured_ns > 0).collect();
-        let shown: Vec<u64> = frames.iter().filter_map(|frame| Some(frame.shown_ns? - frame.captured_ns)).collect();
+        let frames: Vec<&Frame> = log
+            .frames
+            .iter()
+            .flatten()
+            .filter(|frame| frame.captured_ns > 0)
+            .collect();
+        let shown: Vec<u64> = frames
+            .iter()
+            .filter_map(|frame| Some(frame.shown_ns? - frame.captured_ns))
+            .collect();
         let lost = frames.iter().filter(|frame| frame.received_ns.is_none()).count();
         let missing = frames.len() - shown.len();
         vec![
@@ -392,10 +454,15 @@ impl Sim {
             let from_ns = (START_S * 1e9) as u64 + period * length_ns;
             let is_in_period = |frame: &&Frame| (from_ns..from_ns + length_ns).contains(&frame.captured_ns);
             let frames: Vec<&Frame> = log.frames.iter().flatten().filter(is_in_period).collect();
-            let delays: Vec<u64> =
-                frames.iter().filter_map(|frame| Some(frame.received_ns? - frame.captured_ns)).collect();
-            let (sent, received, shown) =
-                (frames.len(), delays.len(), frames.iter().filter(|frame| frame.shown_ns.is_some()).count());
+            let delays: Vec<u64> = frames
+                .iter()
+                .filter_map(|frame| Some(frame.received_ns? - frame.captured_ns))
+                .collect();
+            let (sent, received, shown) = (
+                frames.len(),
+                delays.len(),
+                frames.iter().filter(|frame| frame.shown_ns.is_some()).count(),
+            );
             let [median, p99] = [0.5, 0.99].map(|quantile| percentile_ms(delays.clone(), quantile));
             table.push_cells(&[
                 &(from_ns / 1_000_000_000),

@@ -101,16 +101,52 @@ enum ConnectionCase {
 }
 
 const CONNECTION_CASES: [(ConnectionCase, &str, &str); 10] = [
-    (ConnectionCase::IdleHealthy, HEALTHY_HOST, "waits for a message from the shop"),
-    (ConnectionCase::IdlePartitioned, PARTITIONED_HOST, "waits for a message from the branch"),
-    (ConnectionCase::IdlePowerLoss, POWER_LOSS_HOST, "waits for a message from the depot"),
+    (
+        ConnectionCase::IdleHealthy,
+        HEALTHY_HOST,
+        "waits for a message from the shop",
+    ),
+    (
+        ConnectionCase::IdlePartitioned,
+        PARTITIONED_HOST,
+        "waits for a message from the branch",
+    ),
+    (
+        ConnectionCase::IdlePowerLoss,
+        POWER_LOSS_HOST,
+        "waits for a message from the depot",
+    ),
     (ConnectionCase::Refused, HEALTHY_HOST, "connects to a closed port"),
-    (ConnectionCase::Exchange, HEALTHY_HOST, "sends a request to the shop and closes"),
-    (ConnectionCase::Reset, HEALTHY_HOST, "sends a request to a server that aborts"),
-    (ConnectionCase::LostSyn, PARTITIONED_HOST, "connects to the branch, first partition"),
-    (ConnectionCase::UnansweredSyn, PARTITIONED_HOST, "connects to the branch, second partition"),
-    (ConnectionCase::UnansweredRequest, PARTITIONED_HOST, "sends to the branch, second partition"),
-    (ConnectionCase::ShortPartition, PARTITIONED_HOST, "sends to the branch, third partition"),
+    (
+        ConnectionCase::Exchange,
+        HEALTHY_HOST,
+        "sends a request to the shop and closes",
+    ),
+    (
+        ConnectionCase::Reset,
+        HEALTHY_HOST,
+        "sends a request to a server that aborts",
+    ),
+    (
+        ConnectionCase::LostSyn,
+        PARTITIONED_HOST,
+        "connects to the branch, first partition",
+    ),
+    (
+        ConnectionCase::UnansweredSyn,
+        PARTITIONED_HOST,
+        "connects to the branch, second partition",
+    ),
+    (
+        ConnectionCase::UnansweredRequest,
+        PARTITIONED_HOST,
+        "sends to the branch, second partition",
+    ),
+    (
+        ConnectionCase::ShortPartition,
+        PARTITIONED_HOST,
+        "sends to the branch, third partition",
+    ),
 ];
 
 /// Returns the number of transmissions within `span_s`, including the first.
@@ -137,7 +173,10 @@ impl TcpStates {
 
     fn long_partition_s(&self) -> f64 {
         let probed_s = f64::from(self.probes + 2) * self.probe_interval_s;
-        retransmission_s(self.syn_retries + 1).max(retransmission_s(self.retries + 1)).max(probed_s).max(self.timeout_s)
+        retransmission_s(self.syn_retries + 1)
+            .max(retransmission_s(self.retries + 1))
+            .max(probed_s)
+            .max(self.timeout_s)
             + 1.0
     }
 
@@ -243,7 +282,11 @@ impl LessonModel for TcpStates {
 
     fn add_predictions(&self, claims: &mut Predictions) {
         let mut predict = |claim, variant, value, rationale: &str| {
-            let tolerance = if value == (0.0, "%") { Absolute(1.0) } else { Relative(0.05) };
+            let tolerance = if value == (0.0, "%") {
+                Absolute(1.0)
+            } else {
+                Relative(0.05)
+            };
             claims.add(claim, variant, value, tolerance, rationale);
         };
         let round_trip_ms = 1000.0 * self.round_trip_s();
@@ -253,9 +296,17 @@ impl LessonModel for TcpStates {
             predict(REFUSED, variant, (round_trip_ms, "ms"), rationale);
             predict(RESET, variant, (round_trip_ms, "ms"), rationale);
             let lost_ms = 1000.0 * retransmission_s(1) + round_trip_ms;
-            predict(LOST_SYN, variant, (lost_ms, "ms"), "one retransmission timeout plus a round trip");
+            predict(
+                LOST_SYN,
+                variant,
+                (lost_ms, "ms"),
+                "one retransmission timeout plus a round trip",
+            );
             let (syn_s, request_s) = match has_deadline {
-                false => (retransmission_s(self.syn_retries + 1), retransmission_s(self.retries + 1)),
+                false => (
+                    retransmission_s(self.syn_retries + 1),
+                    retransmission_s(self.retries + 1),
+                ),
                 true => (self.timeout_s, self.timeout_s),
             };
             let rationale = match has_deadline {
@@ -264,7 +315,11 @@ impl LessonModel for TcpStates {
             };
             predict(CONNECT_TIMEOUT, variant, (syn_s, "s"), rationale);
             predict(REQUEST_TIMEOUT, variant, (request_s, "s"), rationale);
-            let syns = if has_deadline { transmissions(self.timeout_s) } else { self.syn_retries + 1 };
+            let syns = if has_deadline {
+                transmissions(self.timeout_s)
+            } else {
+                self.syn_retries + 1
+            };
             // Predict nothing if the deadline coincides with a retransmission.
             if !has_deadline || transmissions(self.timeout_s - 0.05) == transmissions(self.timeout_s + 0.05) {
                 predict(
@@ -278,7 +333,11 @@ impl LessonModel for TcpStates {
             let survives = variant != KEEP_ALIVE
                 || self.keep_alive_timeout_s() > self.short_partition_s + OPEN_AHEAD_S + MAX_SEND_DELAY_S;
             if let Some(response_s) = self.short_partition_latency_s().filter(|_| survives) {
-                let short_s = if has_deadline { response_s.min(self.timeout_s) } else { response_s };
+                let short_s = if has_deadline {
+                    response_s.min(self.timeout_s)
+                } else {
+                    response_s
+                };
                 predict(
                     SHORT_PARTITION,
                     variant,
@@ -291,7 +350,12 @@ impl LessonModel for TcpStates {
                 KEEP_ALIVE => (0.0, 0.0, 100.0),
                 _ => (0.0, 0.0, 0.0),
             };
-            predict(DEAD_IDLE_HELD, variant, (dead_held, "%"), "only a probe or a deadline detects a crashed peer");
+            predict(
+                DEAD_IDLE_HELD,
+                variant,
+                (dead_held, "%"),
+                "only a probe or a deadline detects a crashed peer",
+            );
             predict(
                 IDLE_SURVIVES_PARTITION,
                 variant,
@@ -304,8 +368,18 @@ impl LessonModel for TcpStates {
                 (healthy_open, "%"),
                 "only a deadline closes healthy connections, because it cannot tell an idle peer from a crashed one",
             );
-            predict(SEGMENTS, variant, (9.0, "packets"), "three to open, two for data, four to close");
-            predict(TIME_WAIT, variant, (self.time_wait_s, "s"), "the side that closes first enters TIME-WAIT");
+            predict(
+                SEGMENTS,
+                variant,
+                (9.0, "packets"),
+                "three to open, two for data, four to close",
+            );
+            predict(
+                TIME_WAIT,
+                variant,
+                (self.time_wait_s, "s"),
+                "the side that closes first enters TIME-WAIT",
+            );
         }
         let rationale = "keep-alive fails when enough consecutive probes go unanswered, or when the peer sends a reset";
         let power_loss_detection_s =
@@ -329,7 +403,10 @@ impl LessonModel for TcpStates {
             .zip(CONNECTION_CASES)
             .map(|(kind, (case, ..))| {
                 let at_s = start_s(case) + stream.random_range(0.005..MAX_SEND_DELAY_S);
-                RequestArrival { at_us: (at_s * 1e6) as u64, kind }
+                RequestArrival {
+                    at_us: (at_s * 1e6) as u64,
+                    kind,
+                }
             })
             .collect();
         load.sort_by_key(|arrival| (arrival.at_us, arrival.kind));
@@ -338,8 +415,12 @@ impl LessonModel for TcpStates {
 
     fn faults(&self) -> Vec<Fault> {
         let partition = |at_s, for_s| timed_fault(at_s, for_s, blackhole(PARTITIONED_HOST));
-        let power_loss =
-            PowerLoss { target: Target(POWER_LOSS_HOST.into()), torn: false, at_operation: None, from_seek: false };
+        let power_loss = PowerLoss {
+            target: Target(POWER_LOSS_HOST.into()),
+            torn: false,
+            at_operation: None,
+            from_seek: false,
+        };
         vec![
             partition(BRIEF_PARTITION_AT_S, BRIEF_PARTITION_LENGTH_S),
             timed_fault(POWER_LOSS_AT_S, self.power_off_s, power_loss.into()),
@@ -395,19 +476,34 @@ impl Sim {
 
     async fn client(self: Rc<Self>, host: Host) {
         let tcp = self.start_stack(&host);
-        self.offer(host, async move |sim, host, number| sim.run_connection_case(host, &tcp, number).await).await;
+        self.offer(host, async move |sim, host, number| {
+            sim.run_connection_case(host, &tcp, number).await
+        })
+        .await;
     }
 
     async fn run_connection_case(&self, host: &Host, tcp: &TcpHandle, number: usize) -> bool {
         let (case, target, _) = CONNECTION_CASES[self.load[number].kind as usize];
-        let port = if case == ConnectionCase::Refused { PORT + 1 } else { PORT };
-        let stream = tcp.start_connect(host_id(host, target), port).expect("an ephemeral port is free");
+        let port = if case == ConnectionCase::Refused {
+            PORT + 1
+        } else {
+            PORT
+        };
+        let stream = tcp
+            .start_connect(host_id(host, target), port)
+            .expect("an ephemeral port is free");
         self.log().ids.insert(case, stream.id());
         let mut started_ns = host.now_ns();
-        let handshake =
-            CallGuard::begin(host, None, &format!("SYN sent: connecting to {target}"), self.params.round_trip_ns());
-        let mut message =
-            self.wait(stream.established()).await.map_or_else(|result| result, |()| "connected".to_string());
+        let handshake = CallGuard::begin(
+            host,
+            None,
+            &format!("SYN sent: connecting to {target}"),
+            self.params.round_trip_ns(),
+        );
+        let mut message = self
+            .wait(stream.established())
+            .await
+            .map_or_else(|result| result, |()| "connected".to_string());
         // A reset also counts as a response.
         if message == "connected" || message == TcpError::Refused.to_string() {
             handshake.complete();
@@ -432,15 +528,26 @@ impl Sim {
         }
         request_tracing::annotate(host, SpanKind::Processing, &format!("the application sees: {message}"));
         let served = message == "connected" || message == "answer";
-        let result = ConnectionResult { started_ns, ended_ns: host.now_ns(), message };
+        let result = ConnectionResult {
+            started_ns,
+            ended_ns: host.now_ns(),
+            message,
+        };
         self.log().results.insert(case, result);
         served
     }
 
     /// Awaits `operation`, subject to the variant's deadline. The error is the message that the application sees.
     async fn wait<T, E: std::fmt::Display>(&self, operation: impl Future<Output = Result<T, E>>) -> Result<T, String> {
-        let limit = if self.variant == DEADLINE { self.params.timeout_s } else { f64::from(u32::MAX) };
-        with_timeout(limit, operation).await.ok_or(DEADLINE_EXCEEDED)?.map_err(|failure| failure.to_string())
+        let limit = if self.variant == DEADLINE {
+            self.params.timeout_s
+        } else {
+            f64::from(u32::MAX)
+        };
+        with_timeout(limit, operation)
+            .await
+            .ok_or(DEADLINE_EXCEEDED)?
+            .map_err(|failure| failure.to_string())
     }
 
     async fn read(&self, stream: &TcpStream) -> String {
@@ -452,7 +559,12 @@ impl Sim {
     }
 
     async fn send_request(&self, host: &Host, stream: &TcpStream, request: &[u8]) -> String {
-        let call = CallGuard::begin(host, None, "established: request and response", self.params.round_trip_ns());
+        let call = CallGuard::begin(
+            host,
+            None,
+            "established: request and response",
+            self.params.round_trip_ns(),
+        );
         if let Err(failure) = stream.write(request).await {
             return failure.to_string();
         }
@@ -468,10 +580,17 @@ impl Sim {
         let log = self.log();
         // NaN if the application saw a different result, or none.
         let after_s = |case, expected: &[&str]| {
-            let result = log.results.get(&case).filter(|result| expected.contains(&result.message.as_str()));
+            let result = log
+                .results
+                .get(&case)
+                .filter(|result| expected.contains(&result.message.as_str()));
             result.map_or(f64::NAN, |result| (result.ended_ns - result.started_ns) as f64 / 1e9)
         };
-        let at_s = |case| log.results.get(&case).map_or(f64::NAN, |result| result.ended_ns as f64 / 1e9);
+        let at_s = |case| {
+            log.results
+                .get(&case)
+                .map_or(f64::NAN, |result| result.ended_ns as f64 / 1e9)
+        };
         let held = |case| percent(usize::from(!log.results.contains_key(&case)), 1);
         let timed_out: &[&str] = &["connection timed out", DEADLINE_EXCEEDED];
         let client_log = log.stacks.get("client").into_iter().flatten();
@@ -485,21 +604,38 @@ impl Sim {
         let is_segment = |entry: &&TcpLogEntry| matches!(entry.event, TcpEvent::Sent(_) | TcpEvent::Received(_));
         let became =
             |state| entries_of(ConnectionCase::Exchange).find(|entry| entry.event == TcpEvent::StateChanged(state));
-        let time_wait_ns = became(State::TimeWait).zip(became(State::Closed)).map(|(from, to)| to.at_ns - from.at_ns);
+        let time_wait_ns = became(State::TimeWait)
+            .zip(became(State::Closed))
+            .map(|(from, to)| to.at_ns - from.at_ns);
         vec![
-            Measurement::new(REFUSED, 1000.0 * after_s(ConnectionCase::Refused, &["connection refused"])),
-            Measurement::new(RESET, 1000.0 * after_s(ConnectionCase::Reset, &["connection reset by peer"])),
+            Measurement::new(
+                REFUSED,
+                1000.0 * after_s(ConnectionCase::Refused, &["connection refused"]),
+            ),
+            Measurement::new(
+                RESET,
+                1000.0 * after_s(ConnectionCase::Reset, &["connection reset by peer"]),
+            ),
             Measurement::new(LOST_SYN, 1000.0 * after_s(ConnectionCase::LostSyn, &["connected"])),
             Measurement::new(CONNECT_TIMEOUT, after_s(ConnectionCase::UnansweredSyn, timed_out)),
             Measurement::new(SYNS_SENT, syns as f64),
             Measurement::new(REQUEST_TIMEOUT, after_s(ConnectionCase::UnansweredRequest, timed_out)),
-            Measurement::new(SHORT_PARTITION, after_s(ConnectionCase::ShortPartition, &["answer", DEADLINE_EXCEEDED])),
+            Measurement::new(
+                SHORT_PARTITION,
+                after_s(ConnectionCase::ShortPartition, &["answer", DEADLINE_EXCEEDED]),
+            ),
             Measurement::new(IDLE_POWER_LOSS, at_s(ConnectionCase::IdlePowerLoss) - POWER_LOSS_AT_S),
-            Measurement::new(IDLE_PARTITION, at_s(ConnectionCase::IdlePartitioned) - LONG_PARTITION_AT_S),
+            Measurement::new(
+                IDLE_PARTITION,
+                at_s(ConnectionCase::IdlePartitioned) - LONG_PARTITION_AT_S,
+            ),
             Measurement::new(DEAD_IDLE_HELD, held(ConnectionCase::IdlePowerLoss)),
             Measurement::new(IDLE_SURVIVES_PARTITION, held(ConnectionCase::IdlePartitioned)),
             Measurement::new(HEALTHY_IDLE_KEPT, held(ConnectionCase::IdleHealthy)),
-            Measurement::new(SEGMENTS, entries_of(ConnectionCase::Exchange).filter(is_segment).count() as f64),
+            Measurement::new(
+                SEGMENTS,
+                entries_of(ConnectionCase::Exchange).filter(is_segment).count() as f64,
+            ),
             Measurement::new(TIME_WAIT, ns_to_secs_or_nan(time_wait_ns)),
         ]
     }
@@ -508,13 +644,16 @@ impl Sim {
     /// values that would reveal the answers to the lesson's questions.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let log = self.log();
-        let mut results =
-            EvidenceTable::new("results seen by the client's applications", &["application", "result", "after s"]);
+        let mut results = EvidenceTable::new(
+            "results seen by the client's applications",
+            &["application", "result", "after s"],
+        );
         for (case, _, action) in CONNECTION_CASES {
             let (message, after) = match log.results.get(&case) {
-                Some(results) => {
-                    (results.message.clone(), format!("{:.2}", (results.ended_ns - results.started_ns) as f64 / 1e9))
-                }
+                Some(results) => (
+                    results.message.clone(),
+                    format!("{:.2}", (results.ended_ns - results.started_ns) as f64 / 1e9),
+                ),
                 None => ("none".into(), "-".into()),
             };
             results.push_row([action.to_string(), message, after]);
@@ -525,13 +664,22 @@ impl Sim {
                 .map(|id| connection_timeline(title, &log.stacks, &find_endpoints(&log.stacks, "client", *id)))
         };
         let mut tables = vec![results];
-        tables.extend(timeline_of(ConnectionCase::Exchange, "a normal connection, at both ends"));
+        tables.extend(timeline_of(
+            ConnectionCase::Exchange,
+            "a normal connection, at both ends",
+        ));
         tables.extend(timeline_of(ConnectionCase::Reset, "an aborted connection"));
         tables.extend(timeline_of(ConnectionCase::LostSyn, "a lost SYN"));
         if self.variant != DEADLINE {
             tables.extend(timeline_of(ConnectionCase::UnansweredSyn, "SYNs sent into a partition"));
-            tables.extend(timeline_of(ConnectionCase::UnansweredRequest, "a request sent into a partition"));
-            tables.extend(timeline_of(ConnectionCase::IdlePowerLoss, "an idle connection whose peer loses power"));
+            tables.extend(timeline_of(
+                ConnectionCase::UnansweredRequest,
+                "a request sent into a partition",
+            ));
+            tables.extend(timeline_of(
+                ConnectionCase::IdlePowerLoss,
+                "an idle connection whose peer loses power",
+            ));
         }
         tables
     }

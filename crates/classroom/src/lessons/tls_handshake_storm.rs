@@ -80,7 +80,11 @@ pub(super) struct TlsHandshakeStorm {
 impl TlsHandshakeStorm {
     /// Returns the number of machines that terminate TLS.
     fn terminators(&self, variant: &str) -> u32 {
-        if variant == AT_SERVERS { self.servers } else { self.balancers }
+        if variant == AT_SERVERS {
+            self.servers
+        } else {
+            self.balancers
+        }
     }
 
     fn cost_s(&self, resumed: bool) -> f64 {
@@ -154,7 +158,11 @@ impl LessonModel for TlsHandshakeStorm {
     }
 
     fn derived_values(&self) -> Vec<DerivedValue> {
-        vec![("lost_at_s", self.lost_at_s()), ("notices_s", DETECTION_S), ("full_s", self.cost_s(false))]
+        vec![
+            ("lost_at_s", self.lost_at_s()),
+            ("notices_s", DETECTION_S),
+            ("full_s", self.cost_s(false)),
+        ]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
@@ -168,14 +176,22 @@ impl LessonModel for TlsHandshakeStorm {
             };
             // Allow 3.3 standard errors over the completed handshakes.
             let completed = (self.capacity_per_s(name) * self.timeout_s).min(clients);
-            let tolerance = (100.0 * 3.3 * (resumed * (1.0 - resumed) / completed).sqrt()).max(15.0 * resumed).max(1.0);
+            let tolerance = (100.0 * 3.3 * (resumed * (1.0 - resumed) / completed).sqrt())
+                .max(15.0 * resumed)
+                .max(1.0);
             claims.add(RESUMED, name, (100.0 * resumed, "%"), Absolute(tolerance), rationale);
             if *name == SPREAD {
                 if clients / self.spread_s < 0.9 * self.capacity_per_s(name) {
                     let rationale = "the reconnection rate stays below capacity";
                     claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), rationale);
                     claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), rationale);
-                    claims.add(RECONNECT_TIME, name, (self.spread_s, "s"), Relative(0.15), "the jitter period");
+                    claims.add(
+                        RECONNECT_TIME,
+                        name,
+                        (self.spread_s, "s"),
+                        Relative(0.15),
+                        "the jitter period",
+                    );
                 }
                 continue;
             }
@@ -183,8 +199,20 @@ impl LessonModel for TlsHandshakeStorm {
             let max_wait_s = self.timeout_s - self.network_s();
             let reconnect_all_s = clients / per_s;
             if reconnect_all_s < 0.9 * max_wait_s {
-                claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), "all handshakes finish within the timeout");
-                claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), "all handshakes finish within the timeout");
+                claims.add(
+                    IN_TIME,
+                    name,
+                    (100.0, "%"),
+                    Absolute(2.0),
+                    "all handshakes finish within the timeout",
+                );
+                claims.add(
+                    CONNECTED,
+                    name,
+                    (100.0, "%"),
+                    Absolute(1.0),
+                    "all handshakes finish within the timeout",
+                );
                 claims.add(
                     RECONNECT_TIME,
                     name,
@@ -217,7 +245,10 @@ impl LessonModel for TlsHandshakeStorm {
         let mut clients: Vec<u32> = (0..load.len() as u32).collect();
         clients.shuffle(&mut stream);
         for (arrival, client) in load.iter_mut().zip(clients) {
-            *arrival = RequestArrival { at_us: arrival.at_us + (START_S * 1e6) as u64, kind: client };
+            *arrival = RequestArrival {
+                at_us: arrival.at_us + (START_S * 1e6) as u64,
+                kind: client,
+            };
         }
         load
     }
@@ -225,9 +256,11 @@ impl LessonModel for TlsHandshakeStorm {
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let shared = TicketKey::new(0);
         Sim::deploy(self, setup, self.tick_ms, self.ends_at_s(), self.latency_ms)
-            .hosts(self.terminators(setup.variant) as usize, terminator_name, move |sim, host, index| {
-                sim.terminator(host, index, shared.clone())
-            })
+            .hosts(
+                self.terminators(setup.variant) as usize,
+                terminator_name,
+                move |sim, host, index| sim.terminator(host, index, shared.clone()),
+            )
             .host("clients", Sim::clients)
             .run(Sim::measure, Sim::evidence)
     }
@@ -251,7 +284,10 @@ impl Sim {
         let listener = host.listen(PORT).expect("the HTTPS port is free");
         loop {
             let stream = listener.accept().await;
-            host.spawn(self.clone().accept_and_hold(host.clone(), stream, config.clone(), queue.clone()));
+            host.spawn(
+                self.clone()
+                    .accept_and_hold(host.clone(), stream, config.clone(), queue.clone()),
+            );
         }
     }
 
@@ -264,11 +300,15 @@ impl Sim {
         queue: Rc<FifoQueue>,
     ) {
         let work = async |resumed| {
-            queue.work(&host, secs_to_ns(self.params.cost_s(resumed) / self.params.cores)).await;
+            queue
+                .work(&host, secs_to_ns(self.params.cost_s(resumed) / self.params.cores))
+                .await;
             self.log().processed.push((host.now_ns(), resumed));
         };
         // A client disconnect is not a server error.
-        let Ok(mut connection) = tls::accept(&mut stream, config, work).await else { return };
+        let Ok(mut connection) = tls::accept(&mut stream, config, work).await else {
+            return;
+        };
         if tls::send(&mut stream, &mut connection, WELCOME).await.is_err() {
             return;
         }
@@ -281,9 +321,15 @@ impl Sim {
     }
 
     async fn clients(self: Rc<Self>, host: Host) {
-        let picker =
-            Rc::new(ServerPicker::new(BalancingPolicy::RoundRobin, self.params.terminators(self.variant) as usize, 0));
-        self.spawn_each(&host, |arrival| self.clone().client(host.clone(), picker.clone(), arrival.kind)).await;
+        let picker = Rc::new(ServerPicker::new(
+            BalancingPolicy::RoundRobin,
+            self.params.terminators(self.variant) as usize,
+            0,
+        ));
+        self.spawn_each(&host, |arrival| {
+            self.clone().client(host.clone(), picker.clone(), arrival.kind)
+        })
+        .await;
     }
 
     /// Runs a client, which connects, is disconnected, and reconnects. Only the reconnection is traced.
@@ -299,7 +345,11 @@ impl Sim {
             request_tracing::begin_span(&host, SpanKind::Idle, "connection lost: waits before reconnecting");
             let fraction =
                 rng::scale_below(rng::hash(self.seed, &[u64::from(client)]), 1 << 32) as f64 / (1u64 << 32) as f64;
-            let max_delay_s = if self.variant == SPREAD { self.params.spread_s } else { DETECTION_S };
+            let max_delay_s = if self.variant == SPREAD {
+                self.params.spread_s
+            } else {
+                DETECTION_S
+            };
             host.sleep(Duration::from_secs_f64(fraction * max_delay_s)).await;
             Some(self.connect(&host, &config, &picker, client, true).await)
         };
@@ -330,13 +380,24 @@ impl Sim {
                 TlsConnector::from(config).connect(tls::server_name(), stream).await
             };
             let connected = with_timeout(self.params.timeout_s, connect).await.and_then(Result::ok);
-            let state = if connected.is_some() { "connected" } else { "timed out, retrying" };
+            let state = if connected.is_some() {
+                "connected"
+            } else {
+                "timed out, retrying"
+            };
             request_tracing::begin_span(host, SpanKind::Idle, state);
             let done_ns = connected.as_ref().map(|_| host.now_ns());
-            let traffic =
-                connected.as_ref().map_or_else(HandshakeTraffic::default, |stream| stream.get_ref().0.traffic.clone());
+            let traffic = connected
+                .as_ref()
+                .map_or_else(HandshakeTraffic::default, |stream| stream.get_ref().0.traffic.clone());
             let number = is_reconnect.then_some(number);
-            self.log().attempts.push(Attempt { client, number, started_ns, done_ns, traffic });
+            self.log().attempts.push(Attempt {
+                client,
+                number,
+                started_ns,
+                done_ns,
+                traffic,
+            });
             if let Some(stream) = connected {
                 return stream;
             }
@@ -346,9 +407,16 @@ impl Sim {
 
     fn measure(&self) -> Vec<Measurement> {
         let (p, variant, log) = (&self.params, self.variant, self.log());
-        let first: Vec<&Attempt> = log.attempts.iter().filter(|attempt| attempt.number == Some(0)).collect();
+        let first: Vec<&Attempt> = log
+            .attempts
+            .iter()
+            .filter(|attempt| attempt.number == Some(0))
+            .collect();
         let in_time = first.iter().filter(|attempt| attempt.done_ns.is_some()).count();
-        let resumed = first.iter().filter(|attempt| attempt.traffic.is_resumed() == Some(true)).count();
+        let resumed = first
+            .iter()
+            .filter(|attempt| attempt.traffic.is_resumed() == Some(true))
+            .count();
         let done: Vec<u64> = log
             .attempts
             .iter()
@@ -359,7 +427,11 @@ impl Sim {
         let last_ns = done.iter().max().copied().filter(|_| all_connected);
         let after_s = last_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - p.lost_at_s());
         // A first attempt that is still in flight at the end is not counted.
-        let attempted = if variant == SPREAD { first.len() } else { p.clients as usize };
+        let attempted = if variant == SPREAD {
+            first.len()
+        } else {
+            p.clients as usize
+        };
         vec![
             Measurement::new(RESUMED, percent(resumed, in_time)),
             Measurement::new(IN_TIME, percent(in_time, attempted)),
@@ -377,15 +449,26 @@ impl Sim {
         for second in -1_i32..1 {
             let from_s = p.lost_at_s() + f64::from(second);
             let period = secs_to_ns(from_s)..secs_to_ns(from_s + 1.0);
-            let attempts = log.attempts.iter().filter(|attempt| period.contains(&attempt.started_ns)).count();
+            let attempts = log
+                .attempts
+                .iter()
+                .filter(|attempt| period.contains(&attempt.started_ns))
+                .count();
             let done = log
                 .attempts
                 .iter()
                 .filter(|attempt| attempt.done_ns.is_some_and(|at_ns| period.contains(&at_ns)))
                 .count();
-            let processed: Vec<bool> =
-                log.processed.iter().filter(|(at_ns, _)| period.contains(at_ns)).map(|(_, resumed)| *resumed).collect();
-            let spent_s = processed.iter().map(|resumed| p.cost_s(*resumed)).fold(0.0, |sum, cost_s| sum + cost_s);
+            let processed: Vec<bool> = log
+                .processed
+                .iter()
+                .filter(|(at_ns, _)| period.contains(at_ns))
+                .map(|(_, resumed)| *resumed)
+                .collect();
+            let spent_s = processed
+                .iter()
+                .map(|resumed| p.cost_s(*resumed))
+                .fold(0.0, |sum, cost_s| sum + cost_s);
             let resumed = processed.iter().filter(|resumed| **resumed).count();
             table.push_cells(&[
                 &second,
@@ -401,10 +484,26 @@ impl Sim {
             &["client", "when", "sent", "received", "kind"],
         );
         for client in 0..3 {
-            for attempt in log.attempts.iter().filter(|attempt| attempt.client == client && attempt.done_ns.is_some()) {
-                let kind = if attempt.traffic.is_resumed() == Some(true) { "resumed" } else { "full" };
-                let when = if attempt.number.is_some() { "reconnect" } else { "initial" };
-                let HandshakeTraffic { bytes_sent, bytes_received, .. } = &attempt.traffic;
+            for attempt in log
+                .attempts
+                .iter()
+                .filter(|attempt| attempt.client == client && attempt.done_ns.is_some())
+            {
+                let kind = if attempt.traffic.is_resumed() == Some(true) {
+                    "resumed"
+                } else {
+                    "full"
+                };
+                let when = if attempt.number.is_some() {
+                    "reconnect"
+                } else {
+                    "initial"
+                };
+                let HandshakeTraffic {
+                    bytes_sent,
+                    bytes_received,
+                    ..
+                } = &attempt.traffic;
                 sizes.push_cells(&[&client, &when, bytes_sent, bytes_received, &kind]);
             }
         }

@@ -83,9 +83,13 @@ pub fn compare_with_progress(
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let threads: Vec<_> = (0..cores.min(runs.len())).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().for_each(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        threads
+            .into_iter()
+            .for_each(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
     });
-    let runs = runs.into_iter().map(|(_, run)| run.into_inner().expect("every variant has run"));
+    let runs = runs
+        .into_iter()
+        .map(|(_, run)| run.into_inner().expect("every variant has run"));
     Ok(build_comparison(model, seed, runs.collect::<Result<_, _>>()?))
 }
 
@@ -112,8 +116,10 @@ pub fn compare_sequentially(
 
 fn build_comparison(model: &dyn LessonModel, seed: u64, runs: Vec<VariantRun>) -> VariantComparison {
     let predictions = model.predict();
-    let claims =
-        runs.iter().flat_map(|run| check_predictions(&predictions, run.setup.variant, &run.results.measured)).collect();
+    let claims = runs
+        .iter()
+        .flat_map(|run| check_predictions(&predictions, run.setup.variant, &run.results.measured))
+        .collect();
     VariantComparison { seed, runs, claims }
 }
 
@@ -133,5 +139,9 @@ pub(crate) fn run_variant(model: &dyn LessonModel, setup: VariantSetup) -> Resul
     hasher.add(&serde_json::to_string(&setup.faults).expect("faults serialize to JSON"));
     hasher.add(&results.trace_digest);
     hasher.add(&results.measured);
-    Ok(VariantRun { setup, digest: hasher.finish(), results })
+    Ok(VariantRun {
+        setup,
+        digest: hasher.finish(),
+        results,
+    })
 }

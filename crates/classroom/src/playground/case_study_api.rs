@@ -38,7 +38,12 @@ pub(super) fn case_study_state(
     let requests = view
         .shows_traces
         .then(|| json!({"spans": RequestSpanTable::from_requests(&view.run.timelines), "until_us": until_us}));
-    Ok(build_response("case", seed, view, json!({"requests": requests, "command": steps.to_command(name, seed)})))
+    Ok(build_response(
+        "case",
+        seed,
+        view,
+        json!({"requests": requests, "command": steps.to_command(name, seed)}),
+    ))
 }
 
 #[cfg(test)]
@@ -52,13 +57,23 @@ mod tests {
     fn unrequested_information_is_not_revealed() {
         for case in all_cases() {
             let response = send(&json!({"request": "case", "case": case.name}));
-            assert_eq!((&response["kind"], &response["used"]), (&json!("case"), &json!(0)), "{response}");
+            assert_eq!(
+                (&response["kind"], &response["used"]),
+                (&json!("case"), &json!(0)),
+                "{response}"
+            );
             let text = response.to_string();
             let reasons = case.causes.iter().map(|cause| &cause.explanation);
-            let fixes = case.fix.choices.iter().flat_map(|choice| [&choice.explanation, &choice.text]);
+            let fixes = case
+                .fix
+                .choices
+                .iter()
+                .flat_map(|choice| [&choice.explanation, &choice.text]);
             let findings = case.inquiries.iter().filter(|inquiry| inquiry.finding.claim.is_none());
-            let secrets =
-                reasons.chain(fixes).chain(findings.map(|inquiry| &inquiry.finding.text)).chain([&case.lesson]);
+            let secrets = reasons
+                .chain(fixes)
+                .chain(findings.map(|inquiry| &inquiry.finding.text))
+                .chain([&case.lesson]);
             for secret in secrets {
                 let secret = json!(secret.trim()).to_string();
                 assert!(!text.contains(secret.trim_matches('"')), "{}: {secret}", case.name);
@@ -87,12 +102,27 @@ mod tests {
         let fix = find_choice_letter(&case.fix.choices, |choice| choice.correct);
         request["cause"] = json!(wrong);
         let response = send(&request);
-        assert_eq!((&response["cause"]["is_correct"], &response["cause"]["solution"]), (&json!(false), &json!(right)));
-        assert_eq!((response["fix"]["choices"].as_array().unwrap().len(), &response["outcome"]), (4, &Value::Null));
+        assert_eq!(
+            (&response["cause"]["is_correct"], &response["cause"]["solution"]),
+            (&json!(false), &json!(right))
+        );
+        assert_eq!(
+            (
+                response["fix"]["choices"].as_array().unwrap().len(),
+                &response["outcome"]
+            ),
+            (4, &Value::Null)
+        );
         request["fix"] = json!(fix);
         let response = send(&request);
         assert_eq!(response["outcome"]["verdict"]["is_correct"], true, "{response}");
-        assert!(response["outcome"]["ran"].as_str().unwrap().contains("served in time: 100.0 %. Good."), "{response}");
+        assert!(
+            response["outcome"]["ran"]
+                .as_str()
+                .unwrap()
+                .contains("served in time: 100.0 %. Good."),
+            "{response}"
+        );
         let command = format!("cargo run -- lesson service-is-slow --seed 7 --ask 6 --cause {wrong} --fix {fix}");
         assert_eq!(response["command"], command);
     }
@@ -101,14 +131,23 @@ mod tests {
     fn invalid_case_requests_return_error_messages() {
         for (fields, expected) in [
             (json!({"case": "dns-is-slo"}), "did you mean `dns-is-slow`?"),
-            (json!({"case": "dns-is-slow", "requested_evidence": [9]}), "unknown inquiry 9"),
-            (json!({"case": "dns-is-slow", "requested_evidence": [1, 2, 3, 4, 5]}), "minutes"),
+            (
+                json!({"case": "dns-is-slow", "requested_evidence": [9]}),
+                "unknown inquiry 9",
+            ),
+            (
+                json!({"case": "dns-is-slow", "requested_evidence": [1, 2, 3, 4, 5]}),
+                "minutes",
+            ),
             (json!({"case": "dns-is-slow", "cause": "z"}), "allowed: a, b, c"),
             (json!({"case": "dns-is-slow", "cause": "a"}), "request evidence before"),
             (json!({"case": "dns-is-slow", "fix": "a"}), "choose a cause"),
         ] {
             let mut request = json!({"request": "case"});
-            request.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+            request
+                .as_object_mut()
+                .unwrap()
+                .extend(fields.as_object().unwrap().clone());
             let response = send(&request);
             assert!(
                 response["kind"] == "refused" && response["message"].as_str().unwrap().contains(expected),

@@ -17,16 +17,30 @@ pub(crate) struct Divergence {
 
 /// Returns the divergence of each pair of runs.
 pub(crate) fn find_divergences(base: &[CompletedRun], fork: &[CompletedRun]) -> Vec<Divergence> {
-    base.iter().zip(fork).map(|(base, fork)| find_divergence(base, fork)).collect()
+    base.iter()
+        .zip(fork)
+        .map(|(base, fork)| find_divergence(base, fork))
+        .collect()
 }
 
 fn find_divergence(base: &CompletedRun, fork: &CompletedRun) -> Divergence {
     let system = fork.outcome.system.clone();
     match event_format::first_difference(&base.trace, &fork.trace) {
         Some(index) => {
-            let times = [base, fork].into_iter().filter_map(|run| run.trace.events.get(index)).map(|event| event.t_ns);
-            Divergence { system, shared_events: index, at_ns: times.min() }
+            let times = [base, fork]
+                .into_iter()
+                .filter_map(|run| run.trace.events.get(index))
+                .map(|event| event.t_ns);
+            Divergence {
+                system,
+                shared_events: index,
+                at_ns: times.min(),
+            }
         }
-        None => Divergence { system, shared_events: fork.trace.events.len(), at_ns: None },
+        None => Divergence {
+            system,
+            shared_events: fork.trace.events.len(),
+            at_ns: None,
+        },
     }
 }

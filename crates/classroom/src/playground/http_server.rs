@@ -62,33 +62,76 @@ pub(crate) struct ConnectionLimits {
 }
 
 /// The playground's limits. All of its clients share the loopback address.
-const PLAYGROUND_LIMITS: ConnectionLimits =
-    ConnectionLimits { max_total: 64, max_per_address: 64, max_lifetime: Duration::from_secs(300) };
+const PLAYGROUND_LIMITS: ConnectionLimits = ConnectionLimits {
+    max_total: 64,
+    max_per_address: 64,
+    max_lifetime: Duration::from_secs(300),
+};
 
 /// The path, contents and media type of each static file.
 const STATIC_FILES: [(&str, &str, &str); 23] = [
     ("/playground.css", include_str!("page/playground.css"), "text/css"),
     ("/main.mjs", include_str!("page/main.mjs"), "text/javascript"),
     ("/engine.mjs", include_str!("page/engine.mjs"), "text/javascript"),
-    ("/network_diagram.mjs", include_str!("page/network_diagram.mjs"), "text/javascript"),
-    ("/run_config.mjs", include_str!("page/run_config.mjs"), "text/javascript"),
-    ("/fault_actions.mjs", include_str!("page/fault_actions.mjs"), "text/javascript"),
-    ("/raft_actions.mjs", include_str!("page/raft_actions.mjs"), "text/javascript"),
-    ("/share_link.mjs", include_str!("page/share_link.mjs"), "text/javascript"),
+    (
+        "/network_diagram.mjs",
+        include_str!("page/network_diagram.mjs"),
+        "text/javascript",
+    ),
+    (
+        "/run_config.mjs",
+        include_str!("page/run_config.mjs"),
+        "text/javascript",
+    ),
+    (
+        "/fault_actions.mjs",
+        include_str!("page/fault_actions.mjs"),
+        "text/javascript",
+    ),
+    (
+        "/raft_actions.mjs",
+        include_str!("page/raft_actions.mjs"),
+        "text/javascript",
+    ),
+    (
+        "/share_link.mjs",
+        include_str!("page/share_link.mjs"),
+        "text/javascript",
+    ),
     ("/copy_link.mjs", include_str!("page/copy_link.mjs"), "text/javascript"),
-    ("/ring_player.mjs", include_str!("page/ring_player.mjs"), "text/javascript"),
+    (
+        "/ring_player.mjs",
+        include_str!("page/ring_player.mjs"),
+        "text/javascript",
+    ),
     ("/headline.mjs", include_str!("page/headline.mjs"), "text/javascript"),
     // The HTML viewer's styles. Its modules are added in `router`.
     ("/page/ring.css", html_page::RING_CSS, "text/css"),
     ("/page/waterfall.css", html_page::WATERFALL_CSS, "text/css"),
     ("/page/raft.css", html_page::RAFT_CSS, "text/css"),
-    ("/lesson_url.mjs", include_str!("page/lesson_url.mjs"), "text/javascript"),
+    (
+        "/lesson_url.mjs",
+        include_str!("page/lesson_url.mjs"),
+        "text/javascript",
+    ),
     ("/case.mjs", include_str!("page/case.mjs"), "text/javascript"),
-    ("/lesson_text.mjs", include_str!("page/lesson_text.mjs"), "text/javascript"),
+    (
+        "/lesson_text.mjs",
+        include_str!("page/lesson_text.mjs"),
+        "text/javascript",
+    ),
     ("/lesson.mjs", include_str!("page/lesson.mjs"), "text/javascript"),
     ("/lesson.css", include_str!("page/lesson.css"), "text/css"),
-    ("/report/evidence_charts.mjs", include_str!("../report/evidence_charts.mjs"), "text/javascript"),
-    ("/report/request_chart.mjs", include_str!("../report/request_chart.mjs"), "text/javascript"),
+    (
+        "/report/evidence_charts.mjs",
+        include_str!("../report/evidence_charts.mjs"),
+        "text/javascript",
+    ),
+    (
+        "/report/request_chart.mjs",
+        include_str!("../report/request_chart.mjs"),
+        "text/javascript",
+    ),
     ("/report/charts.css", include_str!("../report/charts.css"), "text/css"),
     ("/favicon.ico", "", "image/x-icon"),
 ];
@@ -122,7 +165,12 @@ impl RequestQueue {
 /// returns. Copied links point to `site_url`, or to this server if it is empty.
 pub(crate) async fn serve(listener: TcpListener, jobs: usize, site_url: &str, extra_routes: Router) -> Infallible {
     let router = router(RequestQueue::new(jobs), "", site_url, extra_routes);
-    serve_with_limits(listener, router.layer(middleware::from_fn(require_loopback_host)), &PLAYGROUND_LIMITS).await
+    serve_with_limits(
+        listener,
+        router.layer(middleware::from_fn(require_loopback_host)),
+        &PLAYGROUND_LIMITS,
+    )
+    .await
 }
 
 /// Returns the playground's routes under the secret path `prefix`, for clients on the room's network. They share one
@@ -133,7 +181,11 @@ pub(crate) fn student_router(prefix: &str) -> Router {
 
 /// Sets the address to which the links that are copied from a page point.
 pub(crate) fn with_site_url(html: &str, site_url: &str) -> String {
-    html.replacen("data-site-url=\"\"", &format!("data-site-url=\"{}\"", html_page::escape_html(site_url)), 1)
+    html.replacen(
+        "data-site-url=\"\"",
+        &format!("data-site-url=\"{}\"", html_page::escape_html(site_url)),
+        1,
+    )
 }
 
 /// Serves `router` on `listener` within `limits`, with one request per connection. Adds the client's [`IpAddr`] to each
@@ -143,7 +195,10 @@ pub(crate) async fn serve_with_limits(listener: TcpListener, router: Router, lim
     let mut connections = JoinSet::new();
     let mut open: BTreeMap<IpAddr, usize> = BTreeMap::new();
     loop {
-        let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
+        let permit = Arc::clone(&permits)
+            .acquire_owned()
+            .await
+            .expect("the semaphore is never closed");
         let accepted = listener.accept().await;
         while let Some(ended) = connections.try_join_next() {
             if let Some(count) = ended.ok().and_then(|peer| open.get_mut(&peer)) {
@@ -195,37 +250,60 @@ fn router(queue: Arc<RequestQueue>, prefix: &str, site_url: &str, extra_routes: 
     let policy = HeaderValue::from_str(&content_security_policy(&index)).expect("the policy is ASCII");
     let index = with_site_url(&index, site_url);
     let page = move || async move { text_response("text/html", index) };
-    let mut router =
-        Router::new().route(&format!("{prefix}/"), get(page)).route(&format!("{prefix}/ask"), post(handle_post));
+    let mut router = Router::new()
+        .route(&format!("{prefix}/"), get(page))
+        .route(&format!("{prefix}/ask"), post(handle_post));
     let modules = html_page::SCRIPT_MODULES.map(|(name, text)| (format!("/page/{name}"), text, "text/javascript"));
-    for (path, text, media_type) in
-        STATIC_FILES.map(|(path, text, media_type)| (path.to_owned(), text, media_type)).into_iter().chain(modules)
+    for (path, text, media_type) in STATIC_FILES
+        .map(|(path, text, media_type)| (path.to_owned(), text, media_type))
+        .into_iter()
+        .chain(modules)
     {
-        router = router.route(&format!("{prefix}{path}"), get(move || async move { text_response(media_type, text) }));
+        router = router.route(
+            &format!("{prefix}{path}"),
+            get(move || async move { text_response(media_type, text) }),
+        );
     }
     let with_policy = move |request, next: Next| {
         let policy = policy.clone();
         async move {
             let mut response = next.run(request).await;
             response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
-            response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+            response
+                .headers_mut()
+                .insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
             response
         }
     };
-    router.with_state(queue).merge(extra_routes).layer(middleware::from_fn(with_policy))
+    router
+        .with_state(queue)
+        .merge(extra_routes)
+        .layer(middleware::from_fn(with_policy))
 }
 
 /// Returns the page's content security policy, extended with `frame-ancestors`. That directive is valid only in an HTTP
 /// header, so the page cannot declare it.
 fn content_security_policy(index: &str) -> String {
-    let declared = index.split_once("Content-Security-Policy\" content=\"").and_then(|(_, rest)| rest.split_once('"'));
-    format!("{}; frame-ancestors 'none'", declared.expect("the page declares a policy").0)
+    let declared = index
+        .split_once("Content-Security-Policy\" content=\"")
+        .and_then(|(_, rest)| rest.split_once('"'));
+    format!(
+        "{}; frame-ancestors 'none'",
+        declared.expect("the page declares a policy").0
+    )
 }
 
 /// Returns an uncacheable UTF-8 response with the given media type.
 pub(crate) fn text_response(media_type: &'static str, text: impl Into<Body>) -> Response {
     let media_type = format!("{media_type}; charset=utf-8");
-    ([(header::CONTENT_TYPE, media_type), (header::CACHE_CONTROL, "no-store".to_owned())], text.into()).into_response()
+    (
+        [
+            (header::CONTENT_TYPE, media_type),
+            (header::CACHE_CONTROL, "no-store".to_owned()),
+        ],
+        text.into(),
+    )
+        .into_response()
 }
 
 /// Returns a JSON error response.
@@ -247,9 +325,15 @@ async fn require_loopback_host(request: Request, next: Next) -> Response {
 
 fn is_loopback(host: &HeaderValue) -> bool {
     let Ok(host) = host.to_str() else { return false };
-    let is_port =
-        |port: &str| port.is_empty() || port.strip_prefix(':').is_some_and(|digits| digits.parse::<u16>().is_ok());
-    ["127.0.0.1", "localhost", "[::1]"].iter().any(|name| host.strip_prefix(name).is_some_and(is_port))
+    let is_port = |port: &str| {
+        port.is_empty()
+            || port
+                .strip_prefix(':')
+                .is_some_and(|digits| digits.parse::<u16>().is_ok())
+    };
+    ["127.0.0.1", "localhost", "[::1]"]
+        .iter()
+        .any(|name| host.strip_prefix(name).is_some_and(is_port))
 }
 
 async fn handle_post(State(queue): State<Arc<RequestQueue>>, request: Request) -> Response {
@@ -258,15 +342,23 @@ async fn handle_post(State(queue): State<Arc<RequestQueue>>, request: Request) -
         Err((status, message)) => return json_error_response(status, &message),
     };
     if !engine_request.needs_simulation() {
-        let permit = Arc::clone(&queue.cheap).acquire_owned().await.expect("the semaphore is never closed");
+        let permit = Arc::clone(&queue.cheap)
+            .acquire_owned()
+            .await
+            .expect("the semaphore is never closed");
         return run_blocking(engine_request, permit).await;
     }
     let Ok(admitted) = Arc::clone(&queue.admitted).try_acquire_owned() else {
-        let message =
-            format!("the server is busy with {} requests; try again shortly", queue.jobs * (1 + QUEUED_PER_JOB));
+        let message = format!(
+            "the server is busy with {} requests; try again shortly",
+            queue.jobs * (1 + QUEUED_PER_JOB)
+        );
         return json_error_response(StatusCode::SERVICE_UNAVAILABLE, &message);
     };
-    let running = Arc::clone(&queue.running).acquire_owned().await.expect("the semaphore is never closed");
+    let running = Arc::clone(&queue.running)
+        .acquire_owned()
+        .await
+        .expect("the semaphore is never closed");
     run_blocking(engine_request, (running, admitted)).await
 }
 
@@ -290,10 +382,16 @@ pub(crate) async fn read_json_body(
     let (parts, body) = request.into_parts();
     let text = |name| parts.headers.get(name).and_then(|value| value.to_str().ok());
     if text(header::CONTENT_TYPE).is_none_or(|media| !media.starts_with("application/json")) {
-        return Err((StatusCode::UNSUPPORTED_MEDIA_TYPE, "expected Content-Type application/json".into()));
+        return Err((
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "expected Content-Type application/json".into(),
+        ));
     }
     let Some(bytes) = text(header::CONTENT_LENGTH).and_then(|bytes| bytes.parse::<usize>().ok()) else {
-        return Err((StatusCode::LENGTH_REQUIRED, "missing or invalid Content-Length header".into()));
+        return Err((
+            StatusCode::LENGTH_REQUIRED,
+            "missing or invalid Content-Length header".into(),
+        ));
     };
     if bytes > max_bytes {
         let message = format!("request of {bytes} bytes exceeds the limit of {max_bytes}");
@@ -335,7 +433,10 @@ async fn run_blocking(request: EngineRequest, permits: impl Send + 'static) -> R
             StatusCode::INTERNAL_SERVER_ERROR,
             "the engine panicked; see the server's terminal for details",
         ),
-        Err(_) => json_error_response(StatusCode::GATEWAY_TIMEOUT, "the run timed out; make it shorter or smaller"),
+        Err(_) => json_error_response(
+            StatusCode::GATEWAY_TIMEOUT,
+            "the run timed out; make it shorter or smaller",
+        ),
     }
 }
 
@@ -358,13 +459,23 @@ mod tests {
     fn policy_extends_page_policy_and_allows_viewer_script() {
         let index = INDEX.replacen("{{page-script}}", &html_page::csp_script_source(), 1);
         let policy = content_security_policy(&index);
-        assert!(policy.starts_with("default-src 'none'; ") && policy.ends_with("frame-ancestors 'none'"), "{policy}");
-        assert!(policy.contains(&html_page::csp_script_source()) && !policy.contains("'unsafe-inline'"), "{policy}");
+        assert!(
+            policy.starts_with("default-src 'none'; ") && policy.ends_with("frame-ancestors 'none'"),
+            "{policy}"
+        );
+        assert!(
+            policy.contains(&html_page::csp_script_source()) && !policy.contains("'unsafe-inline'"),
+            "{policy}"
+        );
     }
 
     /// Runs `client` against a server that uses `queue`, with a one-minute timeout.
     fn with_server<F: Future>(queue: &Arc<RequestQueue>, client: impl FnOnce(u16) -> F) -> F::Output {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap();
         runtime.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let port = listener.local_addr().unwrap().port();
@@ -390,12 +501,19 @@ mod tests {
     async fn status(mut stream: TcpStream) -> u16 {
         let mut response = Vec::new();
         stream.read_to_end(&mut response).await.unwrap();
-        String::from_utf8_lossy(&response).split(' ').nth(1).map_or(0, |status| status.parse().unwrap())
+        String::from_utf8_lossy(&response)
+            .split(' ')
+            .nth(1)
+            .map_or(0, |status| status.parse().unwrap())
     }
 
     /// Returns a request that takes minutes to run.
     fn long_run_request() -> Value {
-        let text = schism::scenario::built_in_sources().iter().find(|(name, _)| *name == "chaos").unwrap().1;
+        let text = schism::scenario::built_in_sources()
+            .iter()
+            .find(|(name, _)| *name == "chaos")
+            .unwrap()
+            .1;
         let long = |line: &str| match line.split(" = ").next() {
             Some("duration_ms") => "duration_ms = 120000\n".to_owned(),
             Some("operations") => "operations = 10000\n".to_owned(),
@@ -419,7 +537,10 @@ mod tests {
             }
             // The queue is full, so another run is rejected, but requests that need no run still succeed.
             assert_eq!(status(post_json(port, &long_run_request()).await).await, 503);
-            assert_eq!(status(post_json(port, &json!({"request": "catalogue"})).await).await, 200);
+            assert_eq!(
+                status(post_json(port, &json!({"request": "catalogue"})).await).await,
+                200
+            );
             let plan = json!({"request": "plan", "config": {"scenario": "chaos", "seed": 1}});
             assert_eq!(status(post_json(port, &plan).await).await, 200);
             drop(waiting);
@@ -432,7 +553,11 @@ mod tests {
 
     #[test]
     fn connections_are_limited_per_address() {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap();
         runtime.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap();
@@ -464,13 +589,19 @@ mod tests {
             let length = |bytes: usize| format!("content-length: {bytes}\r\n");
             // The bodies are never sent.
             assert_eq!(status(send(port, &length(MAX_REQUEST_BYTES + 1), "").await).await, 413);
-            assert_eq!(status(send(port, "transfer-encoding: chunked\r\n", "").await).await, 411);
+            assert_eq!(
+                status(send(port, "transfer-encoding: chunked\r\n", "").await).await,
+                411
+            );
             // Clients that stall a large body block only other large requests.
             let mut slow = Vec::new();
             for _ in 0..2 * MAX_CONCURRENT_LARGE_READS {
                 slow.push(send(port, &length(MAX_REQUEST_BYTES), "{").await);
             }
-            assert_eq!(status(post_json(port, &json!({"request": "catalogue"})).await).await, 200);
+            assert_eq!(
+                status(post_json(port, &json!({"request": "catalogue"})).await).await,
+                200
+            );
         });
     }
 }

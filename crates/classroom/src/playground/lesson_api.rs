@@ -34,7 +34,13 @@ pub(super) const DEFAULT_SEED: u64 = 7;
 impl LessonRequest {
     /// Returns the lesson, instantiated for the seed, and the seed.
     fn load(&self) -> Result<(LessonFile, u64), String> {
-        let unknown = || format!("unknown lesson `{}`; expected one of {}", self.lesson, lesson_names().join(", "));
+        let unknown = || {
+            format!(
+                "unknown lesson `{}`; expected one of {}",
+                self.lesson,
+                lesson_names().join(", ")
+            )
+        };
         let (lesson_file, seed) = (find_lesson(&self.lesson).ok_or_else(unknown)?, self.seed()?);
         Ok((lesson_file.with_shuffled_choices(seed), seed))
     }
@@ -78,8 +84,10 @@ pub(super) fn list() -> String {
     let lesson =
         |item: &LessonFile| json!({"name": item.name, "title": item.title, "questions": item.lesson.questions.len()});
     let case = |item: &CaseStudy| json!({"name": item.name, "title": item.title, "minutes": item.minutes});
-    let (lessons, cases): (Vec<_>, Vec<_>) =
-        (builtin_lessons().iter().map(lesson).collect(), all_cases().iter().map(case).collect());
+    let (lessons, cases): (Vec<_>, Vec<_>) = (
+        builtin_lessons().iter().map(lesson).collect(),
+        all_cases().iter().map(case).collect(),
+    );
     to_json_line("lessons", json!({"lessons": lessons, "cases": cases}))
 }
 
@@ -116,11 +124,25 @@ pub(super) fn grade(
     let answer = lesson_file.lesson.parse_answers(&answer.join(","))?;
     let comparison = compare_sequentially(&*lesson_file.model, lesson_file.model.variants(), seed, should_continue)?;
     let review = LessonReview::new(&lesson_file, &comparison, Some(&answer));
-    let seed_option = request.student.as_ref().map_or(format!("--seed {seed}"), |id| format!("--student {id}"));
-    let command = format!("{} lesson {} {seed_option} --answer {}", command_name(), lesson_file.name, answer.join(","));
-    let file = request.student.as_ref().map(|id| Submission::new(&lesson_file, id, seed, answer, review.digest));
+    let seed_option = request
+        .student
+        .as_ref()
+        .map_or(format!("--seed {seed}"), |id| format!("--student {id}"));
+    let command = format!(
+        "{} lesson {} {seed_option} --answer {}",
+        command_name(),
+        lesson_file.name,
+        answer.join(",")
+    );
+    let file = request
+        .student
+        .as_ref()
+        .map(|id| Submission::new(&lesson_file, id, seed, answer, review.digest));
     let file = file.map(|file| json!({"name": file.file_name(), "text": file.to_json()}));
-    let view = FlattenedPair { view: review, more: LessonRunsView::new(&lesson_file, &comparison) };
+    let view = FlattenedPair {
+        view: review,
+        more: LessonRunsView::new(&lesson_file, &comparison),
+    };
     Ok(build_response(
         "answered",
         seed,
@@ -140,9 +162,15 @@ mod tests {
     #[test]
     fn list_contains_every_lesson_and_case() {
         let list = send(&json!({"request": "lessons"}));
-        assert_eq!(list["lessons"].as_array().unwrap().len(), crate::lessons::lesson_registry::lesson_names().len());
+        assert_eq!(
+            list["lessons"].as_array().unwrap().len(),
+            crate::lessons::lesson_registry::lesson_names().len()
+        );
         assert_eq!(list["lessons"][0]["name"], "split-brain");
-        assert_eq!(list["cases"].as_array().unwrap().len(), crate::lessons::case_study::case_names().len());
+        assert_eq!(
+            list["cases"].as_array().unwrap().len(),
+            crate::lessons::case_study::case_names().len()
+        );
     }
 
     #[test]
@@ -153,11 +181,21 @@ mod tests {
             // The viewer's script is not part of the lesson. A browser test checks where its run ends.
             lesson["replays"].take();
             let text = lesson.to_string();
-            let reasons = lesson_file.lesson.questions.iter().flat_map(|question| &question.choices);
-            let secrets = reasons.map(|choice| &choice.explanation).chain([&lesson_file.lesson.takeaway]);
+            let reasons = lesson_file
+                .lesson
+                .questions
+                .iter()
+                .flat_map(|question| &question.choices);
+            let secrets = reasons
+                .map(|choice| &choice.explanation)
+                .chain([&lesson_file.lesson.takeaway]);
             for secret in secrets {
                 let secret = json!(secret.trim()).to_string();
-                assert!(!text.contains(secret.trim_matches('"')), "{}: {secret}", lesson_file.name);
+                assert!(
+                    !text.contains(secret.trim_matches('"')),
+                    "{}: {secret}",
+                    lesson_file.name
+                );
             }
             for key in ["is_correct", "claims", "explanation", "takeaway"] {
                 assert!(!text.contains(&format!("\"{key}\":")), "{}: {key}", lesson_file.name);
@@ -168,14 +206,28 @@ mod tests {
     #[test]
     fn answer_is_graded_and_yields_a_submission() {
         let letter = |seed, is_right| {
-            let lesson_file = crate::lessons::find_lesson("pool-exhaustion").unwrap().with_shuffled_choices(seed);
-            find_choice_letter(&lesson_file.lesson.questions[1].choices, |choice| choice.correct == is_right)
+            let lesson_file = crate::lessons::find_lesson("pool-exhaustion")
+                .unwrap()
+                .with_shuffled_choices(seed);
+            find_choice_letter(&lesson_file.lesson.questions[1].choices, |choice| {
+                choice.correct == is_right
+            })
         };
         let right = letter(student_seed("ada", "pool-exhaustion"), true);
         let run = json!({"request": "answer", "lesson": "pool-exhaustion", "student": "ada", "answer": ["44", right]});
         let graded = send(&run);
-        assert_eq!((&graded["kind"], &graded["score"]), (&json!("answered"), &json!(2)), "{graded}");
-        assert!(graded["claims"].as_array().unwrap().iter().all(|claim| claim["holds"] == true));
+        assert_eq!(
+            (&graded["kind"], &graded["score"]),
+            (&json!("answered"), &json!(2)),
+            "{graded}"
+        );
+        assert!(
+            graded["claims"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|claim| claim["holds"] == true)
+        );
         let file: Submission = serde_json::from_str(graded["file"]["text"].as_str().unwrap()).unwrap();
         assert_eq!(
             (file.checksum, graded["file"]["name"].as_str()),

@@ -89,7 +89,10 @@ pub enum EngineRequest {
 impl EngineRequest {
     /// Returns `true` if handling this request requires a simulation.
     pub(crate) fn needs_simulation(&self) -> bool {
-        !matches!(self, EngineRequest::Catalogue | EngineRequest::Plan { .. } | EngineRequest::Lessons)
+        !matches!(
+            self,
+            EngineRequest::Catalogue | EngineRequest::Plan { .. } | EngineRequest::Lessons
+        )
     }
 }
 
@@ -136,15 +139,28 @@ struct PlannedFault {
 
 impl PlannedFault {
     fn new(fault: Fault, topology: &Topology) -> PlannedFault {
-        let effect = fault.kind.effect(&TargetResolver { topology, role_holders: Default::default() });
+        let effect = fault.kind.effect(&TargetResolver {
+            topology,
+            role_holders: Default::default(),
+        });
         let name = |host: HostId| topology.host_name(host).to_owned();
         let is_node = |host: HostId| topology.all_nodes().contains(host);
-        let links = effect.links().into_iter().filter(|(from, to)| is_node(*from) && is_node(*to));
-        let links = links.map(|(from, to)| [name(from.min(to)), name(from.max(to))]).collect();
+        let links = effect
+            .links()
+            .into_iter()
+            .filter(|(from, to)| is_node(*from) && is_node(*to));
+        let links = links
+            .map(|(from, to)| [name(from.min(to)), name(from.max(to))])
+            .collect();
         let nodes = effect.nodes().iter().map(name).collect();
         // To the page, a fault without a duration lasts until the end of the run.
         let for_ms = fault.for_ms.or(fault.kind.default_duration_ms());
-        PlannedFault { description: fault.to_string(), fault: Fault { for_ms, ..fault }, links, nodes }
+        PlannedFault {
+            description: fault.to_string(),
+            fault: Fault { for_ms, ..fault },
+            links,
+            nodes,
+        }
     }
 }
 
@@ -203,11 +219,16 @@ fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Resu
         EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
         EngineRequest::Plan { config } => {
             let seed = config.seed()?;
-            Ok(json_lines::to_json_line("plan", plan(generate_for_raft(config.input()?, seed)?)))
+            Ok(json_lines::to_json_line(
+                "plan",
+                plan(generate_for_raft(config.input()?, seed)?),
+            ))
         }
-        EngineRequest::Run { config, systems, fork_of } => {
-            Ok(run_systems(config, systems, fork_of.as_deref(), should_continue)?)
-        }
+        EngineRequest::Run {
+            config,
+            systems,
+            fork_of,
+        } => Ok(run_systems(config, systems, fork_of.as_deref(), should_continue)?),
         EngineRequest::Lessons => Ok(lesson_api::list()),
         EngineRequest::Lesson { run } => lesson_api::questions(run, should_continue),
         EngineRequest::Case { case, seed, steps } => case_study_api::case_study_state(case, seed.as_ref(), steps),
@@ -217,7 +238,11 @@ fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Resu
 
 /// Returns a description of the build target.
 fn build_target() -> &'static str {
-    if cfg!(target_family = "wasm") { "WebAssembly" } else { "native code" }
+    if cfg!(target_family = "wasm") {
+        "WebAssembly"
+    } else {
+        "native code"
+    }
 }
 
 fn catalogue() -> CatalogueResponse {
@@ -232,7 +257,9 @@ fn catalogue() -> CatalogueResponse {
 
 fn plan(spec: RunSpec) -> PlanResponse {
     let topology = spec.settings.topology();
-    let named = classroom_system_names().into_iter().filter(|name| spec.settings.expect.contains_key(*name));
+    let named = classroom_system_names()
+        .into_iter()
+        .filter(|name| spec.settings.expect.contains_key(*name));
     PlanResponse {
         scenario: spec.settings.name.clone(),
         title: spec.settings.title.clone(),
@@ -240,8 +267,15 @@ fn plan(spec: RunSpec) -> PlanResponse {
         duration_ms: spec.settings.timing.duration_ms,
         operations: spec.script.len() as u32,
         sites: spec.settings.sites.clone(),
-        nodes: topology.node_ids().map(|node| topology.host_name(node).to_owned()).collect(),
-        faults: spec.faults.into_iter().map(|fault| PlannedFault::new(fault, &topology)).collect(),
+        nodes: topology
+            .node_ids()
+            .map(|node| topology.host_name(node).to_owned())
+            .collect(),
+        faults: spec
+            .faults
+            .into_iter()
+            .map(|fault| PlannedFault::new(fault, &topology))
+            .collect(),
         systems: named.collect(),
     }
 }
@@ -272,7 +306,11 @@ fn run_systems(
     let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
     let file = format!("{}.toml", scenario.settings().name);
     // An unmodified built-in scenario can be referenced by name.
-    let scenario_arg = if config.is_custom() { file.as_str() } else { scenario.settings().name.as_str() };
+    let scenario_arg = if config.is_custom() {
+        file.as_str()
+    } else {
+        scenario.settings().name.as_str()
+    };
     let command = format!(
         "schism compare {scenario_arg} --seed {seed} --sim {} --systems {}",
         scenario.settings().simulator(),
@@ -343,7 +381,12 @@ mod tests {
         let scenarios = catalogue["scenarios"].as_array().unwrap();
         assert_eq!(scenarios.len(), scenario::built_in_sources().len());
         assert_eq!(scenarios[0]["faults"][0]["fault"], "partition");
-        assert!(scenarios[0]["faults"][0]["description"].as_str().unwrap().starts_with("partition east | west"));
+        assert!(
+            scenarios[0]["faults"][0]["description"]
+                .as_str()
+                .unwrap()
+                .starts_with("partition east | west")
+        );
         assert!(catalogue["systems"].as_array().unwrap().contains(&json!("raft")));
     }
 
@@ -376,7 +419,10 @@ mod tests {
         let plan =
             send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "faults": faults}}));
         let field = |fault: usize, name: &str| plan["faults"][fault][name].clone();
-        assert_eq!(field(0, "links"), json!([["n1", "n5"], ["n2", "n5"], ["n3", "n5"], ["n4", "n5"]]));
+        assert_eq!(
+            field(0, "links"),
+            json!([["n1", "n5"], ["n2", "n5"], ["n3", "n5"], ["n4", "n5"]])
+        );
         assert_eq!((field(0, "nodes"), field(1, "links")), (json!([]), json!([])));
         assert_eq!(field(1, "nodes"), json!(["n1", "n2"]));
         assert_eq!(
@@ -395,17 +441,29 @@ mod tests {
         assert_eq!(names, FaultKind::NAMES);
         let latency = &kinds[names.iter().position(|name| *name == "latency").unwrap()];
         let description = "extra one-way delay of each message, in milliseconds";
-        assert_eq!(latency["fields"][2], json!({"name": "extra_ms", "description": description}));
+        assert_eq!(
+            latency["fields"][2],
+            json!({"name": "extra_ms", "description": description})
+        );
         let fault = json!({"fault": "latency", "a": ["{a}"], "b": ["{b}"], "extra_ms": 100});
-        assert_eq!(latency["clicks"], json!([{"on": "link", "label": "add 100 ms latency", "fault": fault}]));
+        assert_eq!(
+            latency["clicks"],
+            json!([{"on": "link", "label": "add 100 ms latency", "fault": fault}])
+        );
         let page = [
             include_str!("page/run_config.mjs"),
             include_str!("page/main.mjs"),
             include_str!("page/network_diagram.mjs"),
         ];
         // The exceptions are also the names of two fields and of two buttons.
-        for name in FaultKind::NAMES.iter().filter(|name| !["command", "messages", "reset", "stop"].contains(name)) {
-            assert!(page.iter().all(|module| !module.contains(&format!("\"{name}\""))), "the page hard-codes {name}");
+        for name in FaultKind::NAMES
+            .iter()
+            .filter(|name| !["command", "messages", "reset", "stop"].contains(name))
+        {
+            assert!(
+                page.iter().all(|module| !module.contains(&format!("\"{name}\""))),
+                "the page hard-codes {name}"
+            );
         }
     }
 
@@ -453,7 +511,10 @@ mod tests {
         let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "crash", "target": "n1"}]);
         let config = json!({"scenario": "split-brain", "seed": 7, "faults": faults});
         let plan = send(&json!({"request": "plan", "config": config}));
-        assert_eq!((&plan["title"], &plan["description"]), (&json!("split-brain with other faults"), &json!("")));
+        assert_eq!(
+            (&plan["title"], &plan["description"]),
+            (&json!("split-brain with other faults"), &json!(""))
+        );
         let page = run(config, None)["html"].as_str().unwrap().to_owned();
         assert!(
             !page.contains("twelve seconds") && !page.contains("as expected"),
@@ -479,7 +540,10 @@ mod tests {
             steps.get() < 100
         };
         let response = handle_cancellable(&parse_request(&request.to_string()).unwrap(), &should_continue);
-        assert!(response.contains("\"refused\"") && response.contains("stopped"), "{response}");
+        assert!(
+            response.contains("\"refused\"") && response.contains("stopped"),
+            "{response}"
+        );
         assert_eq!(steps.get(), 100);
     }
 
@@ -506,9 +570,17 @@ mod tests {
         let script = saved.spec.script;
         assert_eq!((script.len(), script[4].client, script[4].at_us), (13, 5, 8_100_000));
         let rejected = run(bought(8100, 6), None);
-        assert!(rejected["message"].as_str().unwrap().contains("unknown seat 6"), "{rejected}");
+        assert!(
+            rejected["message"].as_str().unwrap().contains("unknown seat 6"),
+            "{rejected}"
+        );
         let none = json!({"scenario": "split-brain", "seed": 7, "purchases": []});
-        assert!(run(none, None)["message"].as_str().unwrap().contains("not a ticket sale"));
+        assert!(
+            run(none, None)["message"]
+                .as_str()
+                .unwrap()
+                .contains("not a ticket sale")
+        );
     }
 
     /// An added write does not affect earlier events, including those of an earlier added write.
@@ -519,7 +591,11 @@ mod tests {
             json!({"scenario": "raft-basics", "seed": 1, "writes": writes})
         };
         let response = run(config(&[9_000, 13_000]), Some(config(&[9_000])));
-        assert_eq!(response["divergences"][0]["at_ns"], 13_000_000_000_u64, "{}", response["message"]);
+        assert_eq!(
+            response["divergences"][0]["at_ns"], 13_000_000_000_u64,
+            "{}",
+            response["message"]
+        );
         let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
         let scenario = schism_core::scenario::load("raft-basics").unwrap();
         assert_eq!(saved.spec.script.len(), scenario.workload.operations as usize + 2);
@@ -556,13 +632,19 @@ mod tests {
             ("nemesis = { faults = 4000000000 }", "version = 1", "faults"),
         ] {
             let response = with(line, table);
-            assert!(response["message"].as_str().unwrap_or("").contains(expected), "{line}: {response}");
+            assert!(
+                response["message"].as_str().unwrap_or("").contains(expected),
+                "{line}: {response}"
+            );
         }
         let flapping =
             json!([{"at_ms": 0, "fault": "flapping", "groups": [["east"], ["west"]], "down_ms": 1, "up_ms": 1}]);
         let response =
             send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "faults": flapping}}));
-        assert!(response["message"].as_str().unwrap().contains("flapping link"), "{response}");
+        assert!(
+            response["message"].as_str().unwrap().contains("flapping link"),
+            "{response}"
+        );
         let sites = json!([{"name": "east", "nodes": 12, "clients": 2}, {"name": "west", "nodes": 2, "clients": 2}]);
         let response =
             send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "sites": sites}}));

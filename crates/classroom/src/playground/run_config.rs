@@ -196,7 +196,10 @@ impl PlaygroundRunConfig {
             // The sites replace those that the seed would sample, but its faults keep their times.
             if scenario.swarm.is_some() {
                 let spec = generate_for_raft(scenario.clone().into(), self.seed()?)?;
-                *scenario = Scenario { faults: spec.faults, ..Scenario::new(spec.settings, scenario.workload.clone()) };
+                *scenario = Scenario {
+                    faults: spec.faults,
+                    ..Scenario::new(spec.settings, scenario.workload.clone())
+                };
             }
             scenario.settings.sites.clone_from(sites);
         }
@@ -243,9 +246,16 @@ impl PlaygroundRunConfig {
             (self.writes.is_some(), "more writes"),
             (self.duration_ms.is_some(), "another duration"),
         ];
-        let changed: Vec<&str> =
-            changed.into_iter().filter(|(is_edited, _)| *is_edited).map(|(_, label)| label).collect();
-        let base = settings.name.strip_suffix(EDITED_SUFFIX).unwrap_or(&settings.name).to_owned();
+        let changed: Vec<&str> = changed
+            .into_iter()
+            .filter(|(is_edited, _)| *is_edited)
+            .map(|(_, label)| label)
+            .collect();
+        let base = settings
+            .name
+            .strip_suffix(EDITED_SUFFIX)
+            .unwrap_or(&settings.name)
+            .to_owned();
         settings.title = format!("{base} with {}", changed.join(" and "));
         settings.name = base + EDITED_SUFFIX;
     }
@@ -265,10 +275,17 @@ pub(super) fn generate_for_raft(input: RunInput, seed: u64) -> Result<RunSpec, S
 fn add_purchases(spec: &mut RunSpec, purchases: &[Purchase]) -> Result<(), String> {
     let workload = spec.workload;
     if !workload.sale {
-        return Err(format!("cannot add purchases: `{}` is not a ticket sale scenario", spec.settings.name));
+        return Err(format!(
+            "cannot add purchases: `{}` is not a ticket sale scenario",
+            spec.settings.name
+        ));
     }
     if let Some(purchase) = purchases.iter().find(|purchase| purchase.key >= workload.keys) {
-        return Err(format!("unknown seat {}; expected 0 to {}", purchase.key, workload.keys - 1));
+        return Err(format!(
+            "unknown seat {}; expected 0 to {}",
+            purchase.key,
+            workload.keys - 1
+        ));
     }
     let to_op =
         |added: &Purchase| ScriptedOp::purchase(0, added.client, added.at_ms.saturating_mul(1000), Key(added.key));
@@ -290,7 +307,11 @@ fn add_writes(spec: &mut RunSpec, writes: &[AddedWrite]) -> Result<(), String> {
         ));
     }
     if writes.len() > limits::MAX_WRITES {
-        return Err(format!("{} writes exceed the playground's limit of {}", writes.len(), limits::MAX_WRITES));
+        return Err(format!(
+            "{} writes exceed the playground's limit of {}",
+            writes.len(),
+            limits::MAX_WRITES
+        ));
     }
     let script = &mut spec.script;
     for &AddedWrite { at_ms, client, node } in writes {
@@ -300,7 +321,17 @@ fn add_writes(spec: &mut RunSpec, writes: &[AddedWrite]) -> Result<(), String> {
         let value = script.iter().filter_map(|op| op.op.written_value()).max().unwrap_or(0) + 1;
         script[position..].iter_mut().for_each(|op| op.id += 1);
         let op = Op::Put { key: Key(0), value };
-        script.insert(position, ScriptedOp { id, client, at_us, op, fixed_expectation: false, node });
+        script.insert(
+            position,
+            ScriptedOp {
+                id,
+                client,
+                at_us,
+                op,
+                fixed_expectation: false,
+                node,
+            },
+        );
     }
     Ok(())
 }
@@ -339,22 +370,43 @@ struct Counts {
 }
 
 fn check_sizes(settings: &RunSettings, schedule: &[Fault], counts: Counts) -> Result<(), String> {
-    let Counts { operations, keys, faults, message_faults } = counts;
+    let Counts {
+        operations,
+        keys,
+        faults,
+        message_faults,
+    } = counts;
     let nodes: usize = settings.sites.iter().map(|site| usize::from(site.nodes)).sum();
     let clients: usize = settings.sites.iter().map(|site| usize::from(site.clients)).sum();
 
     let (low_ms, high_ms) = limits::MAX_DURATION_RANGE_MS;
     let max_duration_ms = (limits::MAX_HEARTBEATS * settings.timing.heartbeat_ms).clamp(low_ms, high_ms);
     let sizes = [
-        (settings.timing.duration_ms / 1000, max_duration_ms / 1000, "simulated seconds"),
+        (
+            settings.timing.duration_ms / 1000,
+            max_duration_ms / 1000,
+            "simulated seconds",
+        ),
         (operations, u64::from(limits::MAX_OPERATIONS), "operations"),
         (nodes as u64, limits::MAX_NODES as u64, "nodes"),
         (clients as u64, limits::MAX_CLIENTS as u64, "clients"),
         (faults as u64, limits::MAX_FAULTS as u64, "faults"),
         (u64::from(keys), u64::from(limits::MAX_KEYS), "keys"),
-        (message_faults as u64, limits::MAX_MESSAGE_FAULTS as u64, "message faults"),
-        (settings.timing.election_max_ms / 1000, limits::MAX_ELECTION_TIMEOUT_MS / 1000, "seconds of election timeout"),
-        (max_flap_transitions(schedule, settings.timing.duration_ms), limits::MAX_FLAPS, "flapping link transitions"),
+        (
+            message_faults as u64,
+            limits::MAX_MESSAGE_FAULTS as u64,
+            "message faults",
+        ),
+        (
+            settings.timing.election_max_ms / 1000,
+            limits::MAX_ELECTION_TIMEOUT_MS / 1000,
+            "seconds of election timeout",
+        ),
+        (
+            max_flap_transitions(schedule, settings.timing.duration_ms),
+            limits::MAX_FLAPS,
+            "flapping link transitions",
+        ),
     ];
     match sizes.iter().find(|(size, max, _)| size > max) {
         Some((size, max, unit)) => Err(format!(
@@ -374,11 +426,20 @@ pub(crate) fn parse_systems(names: &[String]) -> Result<Vec<System>, String> {
         return Err("choose at least one system".into());
     }
     if names.len() > limits::MAX_SYSTEMS {
-        return Err(format!("{} systems exceed the limit of {}", names.len(), limits::MAX_SYSTEMS));
+        return Err(format!(
+            "{} systems exceed the limit of {}",
+            names.len(),
+            limits::MAX_SYSTEMS
+        ));
     }
     let parse = |name: &String| {
         let known = classroom_systems().into_iter().find(|system| system.name() == name);
-        known.ok_or_else(|| format!("unknown system `{name}`; expected one of {}", classroom_system_names().join(", ")))
+        known.ok_or_else(|| {
+            format!(
+                "unknown system `{name}`; expected one of {}",
+                classroom_system_names().join(", ")
+            )
+        })
     };
     names.iter().map(parse).collect()
 }

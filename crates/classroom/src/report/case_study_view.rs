@@ -40,22 +40,37 @@ impl CaseStudySteps {
         case.minutes_for(&self.requested_evidence)?;
         let index =
             |text: &Option<String>, choices| text.as_deref().map(|text| parse_choice(text, choices)).transpose();
-        let (cause, fix) = (index(&self.cause, case.causes.len())?, index(&self.fix, case.fix.choices.len())?);
+        let (cause, fix) = (
+            index(&self.cause, case.causes.len())?,
+            index(&self.fix, case.fix.choices.len())?,
+        );
         if cause.is_some() {
             case.require_evidence(&self.requested_evidence)?;
         } else if fix.is_some() {
-            return Err(ValidationError::new("no cause was chosen", "choose a cause before choosing a fix"));
+            return Err(ValidationError::new(
+                "no cause was chosen",
+                "choose a cause before choosing a fix",
+            ));
         }
         Ok((cause, fix))
     }
 
     /// Returns the command line that repeats these steps.
     pub(crate) fn to_command(&self, case: &str, seed: u64) -> String {
-        let requested =
-            self.requested_evidence.iter().map(usize::to_string).reduce(|list, number| format!("{list},{number}"));
+        let requested = self
+            .requested_evidence
+            .iter()
+            .map(usize::to_string)
+            .reduce(|list, number| format!("{list},{number}"));
         let options = [("ask", &requested), ("cause", &self.cause), ("fix", &self.fix)];
-        let given = options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", value.as_ref()?)));
-        format!("{} lesson {case} --seed {seed}{}", schism_viewer::command_name(), given.collect::<String>())
+        let given = options
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!(" --{name} {}", value.as_ref()?)));
+        format!(
+            "{} lesson {case} --seed {seed}{}",
+            schism_viewer::command_name(),
+            given.collect::<String>()
+        )
     }
 }
 
@@ -134,7 +149,13 @@ impl<'a> GradedChoice<'a> {
     }
 
     fn to_text(&self, style: TerminalStyle) -> String {
-        let summary = format_grade(&self.chosen.to_string(), self.is_correct, false, &self.solution.to_string(), style);
+        let summary = format_grade(
+            &self.chosen.to_string(),
+            self.is_correct,
+            false,
+            &self.solution.to_string(),
+            style,
+        );
         format!("{summary}\n{}", format_choice(self.chosen, self.explanation))
     }
 }
@@ -158,7 +179,11 @@ impl<'a> CaseStudyView<'a> {
             situation: split_paragraphs(&case.background),
             symptom: run_result.symptom.to_text(),
             inquiries: inquiries
-                .map(|inquiry| InquiryView { prompt: &inquiry.prompt, minutes: inquiry.minutes, finds: None })
+                .map(|inquiry| InquiryView {
+                    prompt: &inquiry.prompt,
+                    minutes: inquiry.minutes,
+                    finds: None,
+                })
                 .collect(),
             causes: case.causes.iter().map(|cause| cause.text.as_str()).collect(),
             cause: None,
@@ -185,10 +210,22 @@ impl<'a> CaseStudyView<'a> {
     /// Grades the cause at `index` and reveals the possible fixes.
     pub(crate) fn choose_cause(&mut self, index: usize) {
         let causes = &self.case.causes;
-        self.cause =
-            Some(GradedChoice::new(index, causes.iter().map(|cause| cause.correct), &causes[index].explanation));
-        let choices = self.case.fix.choices.iter().map(|choice| choice.text.as_str()).collect();
-        self.fix = Some(FixOptions { prompt: &self.case.fix.prompt, choices });
+        self.cause = Some(GradedChoice::new(
+            index,
+            causes.iter().map(|cause| cause.correct),
+            &causes[index].explanation,
+        ));
+        let choices = self
+            .case
+            .fix
+            .choices
+            .iter()
+            .map(|choice| choice.text.as_str())
+            .collect();
+        self.fix = Some(FixOptions {
+            prompt: &self.case.fix.prompt,
+            choices,
+        });
     }
 
     /// Simulates and grades the fix at `index`.
@@ -198,8 +235,11 @@ impl<'a> CaseStudyView<'a> {
     pub(crate) fn choose_fix(&mut self, index: usize) -> Result<(), RunError> {
         let (case, fixes) = (self.case, &self.case.fix.choices);
         let results = case.simulate_fix(index, self.seed)?;
-        let summaries: Vec<String> =
-            results.iter().flatten().map(|results| results.describe(case.claim_unit(&results.claim))).collect();
+        let summaries: Vec<String> = results
+            .iter()
+            .flatten()
+            .map(|results| results.describe(case.claim_unit(&results.claim)))
+            .collect();
         let ran = match &fixes[index].not_simulated {
             Some(reason) => format!("Not simulated: {reason}"),
             None => format!("Simulation result: {}", summaries.join(" ")),
@@ -217,9 +257,26 @@ impl<'a> CaseStudyView<'a> {
 
     /// Returns the latest step (the evidence, the graded cause or the fix's outcome) as a JSON line.
     pub(crate) fn to_json(&self) -> String {
-        let CaseStudyView { case, seed, name, title, minutes, used, symptom, inquiries, causes, cause, .. } = self;
+        let CaseStudyView {
+            case,
+            seed,
+            name,
+            title,
+            minutes,
+            used,
+            symptom,
+            inquiries,
+            causes,
+            cause,
+            ..
+        } = self;
         match (&self.outcome, &self.fix) {
-            (Some(FixOutcome { verdict, tried, digest, .. }), _) => to_json_line(
+            (
+                Some(FixOutcome {
+                    verdict, tried, digest, ..
+                }),
+                _,
+            ) => to_json_line(
                 "fix",
                 json!({
                     "name": name, "seed": seed, "fix": verdict, "tried": tried, "takeaway": case.takeaway, "digest": digest,
@@ -244,9 +301,19 @@ impl<'a> CaseStudyView<'a> {
 
     /// Returns the latest step as text for the terminal.
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
-        if let Some(FixOutcome { verdict, ran, takeaway, digest, .. }) = &self.outcome {
+        if let Some(FixOutcome {
+            verdict,
+            ran,
+            takeaway,
+            digest,
+            ..
+        }) = &self.outcome
+        {
             let footer = style.paint(Highlight::Dim, &format!("seed {}, digest {digest}", self.seed));
-            let (ran, takeaway) = (wrap_with_prefix("   ", ran, 3), wrap_text(&takeaway.join(" "), LINE_WIDTH, 0));
+            let (ran, takeaway) = (
+                wrap_with_prefix("   ", ran, 3),
+                wrap_text(&takeaway.join(" "), LINE_WIDTH, 0),
+            );
             return format!("\nFix {}{ran}\n\n{takeaway}\n\n{footer}\n", verdict.to_text(style));
         }
         if let (Some(cause), Some(fix)) = (&self.cause, &self.fix) {
@@ -268,10 +335,18 @@ impl<'a> CaseStudyView<'a> {
 
     /// Formats the finding of the inquiry with this 1-based number. Returns an empty string if it was not requested.
     pub(crate) fn format_finding(&self, number: usize) -> String {
-        let Some(finding) = &self.inquiries[number - 1].finds else { return String::new() };
-        let requests =
-            if self.case.inquiries[number - 1].shows_traces { self.run.representative_requests() } else { Vec::new() };
-        let waterfalls: String = requests.into_iter().map(|request| format_waterfall(request, 8) + "\n").collect();
+        let Some(finding) = &self.inquiries[number - 1].finds else {
+            return String::new();
+        };
+        let requests = if self.case.inquiries[number - 1].shows_traces {
+            self.run.representative_requests()
+        } else {
+            Vec::new()
+        };
+        let waterfalls: String = requests
+            .into_iter()
+            .map(|request| format_waterfall(request, 8) + "\n")
+            .collect();
         format!("{}\n{waterfalls}", wrap_with_prefix("      > ", finding, 8))
     }
 }
@@ -284,8 +359,11 @@ fn format_waterfall(request: &RequestTimeline, indent: usize) -> String {
         Some(false) => "Slowest failed request",
         _ => "Median successful request",
     };
-    let head =
-        format!("{label}, started at {:.2} s: {}.", request.at_ns as f64 / 1e9, format_duration(request.latency_ns()));
+    let head = format!(
+        "{label}, started at {:.2} s: {}.",
+        request.at_ns as f64 / 1e9,
+        format_duration(request.latency_ns())
+    );
     let mut lines = vec![wrap_with_prefix(&" ".repeat(indent), &head, indent)];
     let line = |kind: &str, ns: u64, description: &str| {
         let prefix = format!("{:indent$}{:>9}  {kind:<10}  ", "", format_duration(ns));
@@ -293,7 +371,11 @@ fn format_waterfall(request: &RequestTimeline, indent: usize) -> String {
     };
     let length = |span: &RequestSpan| span.until_ns - span.from_ns;
     lines.extend(
-        request.spans.iter().take(MAX_LISTED_SPANS).map(|span| line(span.kind.into(), length(span), &span.label)),
+        request
+            .spans
+            .iter()
+            .take(MAX_LISTED_SPANS)
+            .map(|span| line(span.kind.into(), length(span), &span.label)),
     );
     if let Some(rest) = request.spans.get(MAX_LISTED_SPANS..).filter(|rest| !rest.is_empty()) {
         let steps = pluralize(rest.len() as u64, "more step");

@@ -44,8 +44,10 @@ pub(crate) fn render_class_report(
         escape_html(command)
     );
     for lesson_file in lessons {
-        let submissions: Vec<&GradedSubmission> =
-            all_submissions.iter().filter(|submission| is_scored_for(submission, lesson_file)).collect();
+        let submissions: Vec<&GradedSubmission> = all_submissions
+            .iter()
+            .filter(|submission| is_scored_for(submission, lesson_file))
+            .collect();
         if !submissions.is_empty() {
             write_lesson_section(lesson_file, &submissions, &mut html);
         }
@@ -62,7 +64,10 @@ fn is_scored_for(submission: &GradedSubmission, lesson_file: &LessonFile) -> boo
 
 fn write_lesson_section(lesson_file: &LessonFile, submissions: &[&GradedSubmission], html: &mut String) {
     let (title, name) = (escape_html(&lesson_file.title), escape_html(&lesson_file.name));
-    html.push_str(&format!("<section><h2>{title}</h2><p class=\"faint\">{name}, {} scored</p>\n", submissions.len()));
+    html.push_str(&format!(
+        "<section><h2>{title}</h2><p class=\"faint\">{name}, {} scored</p>\n",
+        submissions.len()
+    ));
     for (index, question) in lesson_file.lesson.questions.iter().enumerate() {
         let grades: Vec<&GradedAnswer> = submissions.iter().map(|submission| &submission.grades[index]).collect();
         let correct = grades.iter().filter(|grade| grade.is_correct).count();
@@ -86,10 +91,20 @@ fn write_choice_bars(question: &Question, grades: &[&GradedAnswer], html: &mut S
     html.push_str("<ol class=\"answers\">\n");
     // Omit the letters, because each student saw the choices in a different order.
     for choice in &question.choices {
-        let count = grades.iter().filter(|grade| grade.chosen.as_ref() == Some(&choice.text)).count();
-        let (class, mark) = if choice.correct { ("right", "(correct) ") } else { ("wrong", "") };
+        let count = grades
+            .iter()
+            .filter(|grade| grade.chosen.as_ref() == Some(&choice.text))
+            .count();
+        let (class, mark) = if choice.correct {
+            ("right", "(correct) ")
+        } else {
+            ("wrong", "")
+        };
         let bar = bar(count, grades.len(), class);
-        html.push_str(&format!("<li><span>{mark}{}</span>{bar}<b>{count}</b></li>\n", escape_html(&choice.text)));
+        html.push_str(&format!(
+            "<li><span>{mark}{}</span>{bar}<b>{count}</b></li>\n",
+            escape_html(&choice.text)
+        ));
     }
     html.push_str("</ol>\n");
 }
@@ -115,7 +130,10 @@ fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut Str
         .iter()
         .for_each(|value| bins[((value / max * HISTOGRAM_BINS as f64) as usize).min(HISTOGRAM_BINS - 1)] += 1);
     let highest = bins.iter().copied().max().unwrap_or(0).max(1);
-    let (low, high) = (measured.iter().copied().fold(max, f64::min), measured.iter().copied().fold(0.0, f64::max));
+    let (low, high) = (
+        measured.iter().copied().fold(max, f64::min),
+        measured.iter().copied().fold(0.0, f64::max),
+    );
     let x = |value: f64| 10.0 + 300.0 * value / max;
     let label = format!(
         "Predictions on a scale from 0 to {max} {unit}; measured values range from {low:.1} to {high:.1} {unit}"
@@ -125,16 +143,24 @@ fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut Str
         escape_html(&label)
     ));
     let (from, width) = (x(low) - 1.5, x(high) - x(low) + 3.0);
-    html.push_str(&format!("<rect class=\"measured\" x=\"{from:.1}\" y=\"8\" width=\"{width:.1}\" height=\"92\"/>"));
+    html.push_str(&format!(
+        "<rect class=\"measured\" x=\"{from:.1}\" y=\"8\" width=\"{width:.1}\" height=\"92\"/>"
+    ));
     for (index, count) in bins.into_iter().enumerate() {
-        let (left, height) =
-            (x(max * index as f64 / HISTOGRAM_BINS as f64) + 2.0, 80.0 * count as f64 / highest as f64);
+        let (left, height) = (
+            x(max * index as f64 / HISTOGRAM_BINS as f64) + 2.0,
+            80.0 * count as f64 / highest as f64,
+        );
         let top = 100.0 - height;
         html.push_str(&format!(
             "<rect class=\"bar\" x=\"{left:.1}\" y=\"{top:.1}\" width=\"26\" height=\"{height:.1}\"/>"
         ));
         if count > 0 {
-            html.push_str(&format!("<text x=\"{:.1}\" y=\"{:.1}\">{count}</text>", left + 13.0, top - 3.0));
+            html.push_str(&format!(
+                "<text x=\"{:.1}\" y=\"{:.1}\">{count}</text>",
+                left + 13.0,
+                top - 3.0
+            ));
         }
     }
     html.push_str("<line class=\"axis\" x1=\"10\" x2=\"310\" y1=\"100.5\" y2=\"100.5\"/>");
@@ -168,12 +194,13 @@ fn write_score_table(submissions: &[GradedSubmission], html: &mut String) {
             0 => ("-".to_owned(), "-".to_owned()),
             total => (format!("{correct} of {total}"), escape_html(&given.join(", "))),
         };
-        let reason = submission
-            .reason
-            .as_ref()
-            .map_or(String::new(), |reason| escape_html(&format!("{}: {reason}", submission.file)));
+        let reason = submission.reason.as_ref().map_or(String::new(), |reason| {
+            escape_html(&format!("{}: {reason}", submission.file))
+        });
         let (student, lesson) = (text(&submission.student), text(&submission.lesson));
-        let cells = [lesson, given, score, reason].map(|cell| format!("<td>{cell}</td>")).concat();
+        let cells = [lesson, given, score, reason]
+            .map(|cell| format!("<td>{cell}</td>"))
+            .concat();
         html.push_str(&format!("<tr><th scope=\"row\">{student}</th>{cells}</tr>\n"));
     }
     html.push_str("</tbody></table></div></section>\n");
@@ -228,7 +255,10 @@ mod tests {
             "{html}"
         );
         // One prediction falls in the first of ten bins, and two in the last.
-        assert!(html.contains("y=\"57.0\">1</text>") && html.contains("y=\"17.0\">2</text>"), "{html}");
+        assert!(
+            html.contains("y=\"57.0\">1</text>") && html.contains("y=\"17.0\">2</text>"),
+            "{html}"
+        );
         let counts: Vec<&str> = html.split("</svg><b>").skip(1).map(|rest| &rest[..1]).collect();
         assert_eq!(counts, ["2", "0", "1", "0"]);
     }
@@ -243,12 +273,18 @@ mod tests {
             file: "x.json".into(),
         };
         let html = render(&[malicious]);
-        assert!(!html.contains("<script") && html.contains("x.json: invalid submission"), "{html}");
+        assert!(
+            !html.contains("<script") && html.contains("x.json: invalid submission"),
+            "{html}"
+        );
         assert!(html.contains("default-src 'none'") && !html.contains(" style=\"") && !html.contains("http://"));
     }
 
     #[test]
     fn scale_ends_at_a_round_number() {
-        assert_eq!([0.0, 0.3, 7.0, 4900.0, 10.0].map(round_up_scale), [0.1, 0.5, 10.0, 5000.0, 10.0]);
+        assert_eq!(
+            [0.0, 0.3, 7.0, 4900.0, 10.0].map(round_up_scale),
+            [0.1, 0.5, 10.0, 5000.0, 10.0]
+        );
     }
 }

@@ -37,11 +37,20 @@ pub struct ChartSeries {
 impl EvidenceChart {
     /// Extracts the numeric series from `table`.
     pub fn from_table(table: &EvidenceTable) -> EvidenceChart {
-        let column = |index: usize| table.rows.iter().map(move |row| row.get(index).map_or("", String::as_str));
+        let column = |index: usize| {
+            table
+                .rows
+                .iter()
+                .map(move |row| row.get(index).map_or("", String::as_str))
+        };
         let labels: Vec<String> = column(0).map(String::from).collect();
         let to_series = |index: usize| {
             let (unit, values) = parse_numeric_column(column(index))?;
-            Some(ChartSeries { name: table.header[index].clone(), unit, values })
+            Some(ChartSeries {
+                name: table.header[index].clone(),
+                unit,
+                values,
+            })
         };
         EvidenceChart {
             title: table.title.clone(),
@@ -87,8 +96,16 @@ mod tests {
     fn numeric_column_with_one_unit_becomes_a_series() {
         let chart = EvidenceChart::from_table(&table(&[["1", "98 %", "-", "n1"], ["2", "3.5 %", "40", "n2"]]));
         assert!(chart.is_timeline);
-        let served = ChartSeries { name: "served".into(), unit: "%".into(), values: vec![Some(98.0), Some(3.5)] };
-        let median = ChartSeries { name: "median".into(), unit: String::new(), values: vec![None, Some(40.0)] };
+        let served = ChartSeries {
+            name: "served".into(),
+            unit: "%".into(),
+            values: vec![Some(98.0), Some(3.5)],
+        };
+        let median = ChartSeries {
+            name: "median".into(),
+            unit: String::new(),
+            values: vec![None, Some(40.0)],
+        };
         assert_eq!(chart.series, [served, median]);
         assert!(!EvidenceChart::from_table(&table(&[["before", "1 %", "-", "-"]])).is_timeline);
     }

@@ -13,12 +13,19 @@ use schism_viewer::html_page::{
 };
 
 const HTML: &str = include_str!("lesson_report.html");
-const CSS: [&str; 3] = [include_str!("lesson_report.css"), WATERFALL_CSS, include_str!("charts.css")];
+const CSS: [&str; 3] = [
+    include_str!("lesson_report.css"),
+    WATERFALL_CSS,
+    include_str!("charts.css"),
+];
 /// The HTML viewer's modules that this page reuses.
 const VIEWER_MODULES: [&str; 3] = ["decode.mjs", "elements.mjs", "waterfall.mjs"];
 /// This page's own modules, in dependency order.
-const PAGE_MODULES: [&str; 3] =
-    [include_str!("evidence_charts.mjs"), include_str!("request_chart.mjs"), include_str!("lesson_report.mjs")];
+const PAGE_MODULES: [&str; 3] = [
+    include_str!("evidence_charts.mjs"),
+    include_str!("request_chart.mjs"),
+    include_str!("lesson_report.mjs"),
+];
 
 /// Renders `comparison` as an HTML page. `command` is the command that reproduces it.
 ///
@@ -28,8 +35,14 @@ pub fn render_lesson_report(lesson_file: &LessonFile, comparison: &VariantCompar
     let data = compress_to_base64(
         &serde_json::to_string(&LessonRunsView::new(lesson_file, comparison)).expect("the runs serialize to JSON"),
     );
-    let shared = SCRIPT_MODULES.iter().filter(|(name, _)| VIEWER_MODULES.contains(name)).map(|(_, module)| *module);
-    let script = format!("\"use strict\";\n{}", shared.chain(PAGE_MODULES).map(to_classic_script).collect::<String>());
+    let shared = SCRIPT_MODULES
+        .iter()
+        .filter(|(name, _)| VIEWER_MODULES.contains(name))
+        .map(|(_, module)| *module);
+    let script = format!(
+        "\"use strict\";\n{}",
+        shared.chain(PAGE_MODULES).map(to_classic_script).collect::<String>()
+    );
     let style = CSS.concat();
     let title = format!("{}, seed {}: {}", lesson_file.name, comparison.seed, lesson_file.title);
     // Insert lesson text last, so that it is not searched for placeholders.
@@ -49,7 +62,11 @@ fn escaped_lines(text: &str) -> String {
 
 fn render_header(lesson_file: &LessonFile, comparison: &VariantComparison, command: &str) -> String {
     let confirmed = comparison.claims.iter().filter(|claim| claim.holds).count();
-    let tone = if comparison.all_claims_hold() { "verdict" } else { "verdict bad" };
+    let tone = if comparison.all_claims_hold() {
+        "verdict"
+    } else {
+        "verdict bad"
+    };
     let background = split_paragraphs(&lesson_file.lesson.background)
         .into_iter()
         .map(|text| format!("<p>{}</p>", escape_html(&text)));
@@ -76,7 +93,11 @@ mod tests {
         let mut lesson_file = find_lesson("retry-storm").unwrap();
         lesson_file.title = title.into();
         let comparison = compare_variants(&*lesson_file.model, lesson_file.model.variants().iter().take(2), 7).unwrap();
-        render_lesson_report(&lesson_file, &comparison, "cargo run -- lesson retry-storm --seed 7 --reveal")
+        render_lesson_report(
+            &lesson_file,
+            &comparison,
+            "cargo run -- lesson retry-storm --seed 7 --reveal",
+        )
     }
 
     #[test]
@@ -84,9 +105,16 @@ mod tests {
         let page = render("A stall");
         assert!(!page.contains("{{"), "a placeholder was not replaced");
         for external in ["http://", "https://", "src=", "@import", "url("] {
-            assert!(!page.replace("http://www.w3.org/2000/svg", "").contains(external), "{external}");
+            assert!(
+                !page.replace("http://www.w3.org/2000/svg", "").contains(external),
+                "{external}"
+            );
         }
-        assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")));
+        assert!(
+            !page
+                .lines()
+                .any(|line| line.starts_with("import ") || line.starts_with("export "))
+        );
         assert_eq!(page, render("A stall"));
     }
 

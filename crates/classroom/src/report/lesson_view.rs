@@ -41,20 +41,30 @@ pub(crate) struct OpenQuestion<'a> {
 impl OpenQuestion<'_> {
     fn new(question: &Question) -> OpenQuestion<'_> {
         let choices = question.choices.iter().map(|choice| choice.text.as_str()).collect();
-        OpenQuestion { prompt: &question.prompt, unit: question.unit(), choices }
+        OpenQuestion {
+            prompt: &question.prompt,
+            unit: question.unit(),
+            choices,
+        }
     }
 }
 
 impl<'a> LessonPrompt<'a> {
     /// Creates the prompt for a lesson. `comparison` must include the variant that provides the evidence.
     pub(crate) fn new(lesson_file: &'a LessonFile, comparison: &VariantComparison) -> LessonPrompt<'a> {
-        let shown = comparison.runs.iter().filter(|run| run.setup.variant == lesson_file.lesson.evidence);
+        let shown = comparison
+            .runs
+            .iter()
+            .filter(|run| run.setup.variant == lesson_file.lesson.evidence);
         LessonPrompt {
             name: &lesson_file.name,
             title: &lesson_file.title,
             version: lesson_file.lesson.version,
             background: split_paragraphs(&lesson_file.lesson.background),
-            evidence: shown.flat_map(|run| &run.results.evidence).map(EvidenceChart::from_table).collect(),
+            evidence: shown
+                .flat_map(|run| &run.results.evidence)
+                .map(EvidenceChart::from_table)
+                .collect(),
             diagrams: lesson_file.model.diagrams(),
             questions: lesson_file.lesson.questions.iter().map(OpenQuestion::new).collect(),
         }
@@ -62,11 +72,23 @@ impl<'a> LessonPrompt<'a> {
 
     /// Formats the evidence, diagrams and questions for the terminal. The introduction is printed earlier, before the runs.
     pub(crate) fn to_text(&self) -> String {
-        let tables = self.evidence.iter().map(|chart| format!("\n{}\n", format_table(&chart.table)));
-        let diagrams = self.diagrams.iter().map(|diagram| format!("\n{}\n", format_diagram(diagram)));
-        let questions = (1..).zip(&self.questions).map(|(number, OpenQuestion { prompt, choices, .. })| {
-            format!("\n{}\n{}", wrap_text(&format!("{number}. {prompt}"), LINE_WIDTH, 3), format_choices(choices))
-        });
+        let tables = self
+            .evidence
+            .iter()
+            .map(|chart| format!("\n{}\n", format_table(&chart.table)));
+        let diagrams = self
+            .diagrams
+            .iter()
+            .map(|diagram| format!("\n{}\n", format_diagram(diagram)));
+        let questions = (1..)
+            .zip(&self.questions)
+            .map(|(number, OpenQuestion { prompt, choices, .. })| {
+                format!(
+                    "\n{}\n{}",
+                    wrap_text(&format!("{number}. {prompt}"), LINE_WIDTH, 3),
+                    format_choices(choices)
+                )
+            });
         tables.chain(diagrams).chain(questions).collect()
     }
 }
@@ -108,8 +130,13 @@ impl<'a> LessonReview<'a> {
             answer.unwrap_or(&vec![String::new(); questions.len()]),
             &comparison.claims,
         );
-        let reasons =
-            |question: &'a Question| question.choices.iter().map(|choice| choice.explanation.as_str()).collect();
+        let reasons = |question: &'a Question| {
+            question
+                .choices
+                .iter()
+                .map(|choice| choice.explanation.as_str())
+                .collect()
+        };
         let about = |question: &'a Question| question.as_numeric().map(|(claim, variant, _)| (claim, variant));
         LessonReview {
             questions,
@@ -130,7 +157,14 @@ impl<'a> LessonReview<'a> {
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
         let mut text = String::new();
         for (index, grade) in self.grades.iter().enumerate() {
-            let GradedAnswer { answer, is_correct, is_approximate, solution, explanation, .. } = grade;
+            let GradedAnswer {
+                answer,
+                is_correct,
+                is_approximate,
+                solution,
+                explanation,
+                ..
+            } = grade;
             let given = format!("{answer} {}", self.questions[index].unit());
             let summary = if answer.is_empty() {
                 format!("The answer is {solution}.")
@@ -172,7 +206,10 @@ impl<'a> LessonRunsView<'a> {
     /// Panics if `comparison` contains a variant that the lesson does not have.
     pub(crate) fn new(lesson_file: &LessonFile, comparison: &'a VariantComparison) -> LessonRunsView<'a> {
         let to_view = |run: &VariantRun| {
-            let variant = lesson_file.model.variant(run.setup.variant).expect("the variant belongs to this lesson");
+            let variant = lesson_file
+                .model
+                .variant(run.setup.variant)
+                .expect("the variant belongs to this lesson");
             let evidence = run.results.evidence.iter().map(EvidenceChart::from_table).collect();
             let requests = RequestSpanTable::from_requests(&run.results.timelines);
             VariantRunView {
@@ -183,8 +220,16 @@ impl<'a> LessonRunsView<'a> {
                 spans: requests,
             }
         };
-        let until_s = comparison.runs.iter().map(|run| run.results.simulated_s).fold(0.0, f64::max);
+        let until_s = comparison
+            .runs
+            .iter()
+            .map(|run| run.results.simulated_s)
+            .fold(0.0, f64::max);
         let variants = comparison.runs.iter().map(to_view).collect();
-        LessonRunsView { claims: &comparison.claims, variants, until_us: (until_s * 1e6) as u64 }
+        LessonRunsView {
+            claims: &comparison.claims,
+            variants,
+            until_us: (until_s * 1e6) as u64,
+        }
     }
 }

@@ -24,11 +24,20 @@ pub(crate) struct RaftReplay {
 /// # Errors
 /// Returns an error if a simulation cannot be run.
 pub(crate) fn render_replays(file: &LessonFile, seed: u64, is_answered: bool) -> Result<Vec<RaftReplay>, RunError> {
-    let variants = file.model.variants().iter().filter(|variant| is_answered || variant.name == file.lesson.evidence);
+    let variants = file
+        .model
+        .variants()
+        .iter()
+        .filter(|variant| is_answered || variant.name == file.lesson.evidence);
     let scripted = variants.filter_map(|variant| Some((variant, file.model.raft_script(variant.name)?)));
     scripted
         .map(|(variant, script)| {
-            let run = run_until(file, &script, seed, if is_answered { script.end_ms } else { script.question_ms })?;
+            let run = run_until(
+                file,
+                &script,
+                seed,
+                if is_answered { script.end_ms } else { script.question_ms },
+            )?;
             Ok(RaftReplay {
                 variant: variant.name,
                 description: file.model.describe_variant(variant),
@@ -46,15 +55,28 @@ pub(crate) fn render_replays(file: &LessonFile, seed: u64, is_answered: bool) ->
 /// # Errors
 /// Returns an error if a simulation cannot be run.
 pub(crate) fn render_raft_report(file: &LessonFile, seed: u64) -> Result<Option<String>, RunError> {
-    let Some(evidence) = file.model.raft_script(&file.lesson.evidence) else { return Ok(None) };
-    let scripts = file.model.variants().iter().filter_map(|variant| file.model.raft_script(variant.name));
+    let Some(evidence) = file.model.raft_script(&file.lesson.evidence) else {
+        return Ok(None);
+    };
+    let scripts = file
+        .model
+        .variants()
+        .iter()
+        .filter_map(|variant| file.model.raft_script(variant.name));
     let others = scripts.filter(|script| script.system != evidence.system && script.has_same_schedule(&evidence));
-    let runs = [evidence.clone()].into_iter().chain(others).map(|script| run_until(file, &script, seed, script.end_ms));
+    let runs = [evidence.clone()]
+        .into_iter()
+        .chain(others)
+        .map(|script| run_until(file, &script, seed, script.end_ms));
     Ok(Some(render_page(file, &runs.collect::<Result<Vec<_>, _>>()?, seed)))
 }
 
 fn render_page(file: &LessonFile, runs: &[CompletedRun], seed: u64) -> String {
-    render_html_report(runs, None, &format!("{} lesson {} --seed {seed} --reveal", command_name(), file.name))
+    render_html_report(
+        runs,
+        None,
+        &format!("{} lesson {} --seed {seed} --reveal", command_name(), file.name),
+    )
 }
 
 /// Runs a script, and removes the events, operations and faults after `until_ms`.

@@ -54,7 +54,14 @@ impl Submission {
 
     /// Computes the checksum of the current contents.
     pub(crate) fn compute_checksum(&self) -> Digest {
-        let content = (&self.lesson, self.lesson_version, &self.student, self.seed, &self.answer, self.digest);
+        let content = (
+            &self.lesson,
+            self.lesson_version,
+            &self.student,
+            self.seed,
+            &self.answer,
+            self.digest,
+        );
         digest::compute(&("schism answer", self.schema, &self.kind, content))
     }
 
@@ -77,7 +84,11 @@ pub(crate) fn parse_student_id(text: &str) -> Result<String, String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let is_valid = (1..=64).contains(&text.len()) && text.chars().all(is_plain) && !text.starts_with(['.', '-']);
     let allowed = "expected 1 to 64 ASCII letters, digits, `.`, `_` or `-`, not starting with `.` or `-`";
-    if is_valid { Ok(text.to_string()) } else { Err(allowed.into()) }
+    if is_valid {
+        Ok(text.to_string())
+    } else {
+        Err(allowed.into())
+    }
 }
 
 /// Returns the file name of a student's submission for a lesson.
@@ -103,7 +114,13 @@ mod tests {
     #[test]
     fn checksum_covers_every_field() {
         let lesson_file = lessons::find_lesson("retry-storm").unwrap();
-        let submission = Submission::new(&lesson_file, "ada", 7, vec!["0".into(), "c".into()], digest::compute("runs"));
+        let submission = Submission::new(
+            &lesson_file,
+            "ada",
+            7,
+            vec!["0".into(), "c".into()],
+            digest::compute("runs"),
+        );
         assert_eq!(submission.checksum, submission.compute_checksum());
         let changes: [fn(&mut Submission); 6] = [
             |a| a.lesson.push('x'),

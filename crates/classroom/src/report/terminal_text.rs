@@ -23,7 +23,11 @@ pub(crate) fn format_details(file: &LessonFile, comparison: &VariantComparison) 
     text.push(String::new());
     let format_rationale = |claim: &CheckedClaim| {
         let name = claim.statement.as_ref().unwrap_or(&claim.name);
-        wrap_text(&format!("{}, {name}: {}", claim.variant, claim.rationale), LINE_WIDTH, 2)
+        wrap_text(
+            &format!("{}, {name}: {}", claim.variant, claim.rationale),
+            LINE_WIDTH,
+            2,
+        )
     };
     text.extend(comparison.claims.iter().map(format_rationale));
     for run in &comparison.runs {
@@ -48,21 +52,35 @@ pub(crate) fn format_assumptions(file: &LessonFile) -> String {
 pub fn format_claims(file: &LessonFile, claims: &[CheckedClaim], style: TerminalStyle) -> String {
     let mut text = vec![style.paint(
         Highlight::Strong,
-        &format!("{:LABEL_WIDTH$}{:>13}{:>13}{:>13}  {}", "", "predicted", "measured", "tolerance", "holds"),
+        &format!(
+            "{:LABEL_WIDTH$}{:>13}{:>13}{:>13}  {}",
+            "", "predicted", "measured", "tolerance", "holds"
+        ),
     )];
-    for variant in
-        file.model.variants().iter().filter(|variant| claims.iter().any(|claim| claim.variant == variant.name))
+    for variant in file
+        .model
+        .variants()
+        .iter()
+        .filter(|variant| claims.iter().any(|claim| claim.variant == variant.name))
     {
         text.push(style.paint(
             Highlight::Strong,
-            &wrap_text(&format!("{}: {}", variant.name, file.model.describe_variant(variant)), LINE_WIDTH, 2),
+            &wrap_text(
+                &format!("{}: {}", variant.name, file.model.describe_variant(variant)),
+                LINE_WIDTH,
+                2,
+            ),
         ));
         for claim in claims.iter().filter(|claim| claim.variant == variant.name) {
             text.push(format_claim(claim, style));
         }
     }
     let holding = claims.iter().filter(|claim| claim.holds).count();
-    let tone = if holding == claims.len() { Highlight::Good } else { Highlight::Bad };
+    let tone = if holding == claims.len() {
+        Highlight::Good
+    } else {
+        Highlight::Bad
+    };
     text.push(style.paint(tone, &format!("{holding} of {} claims hold", claims.len())));
     text.join("\n")
 }
@@ -76,8 +94,16 @@ fn format_claim(claim: &CheckedClaim, style: TerminalStyle) -> String {
         None => format_quantity(value, unit),
     };
     let measured = claim.measured.map_or("none".into(), format_value);
-    let holds = if claim.holds { style.paint(Highlight::Good, "yes") } else { style.paint(Highlight::Bad, "NO") };
-    let tolerance = if statement.is_some() { String::new() } else { format_quantity(claim.tolerance, unit) };
+    let holds = if claim.holds {
+        style.paint(Highlight::Good, "yes")
+    } else {
+        style.paint(Highlight::Bad, "NO")
+    };
+    let tolerance = if statement.is_some() {
+        String::new()
+    } else {
+        format_quantity(claim.tolerance, unit)
+    };
     let predicted = format_value(claim.predicted);
     let name = wrap_text(statement.unwrap_or(&claim.name), LABEL_WIDTH - 4, 4);
     let last = name.lines().last().unwrap_or_default();
@@ -93,19 +119,28 @@ fn format_claim(claim: &CheckedClaim, style: TerminalStyle) -> String {
 /// Splits `text` into paragraphs and joins the lines of each.
 pub(crate) fn split_paragraphs(text: &str) -> Vec<String> {
     let one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    text.split("\n\n").map(one_line).filter(|text| !text.is_empty()).collect()
+    text.split("\n\n")
+        .map(one_line)
+        .filter(|text| !text.is_empty())
+        .collect()
 }
 
 /// Wraps each paragraph and puts an empty line before it.
 pub(super) fn wrap_paragraphs(paragraphs: &[String]) -> String {
-    paragraphs.iter().map(|paragraph| format!("\n{}\n", wrap_text(paragraph, LINE_WIDTH, 0))).collect()
+    paragraphs
+        .iter()
+        .map(|paragraph| format!("\n{}\n", wrap_text(paragraph, LINE_WIDTH, 0)))
+        .collect()
 }
 
 /// Formats the title and opening paragraphs of a lesson or case study.
 pub(crate) fn format_introduction(name: &str, title: &str, text: &[String], style: TerminalStyle) -> String {
     format!(
         "{}\n{}",
-        style.paint(Highlight::Strong, &wrap_text(&format!("{name}: {title}"), LINE_WIDTH, 2)),
+        style.paint(
+            Highlight::Strong,
+            &wrap_text(&format!("{name}: {title}"), LINE_WIDTH, 2)
+        ),
         wrap_paragraphs(text)
     )
 }
@@ -124,12 +159,19 @@ pub(super) fn format_grade(
         (false, _) => (Highlight::Bad, "incorrect"),
     };
     let summary = format!("{chosen}: {}.", style.paint(tone, verdict));
-    if chosen == solution { summary } else { format!("{summary} The answer is {solution}.") }
+    if chosen == solution {
+        summary
+    } else {
+        format!("{summary} The answer is {solution}.")
+    }
 }
 
 /// Formats `choices` as a lettered list.
 pub(super) fn format_choices(choices: &[&str]) -> String {
-    ('a'..).zip(choices).map(|(letter, text)| format_choice(letter, text)).collect()
+    ('a'..)
+        .zip(choices)
+        .map(|(letter, text)| format_choice(letter, text))
+        .collect()
 }
 
 /// Formats a choice, or its explanation, as one item of a lettered list.
@@ -144,9 +186,15 @@ pub(super) fn format_diagram(diagram: &NetworkDiagram) -> String {
     let indent = " ".repeat(first.len());
     let branch = if diagram.sites.len() > 2 { '+' } else { '-' };
     let links = diagram.sites[1..].iter().enumerate().map(|(index, site)| {
-        let label = site.delay_ms.map_or("link down".into(), |delay_ms| format!("{delay_ms} ms"));
+        let label = site
+            .delay_ms
+            .map_or("link down".into(), |delay_ms| format!("{delay_ms} ms"));
         let start = if index == 0 { &first } else { &indent };
-        format!("\n{start}{branch}-{:->8}--- {}", format!(" {label} "), format_site(site))
+        format!(
+            "\n{start}{branch}-{:->8}--- {}",
+            format!(" {label} "),
+            format_site(site)
+        )
     });
     format!("{}:{}", diagram.title, links.collect::<String>())
 }
@@ -183,27 +231,50 @@ mod tests {
     fn claims_fit_terminal_and_mark_failures() {
         let file = crate::lessons::find_lesson("retry-storm").unwrap();
         let long = "a claim whose name is so long that it does not fit into its column at all";
-        let all =
-            [claim("queue", Some(209.6), true), claim(long, Some(1.234), false), claim("never seen", None, false)];
+        let all = [
+            claim("queue", Some(209.6), true),
+            claim(long, Some(1.234), false),
+            claim("never seen", None, false),
+        ];
         let text = format_claims(&file, &all, TerminalStyle::PLAIN);
-        for expected in
-            ["210 tries    210 tries   31.5 tries  yes", "1.23 tries   31.5 tries  NO", "none", "1 of 3 claims hold"]
-        {
+        for expected in [
+            "210 tries    210 tries   31.5 tries  yes",
+            "1.23 tries   31.5 tries  NO",
+            "none",
+            "1 of 3 claims hold",
+        ] {
             assert!(text.contains(expected), "{expected} in:\n{text}");
         }
-        assert!(text.lines().all(|line| line.len() <= LINE_WIDTH && line == line.trim_end()), "{text}");
-        let boolean =
-            CheckedClaim { predicted: 0.0, statement: Some("split-brain".into()), ..claim("", Some(1.0), false) };
+        assert!(
+            text.lines()
+                .all(|line| line.len() <= LINE_WIDTH && line == line.trim_end()),
+            "{text}"
+        );
+        let boolean = CheckedClaim {
+            predicted: 0.0,
+            statement: Some("split-brain".into()),
+            ..claim("", Some(1.0), false)
+        };
         let line = format_claim(&boolean, TerminalStyle::PLAIN);
-        assert_eq!(line.split_whitespace().collect::<Vec<_>>(), ["split-brain", "no", "yes", "NO"], "{line}");
+        assert_eq!(
+            line.split_whitespace().collect::<Vec<_>>(),
+            ["split-brain", "no", "yes", "NO"],
+            "{line}"
+        );
     }
 
     #[test]
     fn diagram_follows_the_parameters() {
         let model = crate::lessons::find_lesson("split-brain").unwrap().model;
-        let diagrams = model.with_parameters(&"east = 2\nwest = 3".parse().unwrap()).unwrap().diagrams();
+        let diagrams = model
+            .with_parameters(&"east = 2\nwest = 3".parse().unwrap())
+            .unwrap()
+            .diagrams();
         let text = format_diagram(&diagrams[0]);
-        assert!(text.ends_with("n3 the standby:\n  east [n1 n2] --- link down --- west [n3 n4 n5]"), "{text}");
+        assert!(
+            text.ends_with("n3 the standby:\n  east [n1 n2] --- link down --- west [n3 n4 n5]"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -211,6 +282,9 @@ mod tests {
         let mut shown = EvidenceTable::new("sockets", &["state", "count"]);
         shown.push_row(["ESTABLISHED".into(), "7".into()]);
         shown.push_row(["TIME_WAIT".into(), "1234".into()]);
-        assert_eq!(format_table(&shown), "sockets:\n  state        count\n  ESTABLISHED      7\n  TIME_WAIT     1234");
+        assert_eq!(
+            format_table(&shown),
+            "sockets:\n  state        count\n  ESTABLISHED      7\n  TIME_WAIT     1234"
+        );
     }
 }

@@ -83,19 +83,29 @@ impl TcpHandle {
             incoming: Notify::new(),
             open_streams: RefCell::default(),
         };
-        let tcp = TcpHandle { shared: Rc::new(shared) };
+        let tcp = TcpHandle {
+            shared: Rc::new(shared),
+        };
         host.spawn(tcp.clone().run());
         Ok(tcp)
     }
 
     /// Processes packets and timers until the process exits.
     async fn run(self) {
-        let SharedStack { host, socket, timer_changed, .. } = &*self.shared;
+        let SharedStack {
+            host,
+            socket,
+            timer_changed,
+            ..
+        } = &*self.shared;
         loop {
             let next_ns = self.shared.stack.borrow().next_timer_ns();
             let due = async {
                 match next_ns {
-                    Some(at_ns) => host.sleep(Duration::from_nanos(at_ns.saturating_sub(host.now_ns()))).await,
+                    Some(at_ns) => {
+                        host.sleep(Duration::from_nanos(at_ns.saturating_sub(host.now_ns())))
+                            .await
+                    }
                     None => std::future::pending().await,
                 }
             };
@@ -110,7 +120,14 @@ impl TcpHandle {
 
     /// Runs `f` on the stack, then sends the resulting packets and wakes the affected tasks.
     pub(crate) fn with_stack<T>(&self, f: impl FnOnce(&mut TcpStack, u64) -> T) -> T {
-        let SharedStack { host, socket, stack, timer_changed, incoming, open_streams } = &*self.shared;
+        let SharedStack {
+            host,
+            socket,
+            stack,
+            timer_changed,
+            incoming,
+            open_streams,
+        } = &*self.shared;
         let (result, outgoing, changed, is_earlier) = {
             let mut stack = stack.borrow_mut();
             let before_ns = stack.next_timer_ns();
@@ -127,7 +144,11 @@ impl TcpHandle {
         }
         for id in changed {
             // A connection without a stream has not been accepted yet.
-            open_streams.borrow().get(&id).map_or(incoming, Rc::as_ref).notify_waiters();
+            open_streams
+                .borrow()
+                .get(&id)
+                .map_or(incoming, Rc::as_ref)
+                .notify_waiters();
         }
         result
     }
@@ -135,7 +156,11 @@ impl TcpHandle {
     fn create_stream(&self, id: SocketId) -> TcpStream {
         let changed = Rc::<Notify>::default();
         self.shared.open_streams.borrow_mut().insert(id, changed.clone());
-        TcpStream { tcp: self.clone(), id, changed }
+        TcpStream {
+            tcp: self.clone(),
+            id,
+            changed,
+        }
     }
 
     /// Opens a connection to a port of a host.
@@ -160,7 +185,10 @@ impl TcpHandle {
     /// Listens on a port.
     pub(crate) fn listen(&self, port: u16) -> TcpListener {
         self.with_stack(|stack, _| stack.listen(port));
-        TcpListener { tcp: self.clone(), port }
+        TcpListener {
+            tcp: self.clone(),
+            port,
+        }
     }
 }
 
@@ -234,7 +262,9 @@ impl TcpStream {
     pub(crate) async fn write(&self, bytes: &[u8]) -> Result<(), TcpError> {
         let mut rest = bytes;
         while !rest.is_empty() {
-            let count = self.wait_until(|stack, now_ns| stack.write(now_ns, self.id, rest)).await?;
+            let count = self
+                .wait_until(|stack, now_ns| stack.write(now_ns, self.id, rest))
+                .await?;
             rest = &rest[count..];
         }
         Ok(())

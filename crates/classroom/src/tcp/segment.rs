@@ -60,8 +60,11 @@ impl fmt::Display for Segment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_bare = !self.syn && !self.fin && !self.rst && self.bytes == 0;
         let flags = [(self.syn, "SYN"), (self.fin, "FIN"), (self.rst, "RST")];
-        let mut parts: Vec<String> =
-            flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name.to_string()).collect();
+        let mut parts: Vec<String> = flags
+            .into_iter()
+            .filter(|(is_set, _)| *is_set)
+            .map(|(_, name)| name.to_string())
+            .collect();
         if self.ack.is_some() && (self.syn || is_bare) {
             parts.push("ACK".into());
         }

@@ -85,12 +85,17 @@ impl TcpStack {
 
     /// Counts the connections in the given state, as `netstat` would.
     pub(crate) fn count_in_state(&self, state: State) -> usize {
-        self.connections_by_endpoints.values().filter(|id| self.connections[*id].state == state).count()
+        self.connections_by_endpoints
+            .values()
+            .filter(|id| self.connections[*id].state == state)
+            .count()
     }
 
     /// Returns the lengths of a listening port's SYN queue and accept queue.
     pub(crate) fn queue_lengths(&self, port: u16) -> (usize, usize) {
-        self.listening.get(&port).map_or((0, 0), |port| (port.half_open, port.accept_queue.len()))
+        self.listening
+            .get(&port)
+            .map_or((0, 0), |port| (port.half_open, port.accept_queue.len()))
     }
 
     /// Starts listening on a port.
@@ -173,7 +178,9 @@ impl TcpStack {
         }
         let Some(port) = self.listening.get(&segment.to.1).filter(|_| segment.is_initial_syn()) else {
             let sent = self.reset_responder.receive(now_ns, &segment, packet);
-            return sent.into_iter().for_each(|packet| self.send_packet(segment.from.0, packet));
+            return sent
+                .into_iter()
+                .for_each(|packet| self.send_packet(segment.from.0, packet));
         };
         if port.accept_queue.len() >= self.settings.accept_backlog {
             self.counters.accept_queue_full += 1;
@@ -189,7 +196,9 @@ impl TcpStack {
 
     /// Delivers a packet to a connection.
     fn deliver(&mut self, now_ns: u64, id: SocketId, segment: &Segment, packet: &[u8]) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         let is_half_open = connection.state == State::SynReceived && connection.is_incoming;
         if is_half_open && !segment.rst && self.queue_lengths(segment.to.1).1 >= self.settings.accept_backlog {
             // As on Linux, ignore the final ACK. The SYN-ACK will be retransmitted.
@@ -197,7 +206,9 @@ impl TcpStack {
             return;
         }
         self.log_event(now_ns, id, TcpEvent::Received(*segment));
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         let sent = connection.machine.receive(now_ns, segment, packet);
         self.sync_state(now_ns, id, Some(segment));
         self.send_all(now_ns, id, sent);
@@ -207,7 +218,9 @@ impl TcpStack {
     pub(crate) fn poll(&mut self, now_ns: u64) {
         while let Some((_, id)) = self.timers.first().filter(|(at_ns, _)| *at_ns <= now_ns).copied() {
             self.timers.pop_first();
-            let Some(connection) = self.connections.get_mut(&id) else { continue };
+            let Some(connection) = self.connections.get_mut(&id) else {
+                continue;
+            };
             connection.timer_ns = None;
             if connection.state == State::TimeWait {
                 self.terminate(now_ns, id, None);
@@ -218,7 +231,9 @@ impl TcpStack {
     }
 
     fn poll_one(&mut self, now_ns: u64, id: SocketId) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         let sent = connection.machine.poll(now_ns);
         self.sync_state(now_ns, id, None);
         self.send_all(now_ns, id, sent);
@@ -247,9 +262,13 @@ impl TcpStack {
     /// is sent, because the peer is not responding.
     fn send_all(&mut self, now_ns: u64, id: SocketId, packets: Vec<Vec<u8>>) {
         for packet in packets {
-            let Some(segment) = Segment::parse(&packet) else { continue };
+            let Some(segment) = Segment::parse(&packet) else {
+                continue;
+            };
             if let Some(connection) = self.connections.get_mut(&id)
-                && connection.machine.exceeds_retry_limit(&segment, connection.state, &self.settings)
+                && connection
+                    .machine
+                    .exceeds_retry_limit(&segment, connection.state, &self.settings)
             {
                 return self.terminate(now_ns, id, Some(TcpError::TimedOut));
             }
@@ -260,7 +279,9 @@ impl TcpStack {
     }
 
     fn set_timer(&mut self, now_ns: u64, id: SocketId) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         if connection.state == State::TimeWait || connection.failure.is_some() {
             return;
         }
@@ -277,7 +298,9 @@ impl TcpStack {
     /// Updates the queues, timers and log after a possible state transition.
     fn sync_state(&mut self, now_ns: u64, id: SocketId, received: Option<&Segment>) {
         self.changed.insert(id);
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         let (old_state, new_state) = (connection.state, connection.machine.state());
         if old_state == new_state {
             return;
@@ -320,7 +343,9 @@ impl TcpStack {
     /// Terminates a connection. If the application still holds it, buffered data remains readable.
     fn terminate(&mut self, now_ns: u64, id: SocketId, failure: Option<TcpError>) {
         self.changed.insert(id);
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         let was_half_open = connection.is_incoming && connection.state == State::SynReceived;
         connection.state = State::Closed;
         connection.failure = failure.or(connection.failure).or(Some(TcpError::Closed));
@@ -336,7 +361,9 @@ impl TcpStack {
             if let Some(port) = self.listening.get_mut(&port).filter(|_| was_half_open) {
                 port.half_open -= 1;
             }
-            failure.into_iter().for_each(|failure| self.log_event(now_ns, id, TcpEvent::Failed(failure)));
+            failure
+                .into_iter()
+                .for_each(|failure| self.log_event(now_ns, id, TcpEvent::Failed(failure)));
             self.log_event(now_ns, id, TcpEvent::StateChanged(State::Closed));
         }
         if is_orphan || was_half_open {
@@ -353,7 +380,9 @@ impl TcpStack {
     /// Returns the state of a connection.
     #[cfg(test)]
     pub(crate) fn state(&self, id: SocketId) -> State {
-        self.connections.get(&id).map_or(State::Closed, |connection| connection.state)
+        self.connections
+            .get(&id)
+            .map_or(State::Closed, |connection| connection.state)
     }
 
     /// Returns the port at the client end of a connection, or 0 if the connection no longer exists.
@@ -378,7 +407,9 @@ impl TcpStack {
     /// Reads the available data. Returns an empty buffer at the end of the stream, and `None` if no data has arrived
     /// yet.
     pub(crate) fn read(&mut self, now_ns: u64, id: SocketId) -> Option<Result<Vec<u8>, TcpError>> {
-        let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(TcpError::Closed)) };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return Some(Err(TcpError::Closed));
+        };
         let socket = connection.machine.socket();
         if socket.recv_queue() > 0 {
             let mut bytes = vec![0; socket.recv_queue()];
@@ -399,7 +430,9 @@ impl TcpStack {
 
     /// Writes as many bytes as fit into the send buffer, or returns `None` if it is full.
     pub(crate) fn write(&mut self, now_ns: u64, id: SocketId, bytes: &[u8]) -> Option<Result<usize, TcpError>> {
-        let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(TcpError::Closed)) };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return Some(Err(TcpError::Closed));
+        };
         if let Some(failure) = connection.failure {
             return Some(Err(failure));
         }
@@ -415,7 +448,11 @@ impl TcpStack {
 
     /// Closes the sending direction of a connection.
     pub(crate) fn close(&mut self, now_ns: u64, id: SocketId) {
-        if let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.failure.is_none()) {
+        if let Some(connection) = self
+            .connections
+            .get_mut(&id)
+            .filter(|connection| connection.failure.is_none())
+        {
             connection.machine.socket().close();
             self.poll_one(now_ns, id);
         }
@@ -423,7 +460,11 @@ impl TcpStack {
 
     /// Aborts a connection with a reset, skipping TIME-WAIT.
     pub(crate) fn abort(&mut self, now_ns: u64, id: SocketId) {
-        if let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.failure.is_none()) {
+        if let Some(connection) = self
+            .connections
+            .get_mut(&id)
+            .filter(|connection| connection.failure.is_none())
+        {
             connection.machine.socket().abort();
             self.poll_one(now_ns, id);
         }
@@ -431,7 +472,9 @@ impl TcpStack {
 
     /// Releases the application's handle. The connection is closed gracefully in the background.
     pub(crate) fn release(&mut self, now_ns: u64, id: SocketId) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         connection.is_orphan = true;
         match connection.state {
             State::Closed => {

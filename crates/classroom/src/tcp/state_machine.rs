@@ -93,7 +93,15 @@ impl TcpStateMachine {
         let address = IpCidr::new(address.into(), PREFIX_LEN);
         interface.update_ip_addrs(|addresses| addresses.push(address).expect("the interface has room for one address"));
         let sockets = SocketSet::new(Vec::new());
-        TcpStateMachine { interface, sockets, device, socket: None, unacknowledged: None, transmissions: 0, probes: 0 }
+        TcpStateMachine {
+            interface,
+            sockets,
+            device,
+            socket: None,
+            unacknowledged: None,
+            transmissions: 0,
+            probes: 0,
+        }
     }
 
     fn with_socket(address: Ipv4Addr, seed: u64, settings: &TcpSettings) -> TcpStateMachine {
@@ -101,7 +109,11 @@ impl TcpStateMachine {
         let buffer = || tcp::SocketBuffer::new(vec![0; settings.buffer_bytes]);
         let mut socket = tcp::Socket::new(buffer(), buffer());
         socket.set_nagle_enabled(!settings.no_delay);
-        socket.set_keep_alive(settings.keep_alive.map(|(interval, _)| Span::from_micros(interval.as_micros() as u64)));
+        socket.set_keep_alive(
+            settings
+                .keep_alive
+                .map(|(interval, _)| Span::from_micros(interval.as_micros() as u64)),
+        );
         machine.socket = Some(machine.sockets.add(socket));
         machine
     }
@@ -123,7 +135,9 @@ impl TcpStateMachine {
         let mut machine = TcpStateMachine::with_socket(local.0, seed, settings);
         let handle = machine.socket.expect("the socket was just created");
         let socket = machine.sockets.get_mut::<tcp::Socket>(handle);
-        socket.connect(machine.interface.context(), remote, local).expect("a new socket can connect");
+        socket
+            .connect(machine.interface.context(), remote, local)
+            .expect("a new socket can connect");
         machine
     }
 
@@ -132,11 +146,13 @@ impl TcpStateMachine {
     /// # Panics
     /// Panics if the state machine was created without a socket.
     pub(crate) fn socket(&mut self) -> &mut tcp::Socket<'static> {
-        self.sockets.get_mut(self.socket.expect("the state machine has a socket"))
+        self.sockets
+            .get_mut(self.socket.expect("the state machine has a socket"))
     }
 
     pub(crate) fn state(&self) -> State {
-        self.socket.map_or(State::Closed, |handle| self.sockets.get::<tcp::Socket>(handle).state())
+        self.socket
+            .map_or(State::Closed, |handle| self.sockets.get::<tcp::Socket>(handle).state())
     }
 
     /// Processes a packet and returns the packets to send in response.
@@ -150,9 +166,11 @@ impl TcpStateMachine {
         self.device.incoming = Some(packet.to_vec());
         if self.state() == State::TimeWait {
             // Skip smoltcp's timers, because the stack controls the duration of TIME-WAIT.
-            self.interface.poll_ingress_single(instant(now_ns), &mut self.device, &mut self.sockets);
+            self.interface
+                .poll_ingress_single(instant(now_ns), &mut self.device, &mut self.sockets);
         } else {
-            self.interface.poll(instant(now_ns), &mut self.device, &mut self.sockets);
+            self.interface
+                .poll(instant(now_ns), &mut self.device, &mut self.sockets);
         }
         std::mem::take(&mut self.device.outgoing)
     }
@@ -160,7 +178,9 @@ impl TcpStateMachine {
     /// Returns the packets that are due to be sent.
     pub(crate) fn poll(&mut self, now_ns: u64) -> Vec<Vec<u8>> {
         if self.state() != State::TimeWait {
-            while self.interface.poll_egress(instant(now_ns), &mut self.device, &mut self.sockets)
+            while self
+                .interface
+                .poll_egress(instant(now_ns), &mut self.device, &mut self.sockets)
                 != smoltcp::iface::PollResult::None
             {}
         }

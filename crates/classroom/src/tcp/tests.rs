@@ -31,7 +31,10 @@ struct StackPair {
 
 impl StackPair {
     fn new(change: impl Fn(&mut TcpSettings)) -> StackPair {
-        let mut settings = TcpSettings { is_logged: true, ..TcpSettings::default() };
+        let mut settings = TcpSettings {
+            is_logged: true,
+            ..TcpSettings::default()
+        };
         change(&mut settings);
         let mut server = TcpStack::new(SERVER, settings.clone(), 2);
         server.listen(PORT);
@@ -55,7 +58,8 @@ impl StackPair {
         for (to, packet) in [self.client.take_outgoing(), self.server.take_outgoing()].concat() {
             if !(self.should_drop)(self.now_ns, &Segment::parse(&packet).unwrap()) {
                 self.sent += 1;
-                self.in_flight.insert((self.now_ns + LATENCY_NS, self.sent), (to, packet));
+                self.in_flight
+                    .insert((self.now_ns + LATENCY_NS, self.sent), (to, packet));
             }
         }
     }
@@ -66,12 +70,21 @@ impl StackPair {
         self.flush();
         loop {
             let arrives = self.in_flight.keys().next().map(|(at_ns, _)| *at_ns);
-            let next = [arrives, self.client.next_timer_ns(), self.server.next_timer_ns()].into_iter().flatten().min();
-            let Some(next_ns) = next.filter(|next_ns| *next_ns <= until_ns) else { break };
+            let next = [arrives, self.client.next_timer_ns(), self.server.next_timer_ns()]
+                .into_iter()
+                .flatten()
+                .min();
+            let Some(next_ns) = next.filter(|next_ns| *next_ns <= until_ns) else {
+                break;
+            };
             self.now_ns = next_ns;
             while let Some(first) = self.in_flight.first_entry().filter(|first| first.key().0 <= next_ns) {
                 let (to, packet) = first.remove();
-                let stack = if to == CLIENT { &mut self.client } else { &mut self.server };
+                let stack = if to == CLIENT {
+                    &mut self.client
+                } else {
+                    &mut self.server
+                };
                 stack.receive(next_ns, &packet);
                 self.flush();
             }
@@ -96,22 +109,32 @@ impl StackPair {
 }
 
 fn states(stack: &TcpStack, id: SocketId) -> Vec<State> {
-    let transitions = stack.log().iter().filter(|entry| entry.id == id).filter_map(|entry| match entry.event {
-        TcpEvent::StateChanged(state) => Some(state),
-        _ => None,
-    });
+    let transitions = stack
+        .log()
+        .iter()
+        .filter(|entry| entry.id == id)
+        .filter_map(|entry| match entry.event {
+            TcpEvent::StateChanged(state) => Some(state),
+            _ => None,
+        });
     transitions.collect()
 }
 
 /// Returns the segments that a connection sent, each with its send time in milliseconds since the first segment.
 fn sent(stack: &TcpStack, id: SocketId) -> Vec<(u64, String)> {
-    let sent = stack.log().iter().filter(|entry| entry.id == id).filter_map(|entry| match entry.event {
-        TcpEvent::Sent(segment) => Some((entry.at_ns, segment.to_string())),
-        _ => None,
-    });
+    let sent = stack
+        .log()
+        .iter()
+        .filter(|entry| entry.id == id)
+        .filter_map(|entry| match entry.event {
+            TcpEvent::Sent(segment) => Some((entry.at_ns, segment.to_string())),
+            _ => None,
+        });
     let sent: Vec<_> = sent.collect();
     let first_ns = sent[0].0;
-    sent.into_iter().map(|(at_ns, description)| ((at_ns - first_ns) / MS, description)).collect()
+    sent.into_iter()
+        .map(|(at_ns, description)| ((at_ns - first_ns) / MS, description))
+        .collect()
 }
 
 #[test]
@@ -123,20 +146,40 @@ fn graceful_close_leaves_the_first_closer_in_time_wait() {
     assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(b"hello".to_vec())));
     pair.client.close(pair.now_ns, client_id);
     pair.run(LATENCY_NS);
-    assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(Vec::new())), "expected end of stream");
-    assert_eq!(pair.server.write(pair.now_ns, server_id, b"bye"), Some(Ok(3)), "the other direction is still open");
+    assert_eq!(
+        pair.server.read(pair.now_ns, server_id),
+        Some(Ok(Vec::new())),
+        "expected end of stream"
+    );
+    assert_eq!(
+        pair.server.write(pair.now_ns, server_id, b"bye"),
+        Some(Ok(3)),
+        "the other direction is still open"
+    );
     pair.server.close(pair.now_ns, server_id);
     pair.run(4 * LATENCY_NS);
     assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Ok(b"bye".to_vec())));
-    assert_eq!((pair.client.count_in_state(State::TimeWait), pair.server.count_in_state(State::TimeWait)), (1, 0));
+    assert_eq!(
+        (
+            pair.client.count_in_state(State::TimeWait),
+            pair.server.count_in_state(State::TimeWait)
+        ),
+        (1, 0)
+    );
     // This is longer than smoltcp's built-in TIME-WAIT of ten seconds.
     pair.run(19 * S);
     assert_eq!(pair.client.count_in_state(State::TimeWait), 1);
     pair.run(2 * S);
     assert_eq!(pair.client.count_in_state(State::TimeWait), 0);
     use State::*;
-    assert_eq!(states(&pair.client, client_id), [SynSent, Established, FinWait1, FinWait2, TimeWait, Closed]);
-    assert_eq!(states(&pair.server, server_id), [SynReceived, Established, CloseWait, LastAck, Closed]);
+    assert_eq!(
+        states(&pair.client, client_id),
+        [SynSent, Established, FinWait1, FinWait2, TimeWait, Closed]
+    );
+    assert_eq!(
+        states(&pair.server, server_id),
+        [SynReceived, Established, CloseWait, LastAck, Closed]
+    );
 }
 
 #[test]
@@ -144,7 +187,11 @@ fn timeout_refusal_and_reset_are_distinct_errors() {
     let mut pair = StackPair::new(|settings| settings.syn_retries = 3).with_drops(|_, segment| segment.to.0 == SERVER);
     let id = pair.connect();
     pair.run(15 * S - MS);
-    assert_eq!(pair.client.handshake_result(id), None, "the attempt must last (2^(r+1) - 1) RTO");
+    assert_eq!(
+        pair.client.handshake_result(id),
+        None,
+        "the attempt must last (2^(r+1) - 1) RTO"
+    );
     pair.run(2 * MS);
     assert_eq!(pair.client.handshake_result(id), Some(Err(TcpError::TimedOut)));
     let syns = sent(&pair.client, id);
@@ -163,7 +210,13 @@ fn timeout_refusal_and_reset_are_distinct_errors() {
     pair.server.abort(pair.now_ns, server_id);
     pair.run(LATENCY_NS);
     assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::Reset)));
-    assert_eq!((pair.client.count_in_state(State::TimeWait), pair.server.count_in_state(State::TimeWait)), (0, 0));
+    assert_eq!(
+        (
+            pair.client.count_in_state(State::TimeWait),
+            pair.server.count_in_state(State::TimeWait)
+        ),
+        (0, 0)
+    );
 }
 
 #[test]
@@ -178,10 +231,16 @@ fn restarted_peer_resets_only_when_data_is_sent() {
         (State::Established, None),
         "the connection must be half-open"
     );
-    pair.client.write(pair.now_ns, client_id, b"are you there?").unwrap().unwrap();
+    pair.client
+        .write(pair.now_ns, client_id, b"are you there?")
+        .unwrap()
+        .unwrap();
     pair.run(2 * LATENCY_NS);
     assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::Reset)));
-    assert_eq!(pair.client.write(pair.now_ns, client_id, b"?"), Some(Err(TcpError::Reset)));
+    assert_eq!(
+        pair.client.write(pair.now_ns, client_id, b"?"),
+        Some(Err(TcpError::Reset))
+    );
 }
 
 #[test]
@@ -213,8 +272,15 @@ fn lost_segment_is_retransmitted_after_rto_or_three_duplicate_acks() {
         .with_drops(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
     let (client_id, server_id) = pair.connected();
     for bytes in 1..=1 + DUPLICATE_ACKS as usize {
-        assert_eq!(pair.server.read(pair.now_ns, server_id), None, "the lost first byte must block the others");
-        pair.client.write(pair.now_ns, client_id, &[b'y'; 4][..bytes]).unwrap().unwrap();
+        assert_eq!(
+            pair.server.read(pair.now_ns, server_id),
+            None,
+            "the lost first byte must block the others"
+        );
+        pair.client
+            .write(pair.now_ns, client_id, &[b'y'; 4][..bytes])
+            .unwrap()
+            .unwrap();
         pair.run(MS);
     }
     pair.run(3 * LATENCY_NS);
@@ -230,7 +296,10 @@ fn connection_times_out_when_retries_are_exhausted() {
     pair.run(7 * S - MS);
     assert_eq!(pair.client.state(client_id), State::Established);
     pair.run(2 * MS);
-    assert_eq!(pair.client.write(pair.now_ns, client_id, b"x"), Some(Err(TcpError::TimedOut)));
+    assert_eq!(
+        pair.client.write(pair.now_ns, client_id, b"x"),
+        Some(Err(TcpError::TimedOut))
+    );
 }
 
 #[test]
@@ -238,7 +307,10 @@ fn syn_and_accept_queues_are_bounded() {
     let mut pair = StackPair::new(|settings| settings.syn_backlog = 2);
     let ids = [(); 3].map(|()| pair.connect());
     pair.run(LATENCY_NS);
-    assert_eq!((pair.server.queue_lengths(PORT), pair.server.counters().syn_queue_full), ((2, 0), 1));
+    assert_eq!(
+        (pair.server.queue_lengths(PORT), pair.server.counters().syn_queue_full),
+        ((2, 0), 1)
+    );
     pair.run(2 * LATENCY_NS);
     assert_eq!(pair.server.queue_lengths(PORT), (0, 2));
     pair.run(S);
@@ -250,17 +322,31 @@ fn syn_and_accept_queues_are_bounded() {
     let mut pair = StackPair::new(|settings| settings.accept_backlog = 1);
     let ids = [(); 2].map(|()| pair.connect());
     pair.run(4 * LATENCY_NS);
-    assert_eq!((pair.server.queue_lengths(PORT), pair.server.counters().accept_queue_full), ((1, 1), 1));
+    assert_eq!(
+        (
+            pair.server.queue_lengths(PORT),
+            pair.server.counters().accept_queue_full
+        ),
+        ((1, 1), 1)
+    );
     assert!(
         ids.iter().all(|id| pair.client.handshake_result(*id) == Some(Ok(()))),
         "the client must not notice the full accept queue"
     );
     pair.server.accept(PORT).unwrap();
     pair.run(2 * S);
-    assert_eq!(pair.server.queue_lengths(PORT), (0, 1), "the retransmitted SYN-ACK must complete the handshake");
+    assert_eq!(
+        pair.server.queue_lengths(PORT),
+        (0, 1),
+        "the retransmitted SYN-ACK must complete the handshake"
+    );
     pair.connect();
     pair.run(LATENCY_NS);
-    assert_eq!(pair.server.counters().accept_queue_full, 2, "a SYN must be dropped while the accept queue is full");
+    assert_eq!(
+        pair.server.counters().accept_queue_full,
+        2,
+        "a SYN must be dropped while the accept queue is full"
+    );
 }
 
 #[test]
@@ -275,7 +361,10 @@ fn ephemeral_ports_are_released_after_time_wait() {
     }
     assert_eq!(pair.client.count_in_state(State::TimeWait), 3);
     assert_eq!(pair.client.connect(pair.now_ns, (SERVER, PORT)), Err(TcpError::NoPort));
-    assert!(pair.client.connect(pair.now_ns, (SERVER, 81)).is_ok(), "a port can be reused for a different destination");
+    assert!(
+        pair.client.connect(pair.now_ns, (SERVER, 81)).is_ok(),
+        "a port can be reused for a different destination"
+    );
     pair.run(60 * S);
     assert!(pair.client.connect(pair.now_ns, (SERVER, PORT)).is_ok());
 }
@@ -289,6 +378,12 @@ fn new_syn_replaces_a_time_wait_connection() {
         pair.run(LATENCY_NS);
         pair.client.release(pair.now_ns, client_id);
         pair.run(4 * LATENCY_NS);
-        assert_eq!((pair.client.count_in_state(State::TimeWait), pair.server.count_in_state(State::TimeWait)), (0, 1));
+        assert_eq!(
+            (
+                pair.client.count_in_state(State::TimeWait),
+                pair.server.count_in_state(State::TimeWait)
+            ),
+            (0, 1)
+        );
     }
 }

@@ -109,16 +109,24 @@ impl Report for CheckReport {
             }
         }
         if self.keys_omitted > 0 {
-            text.line(format!("\n  and {} (use --all to show them)", pluralize(self.keys_omitted as u64, "more key")));
+            text.line(format!(
+                "\n  and {} (use --all to show them)",
+                pluralize(self.keys_omitted as u64, "more key")
+            ));
         }
         if !self.figures.is_empty() {
             text.line("");
         }
         self.notes.iter().for_each(|note| text.line(indented(note)));
-        let (operations, keys) = (pluralize(self.operations as u64, "operation"), pluralize(self.keys as u64, "key"));
+        let (operations, keys) = (
+            pluralize(self.operations as u64, "operation"),
+            pluralize(self.keys as u64, "key"),
+        );
         let (read, checked) = (format_duration(self.read_s), format_duration(self.check_s));
-        let steps =
-            self.steps.filter(|steps| *steps > 0).map_or(String::new(), |steps| format!(", {steps} search steps"));
+        let steps = self
+            .steps
+            .filter(|steps| *steps > 0)
+            .map_or(String::new(), |steps| format!(", {steps} search steps"));
         text.prefixed_paragraph(
             None,
             "  ",
@@ -129,5 +137,9 @@ impl Report for CheckReport {
 }
 
 fn format_duration(seconds: f64) -> String {
-    if seconds < 1.0 { format!("{:.1} ms", seconds * 1e3) } else { format!("{seconds:.2} s") }
+    if seconds < 1.0 {
+        format!("{:.1} ms", seconds * 1e3)
+    } else {
+        format!("{seconds:.2} s")
+    }
 }

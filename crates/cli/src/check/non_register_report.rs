@@ -29,7 +29,11 @@ pub(crate) fn check(
     let mut report = CheckReport {
         check_s: started.elapsed().as_secs_f64(),
         operations: history.operations.len(),
-        answered: history.operations.iter().filter(|operation| operation.completion == CompletionType::Ok).count(),
+        answered: history
+            .operations
+            .iter()
+            .filter(|operation| operation.completion == CompletionType::Ok)
+            .count(),
         keys: findings.len(),
         ..CheckReport::default()
     };
@@ -40,7 +44,9 @@ pub(crate) fn check(
             ModelVerdict::Invalid(evidence) => {
                 if report.keys_violated < max_keys_shown(detail) {
                     report.figures.extend(
-                        evidence.iter().map(|item| violation_figure(history, finding.key.as_deref(), item, detail)),
+                        evidence
+                            .iter()
+                            .map(|item| violation_figure(history, finding.key.as_deref(), item, detail)),
                     );
                 }
                 report.keys_violated += 1;
@@ -54,32 +60,64 @@ pub(crate) fn check(
     }
     let (NamedModel { name, description, .. }, consistency) = (model, consistency.adjective());
     let line = |index: &usize| history.operations[*index].line;
-    if let Some((_, first @ ViolationEvidence { explained_by: Some(other), .. })) = violations_found.first()
+    if let Some((
+        _,
+        first @ ViolationEvidence {
+            explained_by: Some(other),
+            ..
+        },
+    )) = violations_found.first()
         && is_inferred
-        && violations_found.iter().all(|(_, evidence)| evidence.explained_by.is_some())
+        && violations_found
+            .iter()
+            .all(|(_, evidence)| evidence.explained_by.is_some())
     {
         let reason = format!(
             "this history is invalid as {description} ({}), but valid as {other}; pass --model {name} to check it as \
              {description}",
             first.message
         );
-        return Err(history.locate_error(FormatError { line: first.operations.first().map_or(1, line), reason }));
+        return Err(history.locate_error(FormatError {
+            line: first.operations.first().map_or(1, line),
+            reason,
+        }));
     }
-    let unknown_reason =
-        unknown.as_deref().or((report.keys == 0).then_some("the history contains no client operations"));
+    let unknown_reason = unknown
+        .as_deref()
+        .or((report.keys == 0).then_some("the history contains no client operations"));
     (report.verdict, report.headline) = match unknown_reason {
-        _ if report.keys_violated > 0 => {
-            (CheckVerdict::Violation, format!("NOT {consistency} (checked as {description})"))
-        }
-        Some(unknown_reason) => {
-            (CheckVerdict::Unknown, format!("unknown (checked as {description}): {unknown_reason}"))
-        }
-        None => (CheckVerdict::Holds(consistency), format!("{consistency} (checked as {description})")),
+        _ if report.keys_violated > 0 => (
+            CheckVerdict::Violation,
+            format!("NOT {consistency} (checked as {description})"),
+        ),
+        Some(unknown_reason) => (
+            CheckVerdict::Unknown,
+            format!("unknown (checked as {description}): {unknown_reason}"),
+        ),
+        None => (
+            CheckVerdict::Holds(consistency),
+            format!("{consistency} (checked as {description})"),
+        ),
     };
-    let violations = violations_found.into_iter().map(|(key, ViolationEvidence { message, operations, .. })| {
-        ModelViolation { key, sentence: message, lines: operations.iter().map(line).collect() }
+    let violations = violations_found.into_iter().map(
+        |(
+            key,
+            ViolationEvidence {
+                message, operations, ..
+            },
+        )| {
+            ModelViolation {
+                key,
+                sentence: message,
+                lines: operations.iter().map(line).collect(),
+            }
+        },
+    );
+    report.model_fields = Some(ModelFields {
+        model: name,
+        violations: violations.collect(),
+        unknown,
     });
-    report.model_fields = Some(ModelFields { model: name, violations: violations.collect(), unknown });
     Ok(report)
 }
 
@@ -90,11 +128,19 @@ fn violation_figure(
     evidence: &ViolationEvidence,
     detail: TimelineDetail,
 ) -> Figure {
-    let limit = if detail == TimelineDetail::All { usize::MAX } else { TimelineDetail::MAX_OPERATIONS };
+    let limit = if detail == TimelineDetail::All {
+        usize::MAX
+    } else {
+        TimelineDetail::MAX_OPERATIONS
+    };
     let mut shown: Vec<usize> = evidence.operations.iter().copied().take(limit).collect();
     shown.sort_unstable();
-    let rows = shown.iter().map(|index| operation_row(history, &history.operations[*index]));
-    let lines = format_rows(&[Column::Left], rows, TerminalStyle::PLAIN).into_iter().map(|line| line + "\n");
+    let rows = shown
+        .iter()
+        .map(|index| operation_row(history, &history.operations[*index]));
+    let lines = format_rows(&[Column::Left], rows, TerminalStyle::PLAIN)
+        .into_iter()
+        .map(|line| line + "\n");
     let key = key.map_or(String::new(), |key| format!("{key}: "));
     Figure {
         caption: format!("{key}{}.", evidence.message),
@@ -106,9 +152,26 @@ fn violation_figure(
 /// Returns the table cells for an operation: the line number, the client, the request and its response, and the start
 /// and end times.
 fn operation_row(history: &RawHistory, operation: &RawOperation) -> [String; 4] {
-    let RawOperation { line, process, f, argument, result, completion, start_ns, end_ns, .. } = operation;
-    let client = history.processes.get(process).map_or(process.to_string(), ToString::to_string);
-    let response = if *completion == CompletionType::Ok && result != argument { result } else { &Edn::Nil };
+    let RawOperation {
+        line,
+        process,
+        f,
+        argument,
+        result,
+        completion,
+        start_ns,
+        end_ns,
+        ..
+    } = operation;
+    let client = history
+        .processes
+        .get(process)
+        .map_or(process.to_string(), ToString::to_string);
+    let response = if *completion == CompletionType::Ok && result != argument {
+        result
+    } else {
+        &Edn::Nil
+    };
     let mut call = f.to_string();
     for (separator, value) in [(" ", argument), (" -> ", response)] {
         if *value != Edn::Nil {
@@ -120,7 +183,12 @@ fn operation_row(history: &RawHistory, operation: &RawOperation) -> [String; 4] 
         (_, NEVER_NS) => format!("{}, unknown", format_time_ns(*start_ns)),
         (_, end_ns) => format!("{} to {}", format_time_ns(*start_ns), format_time_ns(end_ns)),
     };
-    [format!("{} {line}", history.location_unit()), format!("client {client}"), call, times]
+    [
+        format!("{} {line}", history.location_unit()),
+        format!("client {client}"),
+        call,
+        times,
+    ]
 }
 
 fn truncated(value: &str) -> String {

@@ -34,15 +34,24 @@ impl RegisterCheck {
         options: CheckOptions,
         detail: TimelineDetail,
     ) -> Result<RegisterCheck, InitialValueError> {
-        let (operations, answered) =
-            (columns.len(), columns.rows().filter(|row| row.completion == CompletionType::Ok).count());
+        let (operations, answered) = (
+            columns.len(),
+            columns
+                .rows()
+                .filter(|row| row.completion == CompletionType::Ok)
+                .count(),
+        );
         let is_observed = is_observed(&columns);
         InitialValue::apply(initial, &mut columns)?;
         let started = Instant::now();
         let result = check_columns(&columns, options);
         let check_s = started.elapsed().as_secs_f64();
         let keys_violated = result.witnesses().count();
-        let keys_unknown = result.keys.iter().filter(|key| key.verdict == KeyVerdict::Unknown).count();
+        let keys_unknown = result
+            .keys
+            .iter()
+            .filter(|key| key.verdict == KeyVerdict::Unknown)
+            .count();
         let unknown = |reason: &str| (CheckVerdict::Unknown, format!("unknown: {reason}"));
         let (verdict, headline) = match result.is_linearizable() {
             Some(true) if operations == 0 => unknown("the history contains no client operations"),
@@ -51,7 +60,10 @@ impl RegisterCheck {
             Some(true) => (CheckVerdict::Holds("linearizable"), "linearizable".to_owned()),
             Some(false) => (
                 CheckVerdict::Violation,
-                format!("NOT linearizable: violations on {}", pluralize(keys_violated as u64, "key")),
+                format!(
+                    "NOT linearizable: violations on {}",
+                    pluralize(keys_violated as u64, "key")
+                ),
             ),
             None => unknown(&format!(
                 "the search budget ran out for {} (raise --check-steps or --check-memory)",
@@ -84,17 +96,29 @@ impl RegisterCheck {
             report.initial = Some(value);
         }
         let order = explain::merged_linearization(&columns, &result).filter(|_| is_observed);
-        Ok(RegisterCheck { columns, result, order, detail, report })
+        Ok(RegisterCheck {
+            columns,
+            result,
+            order,
+            detail,
+            report,
+        })
     }
 
     /// Adds a figure for each violated key, up to [`max_keys_shown`].
     pub(crate) fn add_violation_figures(&mut self, unicode: bool) {
         let (columns, detail) = (&self.columns, self.detail);
-        self.report.figures.extend(self.result.witnesses().take(max_keys_shown(detail)).map(|witness| Figure {
-            caption: format!("{}: {}", columns.format_key(witness.key.0), witness.explanation),
-            body: explain::witness_timeline(columns, witness, LINE_WIDTH - 2, unicode, detail),
-            is_abridged: explain::timeline_operation_ids(columns, witness, detail).len() < witness.operations.len(),
-        }));
+        self.report.figures.extend(
+            self.result
+                .witnesses()
+                .take(max_keys_shown(detail))
+                .map(|witness| Figure {
+                    caption: format!("{}: {}", columns.format_key(witness.key.0), witness.explanation),
+                    body: explain::witness_timeline(columns, witness, LINE_WIDTH - 2, unicode, detail),
+                    is_abridged: explain::timeline_operation_ids(columns, witness, detail).len()
+                        < witness.operations.len(),
+                }),
+        );
     }
 
     /// Adds the linearization, if there is one.
@@ -114,9 +138,11 @@ impl RegisterCheck {
         let (verified, verification, note) = match verify::verify_report(&self.columns, &self.result) {
             Ok(()) => (Some(true), "confirmed", "every verdict was verified".to_owned()),
             Err(VerifyError::Invalid(reason)) => (Some(false), "wrong", format!("VERIFICATION FAILED: {reason}")),
-            Err(VerifyError::BudgetExhausted(reason)) => {
-                (None, "budget", format!("not verified (this does not contradict the verdict): {reason}"))
-            }
+            Err(VerifyError::BudgetExhausted(reason)) => (
+                None,
+                "budget",
+                format!("not verified (this does not contradict the verdict): {reason}"),
+            ),
         };
         (self.report.verified, self.report.verification) = (verified, Some(verification));
         self.report
@@ -137,13 +163,16 @@ impl RegisterCheck {
 /// register counts instead.
 fn is_observed(columns: &ColumnarHistory) -> bool {
     let has_reads = columns.rows().any(|row| matches!(row.call, RegisterCall::Get(_)));
-    columns.rows().filter(|row| row.completion == CompletionType::Ok).any(|row| match row.call {
-        RegisterCall::Get(_) | RegisterCall::CasMismatch { found: Some(_), .. } => true,
-        RegisterCall::Cas { .. } | RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { .. } => {
-            !has_reads
-        }
-        RegisterCall::Put(_) | RegisterCall::Delete | RegisterCall::Append(_) => false,
-    })
+    columns
+        .rows()
+        .filter(|row| row.completion == CompletionType::Ok)
+        .any(|row| match row.call {
+            RegisterCall::Get(_) | RegisterCall::CasMismatch { found: Some(_), .. } => true,
+            RegisterCall::Cas { .. } | RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { .. } => {
+                !has_reads
+            }
+            RegisterCall::Put(_) | RegisterCall::Delete | RegisterCall::Append(_) => false,
+        })
 }
 
 /// Searches for an initial value, shared by all keys, that would make a non-linearizable history linearizable.
@@ -154,7 +183,9 @@ fn infer_initial_value(
 ) -> Option<InitialValue> {
     let witness = report.witnesses().next()?;
     // A proof that starts at a read holds for every initial value.
-    if report.witnesses().any(|witness| matches!(witness.reason, WitnessReason::NoLinearization { since: Some(_), .. }))
+    if report
+        .witnesses()
+        .any(|witness| matches!(witness.reason, WitnessReason::NoLinearization { since: Some(_), .. }))
     {
         return None;
     }
@@ -162,7 +193,9 @@ fn infer_initial_value(
         _ if row.completion != CompletionType::Ok => None,
         RegisterCall::Get(observed)
         | RegisterCall::Cas { expected: observed, .. }
-        | RegisterCall::CasMismatch { found: Some(observed), .. } => observed,
+        | RegisterCall::CasMismatch {
+            found: Some(observed), ..
+        } => observed,
         _ => None,
     };
     // If a read returned a value that was never written, try that value. Otherwise, try the first value read from the
@@ -171,7 +204,11 @@ fn infer_initial_value(
         WitnessReason::NeverWritten { operation } => columns.index_of(operation).map(|index| columns.row(index)),
         _ => None,
     };
-    let reads = || columns.rows().filter(|row| row.key == witness.key.0 && observed(row).is_some());
+    let reads = || {
+        columns
+            .rows()
+            .filter(|row| row.key == witness.key.0 && observed(row).is_some())
+    };
     let first = unwritten_read.or_else(|| reads().min_by_key(|row| row.end_ns))?;
     let value = observed(&first)?;
     // Reading the value of a failed write is a real violation. An initial value must not be suggested to explain it.
@@ -183,15 +220,27 @@ fn infer_initial_value(
         return None;
     }
     let interned = columns.interned.values.get(&value).cloned();
-    let initial =
-        InitialValue { key: None, value: interned.unwrap_or_else(|| InternedValue::Other(value.to_string())) };
+    let initial = InitialValue {
+        key: None,
+        value: interned.unwrap_or_else(|| InternedValue::Other(value.to_string())),
+    };
     // Suggest only values that can be passed to `--initial`, which excludes collections.
     InitialValue::parse(&initial.to_string()).ok()?;
     let mut initialized = columns.clone();
     InitialValue::apply(std::slice::from_ref(&initial), &mut initialized).ok()?;
-    let budget = SearchBudget { steps: INITIAL_VALUE_SEARCH_STEPS, ..options.budget };
-    let explains = check_columns(&initialized, CheckOptions { record_linearizations: false, budget, ..options })
-        .is_linearizable()
+    let budget = SearchBudget {
+        steps: INITIAL_VALUE_SEARCH_STEPS,
+        ..options.budget
+    };
+    let explains = check_columns(
+        &initialized,
+        CheckOptions {
+            record_linearizations: false,
+            budget,
+            ..options
+        },
+    )
+    .is_linearizable()
         == Some(true);
     explains.then_some(initial)
 }

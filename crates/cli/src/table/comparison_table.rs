@@ -77,7 +77,11 @@ impl ScenarioColumn {
     /// Loads the scenario and applies this column's options.
     fn load_input(&self, dir: &Path) -> Result<Scenario, TableSpecError> {
         let file = dir.join(&self.name);
-        let name = if file.is_file() { file.display().to_string() } else { self.name.clone() };
+        let name = if file.is_file() {
+            file.display().to_string()
+        } else {
+            self.name.clone()
+        };
         let mut scenario = scenario::load(&name)?.prefer_fast();
         if self.plain_writes {
             let workload = &mut scenario.workload;
@@ -107,13 +111,18 @@ impl TableSpec {
     /// # Errors
     /// Returns an error if the file cannot be read, is invalid, or names an unknown system or scenario.
     pub(crate) fn read(file: &Path) -> Result<(TableSpec, Vec<Scenario>), TableSpecError> {
-        let spec: TableSpec =
-            toml::from_str(&schism_core::scenario::normalize_line_endings(&std::fs::read_to_string(file)?))?;
+        let spec: TableSpec = toml::from_str(&schism_core::scenario::normalize_line_endings(
+            &std::fs::read_to_string(file)?,
+        ))?;
         if spec.systems.is_empty() || spec.scenarios.is_empty() || spec.metrics.is_empty() {
             return Err(TableSpecError::Empty);
         }
         let dir = file.parent().unwrap_or(Path::new(""));
-        let scenarios = spec.scenarios.iter().map(|column| column.load_input(dir)).collect::<Result<_, _>>()?;
+        let scenarios = spec
+            .scenarios
+            .iter()
+            .map(|column| column.load_input(dir))
+            .collect::<Result<_, _>>()?;
         Ok((spec, scenarios))
     }
 
@@ -123,10 +132,21 @@ impl TableSpec {
     /// Returns an error if a system is unknown or invalid.
     pub(crate) fn load_systems(&self, file: &Path) -> Result<Vec<System>, TableSpecError> {
         let dir = file.parent().unwrap_or(Path::new(""));
-        let locate = |name: &str| if is_system_file(name) { dir.join(name).display().to_string() } else { name.into() };
+        let locate = |name: &str| {
+            if is_system_file(name) {
+                dir.join(name).display().to_string()
+            } else {
+                name.into()
+            }
+        };
         let text = std::fs::read_to_string(file)?;
         let load = |SystemRow { name, .. }: &SystemRow| {
-            let line = text.bytes().take(name.span().start).filter(|byte| *byte == b'\n').count() + 1;
+            let line = text
+                .bytes()
+                .take(name.span().start)
+                .filter(|byte| *byte == b'\n')
+                .count()
+                + 1;
             System::from_trusted_name(&locate(name.get_ref())).map_err(|error| TableSpecError::System { line, error })
         };
         self.systems.iter().map(load).collect()
@@ -137,7 +157,13 @@ impl TableSpec {
 pub(crate) fn adapt_scenario(scenario: &Scenario, system: System) -> Scenario {
     let mut adapted = scenario.clone();
     system.add_expectation(&mut adapted.settings);
-    if !system.instantiate(&scenario.settings).cluster.properties().capabilities.leader {
+    if !system
+        .instantiate(&scenario.settings)
+        .cluster
+        .properties()
+        .capabilities
+        .leader
+    {
         let single_target = adapted.faults.iter_mut().filter(|fault| fault.kind.target().is_some());
         single_target.for_each(|fault| fault.kind = fault.kind.with_role(TargetRole::Leader, "n1"));
     }
@@ -160,7 +186,9 @@ impl ComparisonTable {
         };
         let row = |system: &System| {
             let columns = scenarios.iter().zip(&spec.scenarios);
-            columns.map(|(scenario, column)| cell(*system, scenario, column)).collect::<Vec<TableCell>>()
+            columns
+                .map(|(scenario, column)| cell(*system, scenario, column))
+                .collect::<Vec<TableCell>>()
         };
         let cells = systems.iter().flat_map(row).collect();
         ComparisonTable { spec, seeds, cells }

@@ -21,7 +21,12 @@ struct Grid<'a> {
 
 impl ComparisonTable {
     fn grid(&self) -> Grid<'_> {
-        let systems: Vec<&str> = self.spec.systems.iter().map(|row| row.name.get_ref().as_str()).collect();
+        let systems: Vec<&str> = self
+            .spec
+            .systems
+            .iter()
+            .map(|row| row.name.get_ref().as_str())
+            .collect();
         let scenarios: Vec<&str> = self.spec.scenarios.iter().map(|column| column.label()).collect();
         let cell = |system: usize, scenario: usize| &self.cells[system * scenarios.len() + scenario];
         if scenarios.len() > systems.len() {
@@ -33,9 +38,17 @@ impl ComparisonTable {
         }
         let rows = systems.iter().enumerate();
         let rows = rows
-            .map(|(index, name)| (*name, (0..scenarios.len()).map(|scenario| cell(index, scenario)).collect()))
+            .map(|(index, name)| {
+                (
+                    *name,
+                    (0..scenarios.len()).map(|scenario| cell(index, scenario)).collect(),
+                )
+            })
             .collect();
-        Grid { columns: scenarios, rows }
+        Grid {
+            columns: scenarios,
+            rows,
+        }
     }
 
     /// Returns a paragraph that explains the sample sizes in cells, or nothing if all runs were measured.
@@ -43,7 +56,11 @@ impl ComparisonTable {
         let note = "\"N of M\" is the number of seeds that were measured. In the others, the situation that the \
                     scenario describes did not arise.";
         let is_needed = self.cells.iter().any(|cell| cell.measured < cell.seeds);
-        if is_needed { format!("\n{}\n", wrap_text(note, width, 0)) } else { String::new() }
+        if is_needed {
+            format!("\n{}\n", wrap_text(note, width, 0))
+        } else {
+            String::new()
+        }
     }
 
     /// Formats the table for the terminal.
@@ -53,21 +70,47 @@ impl ComparisonTable {
         let columns = [LABEL_WIDTH, width].map(Column::Fixed);
         let heading = |name: &str| {
             // Drop the trailing hyphen if the name fills its column.
-            let fit = |part: &String| if part.len() < width { part } else { part.trim_end_matches('-') }.to_owned();
-            TextCell { lines: wrap_name(name, width - 1).iter().map(fit).collect(), highlight: None }
+            let fit = |part: &String| {
+                if part.len() < width {
+                    part
+                } else {
+                    part.trim_end_matches('-')
+                }
+                .to_owned()
+            };
+            TextCell {
+                lines: wrap_name(name, width - 1).iter().map(fit).collect(),
+                highlight: None,
+            }
         };
         let header: Vec<TextCell> = [""].iter().chain(&grid.columns).map(|name| heading(name)).collect();
-        let mut text =
-            format!("{}, {}\n", style.paint(Highlight::Strong, &self.spec.title), pluralize(self.seeds, "seed"));
+        let mut text = format!(
+            "{}, {}\n",
+            style.paint(Highlight::Strong, &self.spec.title),
+            pluralize(self.seeds, "seed")
+        );
         for metric in &self.spec.metrics {
             let (name, description) = metric.name_and_description();
-            let _ = writeln!(text, "\n{}\n", wrap_text(&format!("{name}: {description}."), LINE_WIDTH, 2));
+            let _ = writeln!(
+                text,
+                "\n{}\n",
+                wrap_text(&format!("{name}: {description}."), LINE_WIDTH, 2)
+            );
             let rows = grid.rows.iter().map(|(name, cells)| {
-                let label = TextCell { lines: wrap_name(name, LABEL_WIDTH - 1), highlight: None };
-                [label].into_iter().chain(cells.iter().map(|cell| terminal_cell(cell, *metric))).collect()
+                let label = TextCell {
+                    lines: wrap_name(name, LABEL_WIDTH - 1),
+                    highlight: None,
+                };
+                [label]
+                    .into_iter()
+                    .chain(cells.iter().map(|cell| terminal_cell(cell, *metric)))
+                    .collect()
             });
-            let _ =
-                writeln!(text, "{}", format_rows(&columns, [header.clone()].into_iter().chain(rows), style).join("\n"));
+            let _ = writeln!(
+                text,
+                "{}",
+                format_rows(&columns, [header.clone()].into_iter().chain(rows), style).join("\n")
+            );
         }
         text += &self.sample_note(LINE_WIDTH);
         style.replace_unsupported_chars(&text)
@@ -90,7 +133,10 @@ impl ComparisonTable {
             let _ = writeln!(page, "\n## {}\n\n{description}\n", capitalize(name));
             let _ = writeln!(page, "| |{}\n|{}", names.concat(), "---|".repeat(names.len() + 1));
             for (name, cells) in &grid.rows {
-                let cells: String = cells.iter().map(|cell| format!(" {} |", markdown_cell(cell, *metric))).collect();
+                let cells: String = cells
+                    .iter()
+                    .map(|cell| format!(" {} |", markdown_cell(cell, *metric)))
+                    .collect();
                 let _ = writeln!(page, "| `{name}` |{cells}");
             }
         }
@@ -98,7 +144,11 @@ impl ComparisonTable {
         let notes = notes.chain(spec.scenarios.iter().map(|column| (column.label(), &column.note)));
         let notes = notes.filter_map(|(name, note)| Some(format!("* `{name}`: {}", note.as_ref()?)));
         let notes: String = notes.map(|note| wrap_text(&note, MARKDOWN_WIDTH, 2) + "\n").collect();
-        if notes.is_empty() { page } else { format!("{page}\n## Notes\n\n{notes}") }
+        if notes.is_empty() {
+            page
+        } else {
+            format!("{page}\n## Notes\n\n{notes}")
+        }
     }
 }
 
@@ -108,10 +158,21 @@ fn capitalize(text: &str) -> String {
 
 fn markdown_cell(cell: &TableCell, metric: Metric) -> String {
     let value = cell.format_metric(metric).join(", ");
-    if metric == Metric::Anomalies && !cell.anomalies.is_empty() { format!("**{value}**") } else { value }
+    if metric == Metric::Anomalies && !cell.anomalies.is_empty() {
+        format!("**{value}**")
+    } else {
+        value
+    }
 }
 
 fn terminal_cell(cell: &TableCell, metric: Metric) -> TextCell {
-    let highlight = if cell.anomalies.is_empty() { Highlight::Good } else { Highlight::Bad };
-    TextCell { lines: cell.format_metric(metric), highlight: (metric == Metric::Anomalies).then_some(highlight) }
+    let highlight = if cell.anomalies.is_empty() {
+        Highlight::Good
+    } else {
+        Highlight::Bad
+    };
+    TextCell {
+        lines: cell.format_metric(metric),
+        highlight: (metric == Metric::Anomalies).then_some(highlight),
+    }
 }

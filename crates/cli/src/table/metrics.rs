@@ -57,11 +57,18 @@ impl Metric {
                 "the time from the end of the workload and the faults until every site was served again, in ms \
                  (median / maximum); \"never\" counts the seeds that did not recover",
             ),
-            Metric::LostWrites => ("lost writes", "lost or conflicting acknowledged writes, summed over all seeds"),
-            Metric::Messages => {
-                ("messages", "messages between nodes per acknowledged operation, including responses (median)")
-            }
-            Metric::Bytes => ("bytes", "payload bytes between nodes per acknowledged operation (median)"),
+            Metric::LostWrites => (
+                "lost writes",
+                "lost or conflicting acknowledged writes, summed over all seeds",
+            ),
+            Metric::Messages => (
+                "messages",
+                "messages between nodes per acknowledged operation, including responses (median)",
+            ),
+            Metric::Bytes => (
+                "bytes",
+                "payload bytes between nodes per acknowledged operation (median)",
+            ),
             Metric::Syncs => ("syncs", "disk syncs on all nodes per acknowledged operation (median)"),
         }
     }
@@ -107,14 +114,22 @@ impl Anomaly {
 /// looks like a lost write if the key is later overwritten. In the trace, a leader records no apply events for writes
 /// that it received in a snapshot.
 fn involves_unreplicated_write(run: &CompletedRun, check: CheckName) -> bool {
-    let violations = run.outcome.violations.iter().filter(|violation| violation.check == check);
+    let violations = run
+        .outcome
+        .violations
+        .iter()
+        .filter(|violation| violation.check == check);
     // The second operation in a lost-write certificate is the read that exposes the loss.
     let relevant_count = if check == CheckName::LostWrite { 1 } else { usize::MAX };
     let ids: BTreeSet<u32> = violations
         .flat_map(|violation| violation.certificate.operations.iter().take(relevant_count))
         .copied()
         .collect();
-    let mut operations = run.history.operations.iter().filter(|operation| ids.contains(&operation.id));
+    let mut operations = run
+        .history
+        .operations
+        .iter()
+        .filter(|operation| ids.contains(&operation.id));
     operations.any(|operation| !is_applied_by_majority(&run.trace, operation.request_id))
 }
 
@@ -122,10 +137,20 @@ fn involves_unreplicated_write(run: &CompletedRun, check: CheckName) -> bool {
 /// only once, so one of the two must have been wrongly acknowledged.
 fn has_duplicate_swap(run: &CompletedRun) -> bool {
     let mut swapped = BTreeSet::new();
-    run.history.operations.iter().any(|operation| match (operation.op, operation.outcome()) {
-        (Op::Cas { key, expected: Some(value), .. }, Some(Response::Swapped)) => !swapped.insert((key, value)),
-        _ => false,
-    })
+    run.history
+        .operations
+        .iter()
+        .any(|operation| match (operation.op, operation.outcome()) {
+            (
+                Op::Cas {
+                    key,
+                    expected: Some(value),
+                    ..
+                },
+                Some(Response::Swapped),
+            ) => !swapped.insert((key, value)),
+            _ => false,
+        })
 }
 
 fn is_applied_by_majority(trace: &Trace, wanted: RequestId) -> bool {
@@ -161,7 +186,11 @@ impl RunMetrics {
         let served = outcome.operation_counts(if has_faults { "faults" } else { "run" });
         let is_node = |host: HostId| (1..=run.trace.nodes).contains(&host.index());
         let count = |predicate: &dyn Fn(HostId, &EventKind) -> bool| {
-            run.trace.events.iter().filter(|event| predicate(event.host, &event.kind)).count() as u64
+            run.trace
+                .events
+                .iter()
+                .filter(|event| predicate(event.host, &event.kind))
+                .count() as u64
         };
         let per_operation = |number: u64| (outcome.acked > 0).then(|| number as f64 / outcome.acked as f64);
         let anomaly = Anomaly::from_run(run);
@@ -175,7 +204,11 @@ impl RunMetrics {
             offered: served.offered,
             longest_outage_ms: longest_outage_ms(run),
             recovery_ms: outcome.recovered_ms,
-            lost_writes: if has_lost_writes { outcome.lost_acked_writes + outcome.conflicting_acks } else { 0 },
+            lost_writes: if has_lost_writes {
+                outcome.lost_acked_writes + outcome.conflicting_acks
+            } else {
+                0
+            },
             messages: per_operation(count(
                 &|host, kind| matches!(kind, EventKind::Send { to, .. } if is_node(host) && is_node(*to)),
             )),
@@ -208,8 +241,12 @@ fn longest_outage_ms(run: &CompletedRun) -> u64 {
     let last_ns = run.trace.events.last().map_or(0, |event| event.t_ns);
     let operations = run.history.operations.iter();
     // Each edge has a time, the change in the number of pending operations, and whether it is an acknowledgement.
-    let edges =
-        operations.flat_map(|op| [(op.start_ns, 1, false), (op.end_ns.min(last_ns), -1, op.outcome().is_some())]);
+    let edges = operations.flat_map(|op| {
+        [
+            (op.start_ns, 1, false),
+            (op.end_ns.min(last_ns), -1, op.outcome().is_some()),
+        ]
+    });
     let mut edges: Vec<(u64, i64, bool)> = edges.collect();
     edges.sort_by_key(|(t_ns, ..)| *t_ns);
     let (mut pending, mut waiting_since_ns, mut longest_ns) = (0, None, 0);
@@ -264,8 +301,11 @@ pub(crate) struct TableCell {
 impl TableCell {
     /// Creates a cell with no runs.
     pub(crate) fn new(system: System, scenario: &Scenario, label: &str) -> TableCell {
-        let expected =
-            scenario.settings.expect.get(system.name()).or(scenario.settings.expect.get(system.expectations_from()));
+        let expected = scenario
+            .settings
+            .expect
+            .get(system.name())
+            .or(scenario.settings.expect.get(system.expectations_from()));
         TableCell {
             system: system.name(),
             scenario: label.to_owned(),
@@ -278,7 +318,10 @@ impl TableCell {
     pub(crate) fn add(&mut self, metrics: RunMetrics) {
         self.seeds += 1;
         self.inconclusive += u64::from(metrics.anomaly.is_none() && (metrics.is_inconclusive || !metrics.is_measured));
-        metrics.anomaly.into_iter().for_each(|anomaly| *self.anomalies.entry(anomaly).or_default() += 1);
+        metrics
+            .anomaly
+            .into_iter()
+            .for_each(|anomaly| *self.anomalies.entry(anomaly).or_default() += 1);
         self.lost_writes += metrics.lost_writes;
         if !metrics.is_measured {
             return;
@@ -321,13 +364,23 @@ impl TableCell {
     }
 
     fn format_anomalies(&self) -> Vec<String> {
-        let anomalies = self.anomalies.iter().map(|(anomaly, seeds)| (<&str>::from(*anomaly), *seeds));
-        let safe = if self.anomalies.is_empty() { self.seeds - self.inconclusive } else { 0 };
+        let anomalies = self
+            .anomalies
+            .iter()
+            .map(|(anomaly, seeds)| (<&str>::from(*anomaly), *seeds));
+        let safe = if self.anomalies.is_empty() {
+            self.seeds - self.inconclusive
+        } else {
+            0
+        };
         if safe == self.seeds {
             return vec!["safe".into()];
         }
         let counts = anomalies.chain([("safe", safe), ("inconclusive", self.inconclusive)]);
-        counts.filter(|(_, seeds)| *seeds > 0).map(|(label, seeds)| format!("{label} {seeds}")).collect()
+        counts
+            .filter(|(_, seeds)| *seeds > 0)
+            .map(|(label, seeds)| format!("{label} {seeds}"))
+            .collect()
     }
 }
 
@@ -388,7 +441,12 @@ mod tests {
     fn each_anomaly_is_counted_separately() {
         let (scenario, safe) = metrics_of("");
         let mut cell = TableCell::new(RAFT, &scenario, "table");
-        for anomaly in [None, Some(Anomaly::StaleRead), Some(Anomaly::SplitBrain), Some(Anomaly::StaleRead)] {
+        for anomaly in [
+            None,
+            Some(Anomaly::StaleRead),
+            Some(Anomaly::SplitBrain),
+            Some(Anomaly::StaleRead),
+        ] {
             cell.add(RunMetrics { anomaly, ..safe });
         }
         assert_eq!(cell.format_metric(Metric::Anomalies), ["split-brain 1", "stale-read 2"]);

@@ -62,14 +62,30 @@ const DEFECTS: [(Defect, &[Model], &[CheckName]); 11] = {
         (Defect::None, ALL, &[]),
         (Defect::StaleRead, &[KeyValue], &[Linearizability]),
         (Defect::LostWrite, &[KeyValue], &[Linearizability]),
-        (Defect::Garbage, &[KeyValue, Queue, Set], &[Linearizability, ValidResponse, Service]),
-        (Defect::AppliedTwice, &[KeyValue, Queue, Set], &[Linearizability, Service]),
+        (
+            Defect::Garbage,
+            &[KeyValue, Queue, Set],
+            &[Linearizability, ValidResponse, Service],
+        ),
+        (
+            Defect::AppliedTwice,
+            &[KeyValue, Queue, Set],
+            &[Linearizability, Service],
+        ),
         (Defect::DoubleGrant, &[Lock], &[Linearizability, LeaseExclusivity]),
         (Defect::DroppedItem, &[Queue, Set], &[Linearizability, Service]),
         (Defect::DeadNode, ALL, &[Liveness, CatchUp, Convergence]),
-        (Defect::Divergence, ALL, &[Linearizability, LeaseExclusivity, Service, Convergence]),
+        (
+            Defect::Divergence,
+            ALL,
+            &[Linearizability, LeaseExclusivity, Service, Convergence],
+        ),
         (Defect::Crash, ALL, &[Panic]),
-        (Defect::EmptyDisk, ALL, &[Linearizability, LeaseExclusivity, Service, LogDurability]),
+        (
+            Defect::EmptyDisk,
+            ALL,
+            &[Linearizability, LeaseExclusivity, Service, LogDurability],
+        ),
     ]
 };
 
@@ -91,7 +107,14 @@ fn every_system_passes_only_without_a_defect() {
     let systems: [(Model, &[Kind]); 4] = [
         (
             KeyValue,
-            &[SystemFile("http"), SystemFile("redis"), SystemFile("kv"), NodeProgram("lin-kv"), InProcess, Raft],
+            &[
+                SystemFile("http"),
+                SystemFile("redis"),
+                SystemFile("kv"),
+                NodeProgram("lin-kv"),
+                InProcess,
+                Raft,
+            ],
         ),
         (Queue, &[SystemFile("queue"), InProcess]),
         (Lock, &[SystemFile("lock"), InProcess]),
@@ -110,7 +133,12 @@ fn every_system_passes_only_without_a_defect() {
 fn assert_cells(cells: impl IntoIterator<Item = (Kind, Model, Defect)>) {
     let failure = |cell: (Kind, Model, Defect)| check_cell(cell).err().map(|problem| format!("{cell:?}: {problem}"));
     let failures: Vec<String> = cells.into_iter().filter_map(failure).collect();
-    assert!(failures.is_empty(), "{} cells have the wrong result:\n\n{}", failures.len(), failures.join("\n\n"));
+    assert!(
+        failures.is_empty(),
+        "{} cells have the wrong result:\n\n{}",
+        failures.len(),
+        failures.join("\n\n")
+    );
 }
 
 /// Runs seeds until one has the right result. A violation without a defect is wrong in any seed.
@@ -137,7 +165,9 @@ fn run_cell((kind, model, defect): (Kind, Model, Defect), seed: u64) -> Result<P
 
     let run = |target: RunTarget| {
         let result = execute_target(&spec, &target, &RunOptions::default());
-        result.map(|run| run.outcome.properties).map_err(|error| error.to_string())
+        result
+            .map(|run| run.outcome.properties)
+            .map_err(|error| error.to_string())
     };
     match kind {
         Kind::SystemFile(name) => run_command(&format!("{name}.toml:defect={defect:?}"), seed),
@@ -152,8 +182,15 @@ fn run_command(system: &str, seed: u64) -> Result<PropertyTable, String> {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_schism"));
     command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries"));
     command.args(["run", "service", "--system", system, "--no-record", "--format", "json"]);
-    let output = command.env("SCHISM_SEED", seed.to_string()).env_remove("SCHISM_LOG").output().unwrap();
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let output = command
+        .env("SCHISM_SEED", seed.to_string())
+        .env_remove("SCHISM_LOG")
+        .output()
+        .unwrap();
+    let (stdout, stderr) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+    );
     let outcome: Json = serde_json::from_str(stdout.lines().next().unwrap_or_default()).unwrap_or_default();
     let table = serde_json::from_value::<PropertyTable>(outcome["properties"].clone()).unwrap_or_default();
     match (table.verdict(), output.status.code()) {

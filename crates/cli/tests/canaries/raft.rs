@@ -17,9 +17,22 @@ use std::time::Duration;
 
 #[allow(clippy::arc_with_non_send_sync, reason = "`RunTarget` requires an `Arc`")]
 pub(crate) fn create(settings: &RunSettings, defect: Defect) -> RunTarget {
-    let RunTarget { name, cluster: raft, checker } = RAFT.instantiate(settings);
-    let canary = Canary { raft, defect, started: RefCell::default(), first_puts: RefCell::default() };
-    RunTarget { name, cluster: Arc::new(canary), checker }
+    let RunTarget {
+        name,
+        cluster: raft,
+        checker,
+    } = RAFT.instantiate(settings);
+    let canary = Canary {
+        raft,
+        defect,
+        started: RefCell::default(),
+        first_puts: RefCell::default(),
+    };
+    RunTarget {
+        name,
+        cluster: Arc::new(canary),
+        checker,
+    }
 }
 
 struct Canary {
@@ -64,13 +77,23 @@ impl Cluster for Canary {
         Box::pin(async move {
             let (op, key) = (attempt.command.op, attempt.command.op.key());
             let first_put = self.first_puts.borrow().get(&key).copied();
-            let defect = if u64::from(attempt.operation).is_multiple_of(PERIOD) { self.defect } else { Defect::None };
+            let defect = if u64::from(attempt.operation).is_multiple_of(PERIOD) {
+                self.defect
+            } else {
+                Defect::None
+            };
             match (defect, op, first_put) {
                 (Defect::LostWrite, Op::Put { .. }, _) => attempt.command.op = Op::Get { key },
                 (Defect::AppliedTwice, Op::Get { .. }, Some(value)) => {
                     // A new session evades the deduplication of requests.
-                    let request_id = RequestId { session: GARBAGE + u64::from(attempt.operation), sequence: 1 };
-                    let command = Command { request_id, op: Op::Put { key, value } };
+                    let request_id = RequestId {
+                        session: GARBAGE + u64::from(attempt.operation),
+                        sequence: 1,
+                    };
+                    let command = Command {
+                        request_id,
+                        op: Op::Put { key, value },
+                    };
                     self.raft.attempt(OperationAttempt { command, ..attempt }).await;
                 }
                 _ => {}

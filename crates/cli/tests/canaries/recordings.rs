@@ -9,8 +9,18 @@ use schism::scenario::{Recording, RunSettings, RunSpec, Scenario};
 use std::sync::Once;
 
 const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries");
-const KINDS: &[&str] =
-    &["partition", "latency", "hold", "messages", "crash", "pause", "clock", "power_loss", "disk_errors", "slow_disk"];
+const KINDS: &[&str] = &[
+    "partition",
+    "latency",
+    "hold",
+    "messages",
+    "crash",
+    "pause",
+    "clock",
+    "power_loss",
+    "disk_errors",
+    "slow_disk",
+];
 
 /// A disk fault ends the process in the millisecond of an event for which a sequence may be waiting. If the sequence
 /// took its next step at once, about one run in ten would differ from its replay.
@@ -34,7 +44,10 @@ patterns = ["random_sequence"]
 
 /// Returns short scenarios with generated faults, triggered faults and patterns.
 fn scenarios() -> impl Strategy<Value = String> {
-    let patterns = subsequence(&["random_sequence", "power_loss_during_write", "crash_during_request"], 0..=2);
+    let patterns = subsequence(
+        &["random_sequence", "power_loss_during_write", "crash_during_request"],
+        0..=2,
+    );
     let simulator = prop_oneof![Just("fast"), Just("turmoil")];
     (subsequence(KINDS, 1..=4), patterns, simulator, 1..4).prop_map(|(kinds, patterns, simulator, faults)| {
         format!(
@@ -61,8 +74,16 @@ fn scenarios() -> impl Strategy<Value = String> {
 
 /// Checks `cases` generated runs of the system that `create` returns. `PROPTEST_CASES` overrides the number.
 fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: impl Fn(&RunSettings) -> RunTarget) {
-    let config = ProptestConfig { cases, rng_seed: RngSeed::Fixed(0), max_shrink_iters: 20, ..Default::default() };
-    let config = ProptestConfig { failure_persistence: None, ..contextualize_config(config) };
+    let config = ProptestConfig {
+        cases,
+        rng_seed: RngSeed::Fixed(0),
+        max_shrink_iters: 20,
+        ..Default::default()
+    };
+    let config = ProptestConfig {
+        failure_persistence: None,
+        ..contextualize_config(config)
+    };
     let result = TestRunner::new(config).run(&(scenarios, 0..1_000_000u64), |(text, seed)| {
         let run = |spec: &RunSpec| execute_target(spec, &create(&spec.settings), &RunOptions::default()).unwrap();
         let scenario = Scenario::parse("generated", &text).unwrap();
@@ -70,7 +91,15 @@ fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: 
 
         let recording = Recording::parse("recorded", &original.to_recording().to_toml()).unwrap();
         let replayed = run(&recording.spec);
-        prop_assert_eq!(original.trace.events.iter().zip(&replayed.trace.events).find(|(a, b)| a != b), None);
+        prop_assert_eq!(
+            original
+                .trace
+                .events
+                .iter()
+                .zip(&replayed.trace.events)
+                .find(|(a, b)| a != b),
+            None
+        );
         prop_assert_eq!(original.outcome.digest, replayed.outcome.digest);
         Ok(())
     });
@@ -102,18 +131,28 @@ fn sequences_that_react_to_the_end_of_a_process() {
 
 #[test]
 fn service_in_process() {
-    assert_replays(20, scenarios(), |settings| service::create(settings, Model::KeyValue, Defect::None));
+    assert_replays(20, scenarios(), |settings| {
+        service::create(settings, Model::KeyValue, Defect::None)
+    });
 }
 
 #[test]
 fn node_program() {
-    assert_replays(4, scenarios(), system(&format!("nodes:python3 -BES '{DIR}/node.py' None")));
+    assert_replays(
+        4,
+        scenarios(),
+        system(&format!("nodes:python3 -BES '{DIR}/node.py' None")),
+    );
 }
 
 #[test]
 fn maelstrom_program() {
     let program = format!("{DIR}/../../../node-protocol/tests/nodes/gossip.py");
-    assert_replays(3, scenarios(), system(&format!("maelstrom/broadcast:python3 -BES '{program}'")));
+    assert_replays(
+        3,
+        scenarios(),
+        system(&format!("maelstrom/broadcast:python3 -BES '{program}'")),
+    );
 }
 
 #[test]

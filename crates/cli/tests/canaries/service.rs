@@ -19,15 +19,30 @@ pub(crate) fn create(settings: &RunSettings, model: crate::Model, defect: Defect
     let stores = Arc::default();
     match model {
         crate::Model::KeyValue => {
-            let canary = Canary { model: KeyValue, execute: Store::execute_on_key, defect, stores };
+            let canary = Canary {
+                model: KeyValue,
+                execute: Store::execute_on_key,
+                defect,
+                stores,
+            };
             run_target_for_service("canary", canary, settings)
         }
         crate::Model::Queue => {
-            let canary = Canary { model: Queue, execute: Store::execute_on_queue, defect, stores };
+            let canary = Canary {
+                model: Queue,
+                execute: Store::execute_on_queue,
+                defect,
+                stores,
+            };
             run_target_for_service("canary", canary, settings)
         }
         crate::Model::Lock => {
-            let canary = Canary { model: Lock { lease: Some(LEASE) }, execute: Store::execute_on_lock, defect, stores };
+            let canary = Canary {
+                model: Lock { lease: Some(LEASE) },
+                execute: Store::execute_on_lock,
+                defect,
+                stores,
+            };
             run_target_for_service("canary", canary, settings)
         }
         crate::Model::Set => unreachable!("only `node.py` implements the set"),
@@ -121,7 +136,13 @@ where
         let (name, defect, execute) = (host.name().to_owned(), self.defect, self.execute);
         let is_restart = lock(&self.stores).contains_key(&name);
         if !is_restart || defect == Defect::EmptyDisk {
-            lock(&self.stores).insert(name.clone(), Store { defect: Some(defect), ..Store::default() });
+            lock(&self.stores).insert(
+                name.clone(),
+                Store {
+                    defect: Some(defect),
+                    ..Store::default()
+                },
+            );
         }
         if defect == Defect::DeadNode && name == "n3" && is_restart {
             return;
@@ -130,9 +151,14 @@ where
         let listener = host.listen(PORT).unwrap();
         for connections in 1..=u32::MAX {
             let (mut stream, stores, node) = (listener.accept().await, self.stores.clone(), host.clone());
-            assert!(defect != Defect::Crash || name != "n2" || connections < 2, "the planted crash");
+            assert!(
+                defect != Defect::Crash || name != "n2" || connections < 2,
+                "the planted crash"
+            );
             host.spawn(async move {
-                let Some(request) = read_line(&mut stream).await else { return };
+                let Some(request) = read_line(&mut stream).await else {
+                    return;
+                };
                 // `None` redirects the client.
                 let response = serde_json::to_string(&is_owner.then(|| {
                     let mut stores = lock(&stores);
@@ -147,12 +173,21 @@ where
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, M::Op>) -> CallResult<M::Ret> {
-        let Ok(mut stream) = client.connect(call.node, PORT).await else { return CallResult::refused() };
+        let Ok(mut stream) = client.connect(call.node, PORT).await else {
+            return CallResult::refused();
+        };
         let request = serde_json::to_string(call.op).unwrap() + "\n";
         stream.write_all(request.as_bytes()).await.unwrap_or_default();
-        let Some(response) = read_line(&mut stream).await else { return CallResult::Unknown };
+        let Some(response) = read_line(&mut stream).await else {
+            return CallResult::Unknown;
+        };
         let response: Option<M::Ret> = serde_json::from_str(&response).unwrap();
-        response.map_or(CallResult::Refused { leader_hint: Some("n1".to_owned()) }, CallResult::Ok)
+        response.map_or(
+            CallResult::Refused {
+                leader_hint: Some("n1".to_owned()),
+            },
+            CallResult::Ok,
+        )
     }
 }
 

@@ -13,48 +13,86 @@ fn cause_letter(case: &CaseStudy, is_correct: bool) -> String {
 fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
     let dir = TestDir::installed();
     let intro = dir.run_expecting(0, "lesson service-is-slow");
-    assert!(intro.out.contains("You have 30 minutes") && !intro.out.contains("      > "), "{}", intro.out);
-    assert!(!intro.out.contains("bulkhead") && !intro.out.contains("audit records slow"), "{}", intro.out);
+    assert!(
+        intro.out.contains("You have 30 minutes") && !intro.out.contains("      > "),
+        "{}",
+        intro.out
+    );
+    assert!(
+        !intro.out.contains("bulkhead") && !intro.out.contains("audit records slow"),
+        "{}",
+        intro.out
+    );
     let evidence = dir.run("lesson service-is-slow --ask 2,3");
     assert_eq!(evidence.out.matches("      > ").count(), 2, "{}", evidence.out);
-    assert_eq!([&intro, &evidence].map(|output| output.out.contains("You are on call")), [true, false]);
+    assert_eq!(
+        [&intro, &evidence].map(|output| output.out.contains("You are on call")),
+        [true, false]
+    );
     assert!(
-        evidence.out.ends_with("Choose a cause with:\n  schism lesson service-is-slow --seed 0 --ask 2,3 --cause a\n")
+        evidence
+            .out
+            .ends_with("Choose a cause with:\n  schism lesson service-is-slow --seed 0 --ask 2,3 --cause a\n")
     );
     let case = find_case("service-is-slow").unwrap().shuffled(0);
     let (wrong_cause, correct_cause) = (cause_letter(&case, false), cause_letter(&case, true));
     let wrong = dir.run(&format!("lesson service-is-slow --ask 2,3 --cause {wrong_cause}"));
     assert!(
-        wrong
-            .out
-            .contains(&format!("Cause {wrong_cause}: incorrect. The answer is {correct_cause}.\n   {wrong_cause}) "))
-            && wrong.out.contains("20 of 30 minutes"),
+        wrong.out.contains(&format!(
+            "Cause {wrong_cause}: incorrect. The answer is {correct_cause}.\n   {wrong_cause}) "
+        )) && wrong.out.contains("20 of 30 minutes"),
         "{}",
         wrong.out
     );
-    assert!(wrong.out.contains("How do you get") && !wrong.out.contains("Simulation result"), "{}", wrong.out);
+    assert!(
+        wrong.out.contains("How do you get") && !wrong.out.contains("Simulation result"),
+        "{}",
+        wrong.out
+    );
     let fix = find_choice_letter(&case.fix.choices, |choice| choice.correct);
-    let solved = dir.run(&format!("lesson service-is-slow --ask 2 --cause {correct_cause} --fix {fix}"));
+    let solved = dir.run(&format!(
+        "lesson service-is-slow --ask 2 --cause {correct_cause} --fix {fix}"
+    ));
     assert_mentions(&solved.out, &format!("Fix {fix}: correct."));
-    assert_mentions(&solved.out, "Simulation result: Fast calls served in time: 100.0 %. Good.");
+    assert_mentions(
+        &solved.out,
+        "Simulation result: Fast calls served in time: 100.0 %. Good.",
+    );
 }
 
 #[test]
 fn json_output_has_one_line_per_step() {
     let dir = TestDir::new();
     let shuffled = find_case("dns-is-slow").unwrap().shuffled(4);
-    let (wrong_cause, correct_fix) =
-        (cause_letter(&shuffled, false), find_choice_letter(&shuffled.fix.choices, |choice| choice.correct));
+    let (wrong_cause, correct_fix) = (
+        cause_letter(&shuffled, false),
+        find_choice_letter(&shuffled.fix.choices, |choice| choice.correct),
+    );
     let firewall = find_choice_letter(&shuffled.fix.choices, |choice| choice.not_simulated.is_some());
     let args = format!("lesson dns-is-slow --seed 4 --ask 3 --cause {wrong_cause} --fix {firewall} --format json");
     let output = dir.run(&args);
-    let [case, cause, fix] = &output.lines()[..] else { panic!("{}", output.out) };
-    let has_finding: Vec<bool> =
-        case["inquiries"].as_array().unwrap().iter().map(|inquiry| inquiry["finds"].is_string()).collect();
+    let [case, cause, fix] = &output.lines()[..] else {
+        panic!("{}", output.out)
+    };
+    let has_finding: Vec<bool> = case["inquiries"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|inquiry| inquiry["finds"].is_string())
+        .collect();
     assert_eq!(has_finding, [false, false, true, false, false, false]);
-    assert_eq!((&cause["cause"]["is_correct"], &cause["minutes"]), (&json!(false), &json!(10)));
-    assert_eq!((&fix["fix"]["solution"], &fix["tried"]), (&json!(correct_fix), &json!(null)));
-    assert_eq!(dir.run(&args.replace("--ask 3", "--ask 1")).last()["digest"], fix["digest"]);
+    assert_eq!(
+        (&cause["cause"]["is_correct"], &cause["minutes"]),
+        (&json!(false), &json!(10))
+    );
+    assert_eq!(
+        (&fix["fix"]["solution"], &fix["tried"]),
+        (&json!(correct_fix), &json!(null))
+    );
+    assert_eq!(
+        dir.run(&args.replace("--ask 3", "--ask 1")).last()["digest"],
+        fix["digest"]
+    );
 }
 
 #[test]
@@ -62,13 +100,25 @@ fn invalid_arguments_report_allowed_values() {
     let dir = TestDir::new();
     for (code, arguments, expected) in [
         (65, "dns-is-slo", "`dns-is-slow`?"),
-        (64, "dns-is-slow --ask 1,2,3,4,5", "the requested evidence takes 40 minutes; only 30 minutes are available"),
+        (
+            64,
+            "dns-is-slow --ask 1,2,3,4,5",
+            "the requested evidence takes 40 minutes; only 30 minutes are available",
+        ),
         (64, "dns-is-slow --ask 9", "allowed: 1 to 6"),
         (64, "dns-is-slow --ask x", "invalid digit"),
         (64, "dns-is-slow --cause z", "allowed: a, b, c"),
-        (64, "dns-is-slow --cause a", "no evidence was requested; request evidence before"),
+        (
+            64,
+            "dns-is-slow --cause a",
+            "no evidence was requested; request evidence before",
+        ),
         (64, "dns-is-slow --fix a", "--cause"),
-        (64, "dns-is-slow --answer 1", "`dns-is-slow` is a case and does not accept --answer; use --ask"),
+        (
+            64,
+            "dns-is-slow --answer 1",
+            "`dns-is-slow` is a case and does not accept --answer; use --ask",
+        ),
     ] {
         let output = dir.run_expecting(code, &format!("lesson {arguments}"));
         assert!(output.err.contains(expected), "{arguments}: {}", output.err);

@@ -26,9 +26,18 @@ fn verdict_is_reported_by_exit_code_and_json() {
     for (file, code, verdict) in [("valid.jsonl", 0, "linearizable"), ("stale.jsonl", 1, "violation")] {
         let output = dir.run_expecting(code, &format!("check {file} --verify --format json"));
         let line = output.last();
-        assert_eq!((line["kind"].as_str(), line["verdict"].as_str()), (Some("check"), Some(verdict)));
-        assert_eq!((line["file"].as_str(), line["operations"].as_u64()), (Some(file), Some(3)));
-        assert!(line["read_s"].is_f64() && line["check_s"].is_f64() && line["verified"] == true, "{line}");
+        assert_eq!(
+            (line["kind"].as_str(), line["verdict"].as_str()),
+            (Some("check"), Some(verdict))
+        );
+        assert_eq!(
+            (line["file"].as_str(), line["operations"].as_u64()),
+            (Some(file), Some(3))
+        );
+        assert!(
+            line["read_s"].is_f64() && line["check_s"].is_f64() && line["verified"] == true,
+            "{line}"
+        );
     }
     let both = dir.run("check valid.jsonl stale.jsonl --format json");
     assert_eq!((both.code, both.last()["violations"].as_u64()), (1, Some(1)));
@@ -40,7 +49,11 @@ fn violation_is_explained_in_text_and_svg() {
     dir.write("stale.jsonl", &stale_read_history());
     let output = dir.run("check stale.jsonl --ascii --svg stale.svg");
     assert_mentions(&output.out, STALE_READ_EXPLANATION);
-    assert!(output.out.contains("|--") && output.out.contains("get k7 -> 17"), "{}", output.out);
+    assert!(
+        output.out.contains("|--") && output.out.contains("get k7 -> 17"),
+        "{}",
+        output.out
+    );
     assert!(output.out.is_ascii(), "{}", output.out);
     assert!(dir.read("stale.svg").contains("</svg>"));
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
@@ -49,13 +62,22 @@ fn violation_is_explained_in_text_and_svg() {
 #[test]
 fn format_that_needs_a_run_is_refused_for_a_history() {
     let output = TestDir::new().run("export history.jsonl --to perfetto");
-    assert!(output.code == 64 && output.err.contains("requires a simulated run"), "{}", output.err);
+    assert!(
+        output.code == 64 && output.err.contains("requires a simulated run"),
+        "{}",
+        output.err
+    );
 }
 
 #[test]
 fn exhausted_budget_is_inconclusive() {
     let dir = TestDir::new();
-    dir.write("twice.jsonl", &VALID.replace("\"val\":21", "\"val\":17").replace("\"out\":21", "\"out\":17"));
+    dir.write(
+        "twice.jsonl",
+        &VALID
+            .replace("\"val\":21", "\"val\":17")
+            .replace("\"out\":21", "\"out\":17"),
+    );
     dir.run_expecting(0, "check twice.jsonl");
     let output = dir.run("check twice.jsonl --check-steps 1 --format json");
     assert_eq!((output.code, output.last()["verdict"].as_str()), (2, Some("unknown")));
@@ -73,7 +95,10 @@ fn invalid_history_is_rejected_with_file_line_and_reason() {
     for files in ["bad.jsonl stale.jsonl", "stale.jsonl bad.jsonl"] {
         let output = dir.run_expecting(65, &format!("check {files} --format json"));
         assert_mentions(&output.err, "bad.jsonl, line 2");
-        assert_eq!((output.last()["violations"].as_u64(), output.last()["refused"].as_u64()), (Some(1), Some(1)));
+        assert_eq!(
+            (output.last()["violations"].as_u64(), output.last()["refused"].as_u64()),
+            (Some(1), Some(1))
+        );
     }
     dir.run_expecting(64, "check");
 }
@@ -85,9 +110,19 @@ fn gzip_and_standard_input_are_read() {
     encoder.write_all(stale_read_history().as_bytes()).unwrap();
     std::fs::write(dir.path("stale.jsonl.gz"), encoder.finish().unwrap()).unwrap();
     dir.run_expecting(1, "check stale.jsonl.gz");
-    let mut child =
-        dir.command("check -").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(stale_read_history().as_bytes()).unwrap();
+    let mut child = dir
+        .command("check -")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    child
+        .stdin
+        .take()
+        .unwrap()
+        .write_all(stale_read_history().as_bytes())
+        .unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(1));
 }
 
@@ -97,12 +132,20 @@ fn exported_history_has_same_verdict_in_every_format() {
     for (system, code) in [("raft", 0), ("dual-primary", 1)] {
         for format in ["jepsen", "json", "porcupine"] {
             let out = format!("{system}.{format}");
-            dir.run_expecting(0, &format!("export brief.toml --system {system} --to {format} --out {out}"));
+            dir.run_expecting(
+                0,
+                &format!("export brief.toml --system {system} --to {format} --out {out}"),
+            );
             assert_eq!(dir.run(&format!("check {out}")).code, code, "{out}");
         }
     }
     let output = dir.run("export dual-primary.jepsen --to porcupine");
-    assert!(serde_json::from_str::<Vec<serde_json::Value>>(&output.out).unwrap().len() > 100);
+    assert!(
+        serde_json::from_str::<Vec<serde_json::Value>>(&output.out)
+            .unwrap()
+            .len()
+            > 100
+    );
 }
 
 #[test]
@@ -119,7 +162,10 @@ fn unsupported_export_suggests_alternative() {
 #[test]
 fn numbers_and_strings_are_distinct_in_every_format() {
     let dir = TestDir::new();
-    dir.write("text.jsonl", &stale_read_history().replace("\"out\":17", "\"out\":\"21\""));
+    dir.write(
+        "text.jsonl",
+        &stale_read_history().replace("\"out\":17", "\"out\":\"21\""),
+    );
     let output = dir.run_expecting(1, "check text.jsonl");
     assert_mentions(&output.out, "client 3 read \"21\"");
     assert_mentions(&output.out, "but no client ever wrote \"21\" to k7");
@@ -144,7 +190,12 @@ fn initial_option_sets_initial_values() {
     dir.write("zero.jsonl", &(line("1", "0", 0) + &line("2", "0", 5)));
     dir.run_expecting(1, "check zero.jsonl");
     let output = dir.run("check zero.jsonl --initial 0 --verify --format json");
-    assert_eq!((output.code, output.last()["operations"].as_u64()), (0, Some(2)), "{}", output.out);
+    assert_eq!(
+        (output.code, output.last()["operations"].as_u64()),
+        (0, Some(2)),
+        "{}",
+        output.out
+    );
     dir.run_expecting(0, "check zero.jsonl --initial 1=0 --initial 2=0");
     // A value given for one key takes precedence over one for all keys.
     dir.run_expecting(0, "check zero.jsonl --initial 3 --initial 1=0 --initial 2=0");
@@ -152,11 +203,18 @@ fn initial_option_sets_initial_values() {
     let put = "{\"key\":1,\"op\":\"put\",\"val\":5,\"start\":0,\"end\":1,\"status\":\"ok\"}\n";
     dir.write("replaced.jsonl", &(put.to_owned() + &line("1", "0", 3)));
     let output = dir.run_expecting(1, "check replaced.jsonl --initial 0 --verify");
-    assert!(output.out.contains("initially") && output.out.contains("k1 holds 0"), "{}", output.out);
+    assert!(
+        output.out.contains("initially") && output.out.contains("k1 holds 0"),
+        "{}",
+        output.out
+    );
     assert_mentions(&output.out, "5 had replaced 0");
     assert_mentions(&output.out, "every verdict was verified");
     // Strings must be quoted, because their type would otherwise be ambiguous.
-    assert_mentions(&dir.run_expecting(64, "check zero.jsonl --initial zero").err, "double quotes");
+    assert_mentions(
+        &dir.run_expecting(64, "check zero.jsonl --initial zero").err,
+        "double quotes",
+    );
     let output = dir.run_expecting(65, "check zero.jsonl --initial 9=0");
     assert_mentions(&output.err, "no operation accesses the key 9");
 }
@@ -173,12 +231,32 @@ fn history_without_acknowledged_read_is_inconclusive() {
     for (name, text, reason) in [
         ("empty.edn", "[]".to_owned(), "no client operations"),
         ("nemesis.edn", nemesis.repeat(2), "no client operations"),
-        ("info.edn", format!("{nemesis}{{:type :invoke, :f :read, :process 0}}"), "no operation succeeded"),
-        ("info.txt", "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\t:timeout\n".to_owned(), "no operation succeeded"),
-        ("info.json", r#"[{"type":"invoke","f":"write","value":1,"process":0}]"#.to_owned(), "no operation succeeded"),
+        (
+            "info.edn",
+            format!("{nemesis}{{:type :invoke, :f :read, :process 0}}"),
+            "no operation succeeded",
+        ),
+        (
+            "info.txt",
+            "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\t:timeout\n".to_owned(),
+            "no operation succeeded",
+        ),
+        (
+            "info.json",
+            r#"[{"type":"invoke","f":"write","value":1,"process":0}]"#.to_owned(),
+            "no operation succeeded",
+        ),
         ("writes.jsonl", line.to_owned(), "no read was acknowledged"),
-        ("unread.txt", format!("{swapped}0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\n"), "no read was acknowledged"),
-        ("failed.jsonl", line.replace("\"ok\"", "\"fail\""), "no operation succeeded"),
+        (
+            "unread.txt",
+            format!("{swapped}0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\n"),
+            "no read was acknowledged",
+        ),
+        (
+            "failed.jsonl",
+            line.replace("\"ok\"", "\"fail\""),
+            "no operation succeeded",
+        ),
     ] {
         dir.write(name, &text);
         let output = dir.run_expecting(2, &format!("check {name} --verify --order"));
@@ -188,14 +266,21 @@ fn history_without_acknowledged_read_is_inconclusive() {
             "{name}: {}",
             output.out
         );
-        assert_eq!(dir.run(&format!("check {name} --format json")).last()["verdict"], "unknown", "{name}");
+        assert_eq!(
+            dir.run(&format!("check {name} --format json")).last()["verdict"],
+            "unknown",
+            "{name}"
+        );
     }
 }
 
 #[test]
 fn ambiguous_history_requires_model_option() {
     let dir = TestDir::new();
-    dir.write("reads.edn", "{:type :invoke, :f :read, :process 0} {:type :ok, :f :read, :process 0, :value 5}");
+    dir.write(
+        "reads.edn",
+        "{:type :invoke, :f :read, :process 0} {:type :ok, :f :read, :process 0, :value 5}",
+    );
     let output = dir.run_expecting(65, "check reads.edn");
     assert_mentions(&output.err, "--model");
     dir.run_expecting(1, "check reads.edn --model register");
@@ -215,7 +300,11 @@ fn initial_value_that_explains_history_is_suggested() {
     // No initial value explains this history.
     dir.write("two.edn", &(read("0") + &read("7") + &cas));
     let output = dir.run("check two.edn");
-    assert!(output.code == 1 && !output.out.contains("with --initial"), "{}", output.out);
+    assert!(
+        output.code == 1 && !output.out.contains("with --initial"),
+        "{}",
+        output.out
+    );
 }
 
 #[test]
@@ -235,8 +324,14 @@ fn linearization_is_shown_in_text_and_svg() {
     assert!(output.code == 0 && write.is_some() && write < read, "{}", output.out);
     assert!(output.out.contains("nemesis   cut :majority"), "{}", output.out);
     let svg = dir.read("both.svg");
-    assert!(svg.matches("<circle").count() == 2 && svg.contains("nemesis: cut :majority"), "{svg}");
-    assert_eq!(dir.run("check both.edn --order --format json").last()["order"], serde_json::json!([1, 0]));
+    assert!(
+        svg.matches("<circle").count() == 2 && svg.contains("nemesis: cut :majority"),
+        "{svg}"
+    );
+    assert_eq!(
+        dir.run("check both.edn --order --format json").last()["order"],
+        serde_json::json!([1, 0])
+    );
     // Without `--order` no linearization is printed, and the SVG prefers a violation.
     assert!(!dir.run("check both.edn").out.contains("put k0=5"));
     dir.write("stale.jsonl", &stale_read_history());
@@ -259,16 +354,27 @@ fn verification_out_of_budget_keeps_verdict() {
     dir.write("wide.jsonl", &text);
     let output = dir.run("check wide.jsonl --verify --format json");
     let line = output.last();
-    assert_eq!((output.code, line["verification"].as_str()), (1, Some("budget")), "{line}");
+    assert_eq!(
+        (output.code, line["verification"].as_str()),
+        (1, Some("budget")),
+        "{line}"
+    );
     assert!(line["verified"].is_null(), "{line}");
     let output = dir.run_expecting(1, "check wide.jsonl --verify");
     assert_mentions(&output.out, "not verified (this does not contradict the verdict)");
-    assert!(output.out.lines().all(|line| line.chars().count() <= 80), "{}", output.out);
+    assert!(
+        output.out.lines().all(|line| line.chars().count() <= 80),
+        "{}",
+        output.out
+    );
     // A long witness is abridged, and `--all` shows it in full.
     assert_mentions(&output.out, "client 62");
     assert_mentions(&output.out, "use --all to show the omitted operations");
     let all = dir.run("check wide.jsonl --all --svg all.svg").out;
-    assert!(!all.contains("more operation") && all.matches("put k0=").count() >= 60, "{all}");
+    assert!(
+        !all.contains("more operation") && all.matches("put k0=").count() >= 60,
+        "{all}"
+    );
     assert!(dir.read("all.svg").matches("put k0=").count() >= 60);
 }
 
@@ -278,8 +384,15 @@ fn published_histories_script_detects_wrong_verdict() {
     let dir = TestDir::new();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/histories/check-published");
     let run_script = |dir: &std::path::Path| {
-        let output = std::process::Command::new(script).arg(dir).arg(env!("CARGO_BIN_EXE_schism")).output().unwrap();
-        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+        let output = std::process::Command::new(script)
+            .arg(dir)
+            .arg(env!("CARGO_BIN_EXE_schism"))
+            .output()
+            .unwrap();
+        (
+            output.status.code(),
+            String::from_utf8_lossy(&output.stdout).into_owned(),
+        )
     };
     let dir = dir.path("published");
     for side in ["good", "bad"] {
@@ -289,7 +402,10 @@ fn published_histories_script_detects_wrong_verdict() {
     let stale = "{:process 0, :type :invoke, :f :write, :value 1} {:process 0, :type :ok, :f :write, :value 1} \
                  {:process 1, :type :invoke, :f :read, :value nil} {:process 1, :type :ok, :f :read, :value nil}";
     std::fs::write(dir.join("data/cas-register/bad/stale.edn"), stale).unwrap();
-    assert_eq!(run_script(&dir), (Some(0), "1 checked, 0 wrong, 0 correct but not verified\n".to_owned()));
+    assert_eq!(
+        run_script(&dir),
+        (Some(0), "1 checked, 0 wrong, 0 correct but not verified\n".to_owned())
+    );
     std::fs::write(dir.join("data/cas-register/good/stale.edn"), stale).unwrap();
     let (code, stdout) = run_script(&dir);
     assert_eq!(code, Some(1));
@@ -300,11 +416,21 @@ fn published_histories_script_detects_wrong_verdict() {
 fn json_lines_have_documented_fields_and_summary_is_last() {
     let dir = TestDir::new();
     dir.write("one.jsonl", VALID);
-    for (files, kinds) in [("one.jsonl", &["check"][..]), ("one.jsonl one.jsonl", &["check", "check", "checks"])] {
+    for (files, kinds) in [
+        ("one.jsonl", &["check"][..]),
+        ("one.jsonl one.jsonl", &["check", "check", "checks"]),
+    ] {
         let lines = dir.run(&format!("check {files} --format json")).lines();
-        assert_eq!(Vec::from_iter(lines.iter().map(|line| line["kind"].as_str().unwrap())), kinds);
+        assert_eq!(
+            Vec::from_iter(lines.iter().map(|line| line["kind"].as_str().unwrap())),
+            kinds
+        );
         for line in &lines {
-            assert_eq!((&line["schema"], missing_fields(line)), (&1.into(), Vec::new()), "{line}");
+            assert_eq!(
+                (&line["schema"], missing_fields(line)),
+                (&1.into(), Vec::new()),
+                "{line}"
+            );
         }
     }
 }

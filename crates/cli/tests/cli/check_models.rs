@@ -16,7 +16,10 @@ fn model_is_inferred_or_given() {
     dir.write("sound.edn", &LOST.replace("[]", "[1]"));
     let output = dir.run_expecting(1, "check lost.edn");
     assert_mentions(&output.out, "NOT linearizable (checked as a first-in, first-out queue)");
-    assert_mentions(&output.out, "1, which client 0 (line 1) had enqueued, was in the queue and was never dequeued");
+    assert_mentions(
+        &output.out,
+        "1, which client 0 (line 1) had enqueued, was in the queue and was never dequeued",
+    );
     assert_mentions(&output.out, "line 3 client 1 drain -> []");
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
     dir.run_expecting(0, "check sound.edn --model queue");
@@ -29,7 +32,9 @@ fn model_is_inferred_or_given() {
 fn ambiguous_violation_requires_model_option() {
     let dir = TestDir::new();
     let completed = |process: u32, f: &str, value: &str| {
-        ["invoke", "ok"].map(|kind| format!("{{:type :{kind}, :process {process}, :f :{f}{value}}}\n")).concat()
+        ["invoke", "ok"]
+            .map(|kind| format!("{{:type :{kind}, :process {process}, :f :{f}{value}}}\n"))
+            .concat()
     };
     let returned = |f: &str, value: &str| {
         format!("{{:type :invoke, :process 1, :f :{f}}}\n{{:type :ok, :process 1, :f :{f}, :value {value}}}\n")
@@ -41,19 +46,32 @@ fn ambiguous_violation_requires_model_option() {
     let cases = [
         ("mutex", acquire(0) + &acquire(0) + &release(0) + &release(0)),
         ("mutex", acquire(0) + &acquire(1) + &release(0) + &release(1)),
-        ("queue", enqueued.clone() + &returned("dequeue", "2") + &returned("dequeue", "1")),
+        (
+            "queue",
+            enqueued.clone() + &returned("dequeue", "2") + &returned("dequeue", "1"),
+        ),
         ("queue", enqueued.clone() + &returned("dequeue", "2")),
-        ("queue", enqueued.clone() + &returned("dequeue", "1") + &returned("dequeue", "1")),
+        (
+            "queue",
+            enqueued.clone() + &returned("dequeue", "1") + &returned("dequeue", "1"),
+        ),
         ("set", added + &returned("read", "[1 1]")),
         // Maelstrom's counter may show additions late.
-        ("counter", completed(0, "add", ", :value 1") + &returned("read", "0") + &returned("read", "1")),
+        (
+            "counter",
+            completed(0, "add", ", :value 1") + &returned("read", "0") + &returned("read", "1"),
+        ),
         ("mutex", fenced(0, 4) + &release(0) + &fenced(1, 3)),
     ];
     for (model, text) in cases {
         dir.write("doubt.edn", &text);
         let output = dir.run("check doubt.edn");
         let stderr = collapse_whitespace(&output.err);
-        assert!(output.code == 65 && stderr.contains(&format!("--model {model}")), "{text}{}{stderr}", output.out);
+        assert!(
+            output.code == 65 && stderr.contains(&format!("--model {model}")),
+            "{text}{}{stderr}",
+            output.out
+        );
         assert_eq!(dir.run(&format!("check doubt.edn --model {model}")).code, 1, "{text}");
     }
     // A history that no kind of queue allows is a violation even without `--model`.
@@ -88,7 +106,10 @@ fn other_models_have_json_output_and_reject_register_options() {
     dir.write("lost.edn", LOST);
     let output = dir.run("check lost.edn --format json");
     let line = output.last();
-    assert_eq!((line["kind"].as_str(), line["verdict"].as_str()), (Some("check"), Some("violation")));
+    assert_eq!(
+        (line["kind"].as_str(), line["verdict"].as_str()),
+        (Some("check"), Some("violation"))
+    );
     assert_eq!(line["model"].as_str(), Some("queue"));
     assert_eq!(
         line["violations"][0]["lines"],
@@ -112,7 +133,10 @@ fn unsupported_workload_suggests_another_checker() {
         dir.write("other.edn", &(event("invoke") + &event("ok")));
         let named = format!("--model {model}");
         for option in ["", "--model queue", "--model register", &named] {
-            assert_mentions(&dir.run_expecting(65, &format!("check other.edn {option}")).err, checker);
+            assert_mentions(
+                &dir.run_expecting(65, &format!("check other.edn {option}")).err,
+                checker,
+            );
         }
     }
 }
@@ -132,9 +156,16 @@ fn balances_without_transfers_are_not_checked_as_another_model() {
 fn consistency_option_does_not_select_the_model() {
     let dir = TestDir::new();
     let completed = |(process, f): (u32, &str)| {
-        ["invoke", "ok"].map(|kind| format!("{{:type :{kind}, :process {process}, :f :{f}}}\n")).concat()
+        ["invoke", "ok"]
+            .map(|kind| format!("{{:type :{kind}, :process {process}, :f :{f}}}\n"))
+            .concat()
     };
-    dir.write("held.edn", &[(0, "acquire"), (1, "acquire"), (0, "release"), (1, "release")].map(completed).concat());
+    dir.write(
+        "held.edn",
+        &[(0, "acquire"), (1, "acquire"), (0, "release"), (1, "release")]
+            .map(completed)
+            .concat(),
+    );
     dir.run_expecting(65, "check held.edn --consistency linearizable");
     dir.run_expecting(1, "check held.edn --consistency linearizable --model mutex");
 }

@@ -12,10 +12,18 @@ fn systems_are_deterministic_under_every_condition() {
         );
         let lines = output.lines();
         let conditions = lines.iter().filter(|line| line["kind"] == "determinism");
-        let conditions: Vec<_> = conditions.map(|line| (line["circumstance"].as_str(), &line["identical"])).collect();
+        let conditions: Vec<_> = conditions
+            .map(|line| (line["circumstance"].as_str(), &line["identical"]))
+            .collect();
         for expected in ["in a fresh process", "from its recording"] {
-            assert!(conditions.iter().any(|(name, _)| *name == Some(expected)), "{conditions:?}");
+            assert!(
+                conditions.iter().any(|(name, _)| *name == Some(expected)),
+                "{conditions:?}"
+            );
         }
-        assert!(conditions.len() >= 4 && conditions.iter().all(|(_, same)| **same == true), "{conditions:?}");
+        assert!(
+            conditions.len() >= 4 && conditions.iter().all(|(_, same)| **same == true),
+            "{conditions:?}"
+        );
     }
 }

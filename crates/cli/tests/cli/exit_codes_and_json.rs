@@ -13,19 +13,31 @@ fn json_lines_have_schema_and_documented_fields_and_summary_is_last() {
             assert_eq!(line["schema"], 1, "{arguments}");
             assert_eq!(missing_fields(line), Vec::<String>::new(), "{arguments}: {line}");
         }
-        lines.iter().map(|line| line["kind"].as_str().unwrap().to_string()).collect::<Vec<_>>()
+        lines
+            .iter()
+            .map(|line| line["kind"].as_str().unwrap().to_string())
+            .collect::<Vec<_>>()
     };
     assert_eq!(kinds("list --format json").pop().unwrap(), "list");
     assert_eq!(kinds("list --faults --format json").pop().unwrap(), "faults");
     assert_eq!(kinds("run brief.toml --format json"), ["outcome"]);
-    assert_eq!(kinds("compare brief.toml --format json"), ["outcome", "outcome", "comparison"]);
+    assert_eq!(
+        kinds("compare brief.toml --format json"),
+        ["outcome", "outcome", "comparison"]
+    );
     let swept = kinds("sweep brief.toml --system dual-primary --seeds 2 --format json --out log.jsonl");
     assert_eq!(swept, ["failure", "failure", "sweep"]);
     let logged = kinds("sweep merge log.jsonl --format json");
     assert_eq!(logged, ["outcome", "failure", "outcome", "failure", "sweep"]);
     let recorded = dir.recorded("target/schism/brief-dual-primary-0");
-    assert_eq!(kinds(&format!("replay {recorded} --format json")), ["outcome", "replay"]);
-    assert_eq!(kinds("shrink small.toml --system dual-primary --format json"), ["shrink"]);
+    assert_eq!(
+        kinds(&format!("replay {recorded} --format json")),
+        ["outcome", "replay"]
+    );
+    assert_eq!(
+        kinds("shrink small.toml --system dual-primary --format json"),
+        ["shrink"]
+    );
     assert_eq!(kinds("replay target/schism --format json").pop().unwrap(), "replays");
 }
 
@@ -66,7 +78,11 @@ fn seed_option_overrides_environment_variable() {
     };
     assert_eq!(seed("run brief.toml --format json"), 17);
     assert_eq!(seed("run brief.toml --format json --seed 3"), 3);
-    let output = dir.command("run brief.toml").env("SCHISM_SEED", "many").output().unwrap();
+    let output = dir
+        .command("run brief.toml")
+        .env("SCHISM_SEED", "many")
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(64));
 }
 
@@ -77,7 +93,11 @@ fn piped_output_has_no_colour_and_honours_ascii() {
     assert!(output.out.is_ascii() && !output.out.contains('\x1b'), "{}", output.out);
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
     let table = output.out.lines().take_while(|line| !line.starts_with("time")).count() - 1;
-    assert!(table <= 16, "the table should fit in 16 lines for the README: {}", output.out);
+    assert!(
+        table <= 16,
+        "the table should fit in 16 lines for the README: {}",
+        output.out
+    );
     assert_transcript(&dir, "compare");
 }
 
@@ -97,9 +117,17 @@ fn logs_go_to_stderr_only_when_enabled() {
     let dir = TestDir::new();
     let quiet = dir.run("run brief.toml --format json");
     assert_eq!(quiet.err, "");
-    let output = dir.command("run brief.toml --format json").env("SCHISM_LOG", "openraft=info").output().unwrap();
+    let output = dir
+        .command("run brief.toml --format json")
+        .env("SCHISM_LOG", "openraft=info")
+        .output()
+        .unwrap();
     assert!(!output.stderr.is_empty());
-    assert_eq!(String::from_utf8(output.stdout).unwrap(), quiet.out, "logs must not change a run");
+    assert_eq!(
+        String::from_utf8(output.stdout).unwrap(),
+        quiet.out,
+        "logs must not change a run"
+    );
 }
 
 #[test]

@@ -16,7 +16,13 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 /// Each source, with a seed in which `dual-primary` has a violation.
-const SOURCES: [(&str, u64); 5] = [("listed", 1), ("nemesis", 1), ("swarm", 1), ("adaptive", 1), ("enumerated", 1)];
+const SOURCES: [(&str, u64); 5] = [
+    ("listed", 1),
+    ("nemesis", 1),
+    ("swarm", 1),
+    ("adaptive", 1),
+    ("enumerated", 1),
+];
 
 #[schism::test(scenario = "tests/scenarios/sources/listed.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by another test"]
@@ -53,7 +59,10 @@ fn scenario(source: &str) -> Scenario {
 }
 
 fn runner(system: System) -> InProcessRunner {
-    InProcessRunner { system, options: RunOptions::default() }
+    InProcessRunner {
+        system,
+        options: RunOptions::default(),
+    }
 }
 
 /// Runs the test that is named after `source`, and returns the recording of its failure.
@@ -64,12 +73,21 @@ fn record_with_test(source: &str, seed: u64) -> Recording {
     std::fs::hard_link(std::env::current_exe().unwrap(), &executable).unwrap();
 
     let mut command = Command::new(executable);
-    command.current_dir(&dir).args(["--ignored", "--exact", &format!("fault_sources::{source}")]);
-    command.env("SCHISM_SEED", seed.to_string()).env("SCHISM_SHRINK", "0").env_remove("SCHISM_SAVE");
+    command
+        .current_dir(&dir)
+        .args(["--ignored", "--exact", &format!("fault_sources::{source}")]);
+    command
+        .env("SCHISM_SEED", seed.to_string())
+        .env("SCHISM_SHRINK", "0")
+        .env_remove("SCHISM_SAVE");
     let output = command.output().unwrap();
 
-    let mut files = std::fs::read_dir(dir.path().join("target/schism")).into_iter().flatten();
-    files.find_map(|file| load_recording(file.unwrap().path()).ok()).unwrap_or_else(|| panic!("{output:?}"))
+    let mut files = std::fs::read_dir(dir.path().join("target/schism"))
+        .into_iter()
+        .flatten();
+    files
+        .find_map(|file| load_recording(file.unwrap().path()).ok())
+        .unwrap_or_else(|| panic!("{output:?}"))
 }
 
 #[test]
@@ -82,17 +100,29 @@ fn every_entry_point_executes_the_same_run() {
         dir.run_expecting(1, &format!("run {input} --seed {seed} --out run.toml"));
         let expected = load_recording(dir.path("run.toml")).unwrap().verdict;
 
-        dir.run_expecting(1, &format!("sweep {input} --seeds {seed}..{} --jobs 1 --out log.jsonl", seed + 1));
-        let log: Vec<Value> = dir.read("log.jsonl").lines().map(|line| line.parse().unwrap()).collect();
+        dir.run_expecting(
+            1,
+            &format!("sweep {input} --seeds {seed}..{} --jobs 1 --out log.jsonl", seed + 1),
+        );
+        let log: Vec<Value> = dir
+            .read("log.jsonl")
+            .lines()
+            .map(|line| line.parse().unwrap())
+            .collect();
         let replayed = dir.run_expecting(1, "replay run.toml --format json").lines();
         for lines in [log, replayed] {
-            let outcome = lines.iter().find(|line| line["kind"] == "outcome" && line["seed"] == seed).unwrap();
+            let outcome = lines
+                .iter()
+                .find(|line| line["kind"] == "outcome" && line["seed"] == seed)
+                .unwrap();
             assert_eq!(outcome["digest"], json!(expected.digest), "{source}");
             assert_eq!(outcome["verdict"], json!(expected.verdict), "{source}");
         }
 
         let spec = generate(scenario(source), DUAL_PRIMARY, seed).unwrap();
-        let first_trial = Shrinker::new(&runner(DUAL_PRIMARY), DUAL_PRIMARY.name(), &spec).unwrap().first_trial;
+        let first_trial = Shrinker::new(&runner(DUAL_PRIMARY), DUAL_PRIMARY.name(), &spec)
+            .unwrap()
+            .first_trial;
         assert_eq!(first_trial.recording.unwrap().verdict, expected, "{source}");
         dir.run_expecting(0, &format!("shrink {input} --seed {seed} --budget 1 --jobs 1"));
 
@@ -102,7 +132,11 @@ fn every_entry_point_executes_the_same_run() {
 
 /// Returns the kinds of fault that a few seeds generate for a variant of `raft` that excludes the given kinds.
 fn generated_kinds(scenario: &Scenario, excluded: &[FaultKindId]) -> Result<BTreeSet<FaultKindId>, RunError> {
-    let mut system = DeclaredSystem { promises_failover: true, has_disks: true, ..DeclaredSystem::default() };
+    let mut system = DeclaredSystem {
+        promises_failover: true,
+        has_disks: true,
+        ..DeclaredSystem::default()
+    };
     system.assumptions.excluded_faults = excluded.to_vec();
     let measure = |spec: &RunSpec| runner(RAFT).execute(spec).map(|run| Measurement::from(&run));
     let generator = Generator::new(scenario.clone().into(), system, None, &measure)?;
@@ -114,13 +148,25 @@ fn generated_kinds(scenario: &Scenario, excluded: &[FaultKindId]) -> Result<BTre
         faults.extend(runner(RAFT).execute(&spec)?.spec.faults);
         faults.extend(spec.faults);
     }
-    Ok(faults.iter().filter(|fault| fault.origin != Origin::Listed).map(|fault| fault.kind.id()).collect())
+    Ok(faults
+        .iter()
+        .filter(|fault| fault.origin != Origin::Listed)
+        .map(|fault| fault.kind.id())
+        .collect())
 }
 
 #[test]
 fn excluded_kinds_are_never_generated() {
-    let without_nemesis = Scenario { nemesis: None, ..scenario("adaptive") };
-    for mut scenario in [scenario("nemesis"), scenario("swarm"), scenario("adaptive"), without_nemesis] {
+    let without_nemesis = Scenario {
+        nemesis: None,
+        ..scenario("adaptive")
+    };
+    for mut scenario in [
+        scenario("nemesis"),
+        scenario("swarm"),
+        scenario("adaptive"),
+        without_nemesis,
+    ] {
         let source = &scenario.settings.name;
         let mut usual = generated_kinds(&scenario, &[]).unwrap();
         // This leaves the nemesis one kind to choose.
@@ -129,18 +175,27 @@ fn excluded_kinds_are_never_generated() {
         assert!(!excluded.is_empty(), "{source}");
 
         let kinds = generated_kinds(&scenario, &excluded).unwrap();
-        assert!(kinds.is_disjoint(&usual), "{source} has {kinds:?}, but the system excludes {usual:?}");
+        assert!(
+            kinds.is_disjoint(&usual),
+            "{source} has {kinds:?}, but the system excludes {usual:?}"
+        );
 
         let Some(nemesis) = &mut scenario.nemesis else { continue };
         nemesis.excluded_kinds = excluded;
         let kinds = generated_kinds(&scenario, &[]).unwrap();
-        assert!(kinds.is_disjoint(&usual), "{source} has {kinds:?}, but excludes {usual:?}");
+        assert!(
+            kinds.is_disjoint(&usual),
+            "{source} has {kinds:?}, but excludes {usual:?}"
+        );
     }
 }
 
 #[test]
 fn enumeration_that_needs_an_excluded_kind_is_refused() {
-    let mut enumerated = Scenario { nemesis: scenario("nemesis").nemesis, ..scenario("enumerated") };
+    let mut enumerated = Scenario {
+        nemesis: scenario("nemesis").nemesis,
+        ..scenario("enumerated")
+    };
     let error = generated_kinds(&enumerated, &[FaultKindId::Partition]).unwrap_err();
     assert_mentions(&error.message, "excludes the fault `partition`");
 
@@ -160,8 +215,20 @@ fn listed_fault_is_kept_even_if_its_kind_is_excluded() {
 #[test]
 fn listed_fault_that_never_starts_prevents_a_pass() {
     // Only external programs have this event.
-    let trigger = Trigger { event: TriggerEvent::FileRenamed, delay_ms: 0 };
-    let untriggered = Fault { when: Some(trigger), ..Fault::new(1000, Some(500), Crash { target: "@there".into() }) };
+    let trigger = Trigger {
+        event: TriggerEvent::FileRenamed,
+        delay_ms: 0,
+    };
+    let untriggered = Fault {
+        when: Some(trigger),
+        ..Fault::new(
+            1000,
+            Some(500),
+            Crash {
+                target: "@there".into(),
+            },
+        )
+    };
 
     for (source, seed) in SOURCES {
         let mut scenario = scenario(source);
@@ -174,7 +241,11 @@ fn listed_fault_that_never_starts_prevents_a_pass() {
 
         for outcome in [run.outcome, replayed.outcome] {
             if source == "enumerated" {
-                assert_eq!(outcome.verdict, Verdict::Pass, "an enumeration should replace the listed faults");
+                assert_eq!(
+                    outcome.verdict,
+                    Verdict::Pass,
+                    "an enumeration should replace the listed faults"
+                );
             } else {
                 assert_eq!(outcome.verdict, Verdict::Inconclusive, "{source}");
                 assert_mentions(&outcome.inconclusive.join("; "), "never triggered: crash");

@@ -8,21 +8,44 @@ fn fuzz_is_a_sweep_of_service_on_the_fast_simulator() {
     let dir = TestDir::new();
     let options = "--system primary-backup-async --seeds 1..3 --determinism-samples 0 --format json";
     let lines = dir.run(&format!("fuzz {options} --out fuzz.jsonl")).lines();
-    lines.iter().for_each(|line| assert_eq!(missing_fields(line), Vec::<String>::new(), "{line}"));
-    assert_eq!([&lines[0]["kind"], &lines[lines.len() - 1]["kind"]], ["profile", "sweep"]);
+    lines
+        .iter()
+        .for_each(|line| assert_eq!(missing_fields(line), Vec::<String>::new(), "{line}"));
+    assert_eq!(
+        [&lines[0]["kind"], &lines[lines.len() - 1]["kind"]],
+        ["profile", "sweep"]
+    );
     dir.run(&format!("sweep service --sim fast {options} --out sweep.jsonl"));
     assert_eq!(dir.read("fuzz.jsonl"), dir.read("sweep.jsonl"));
-    let alone = dir.run("run service --sim fast --system primary-backup-async --seed 2 --format json").last();
-    assert!(dir.read("fuzz.jsonl").contains(alone["digest"].as_str().unwrap()), "`run` should repeat a seed");
+    let alone = dir
+        .run("run service --sim fast --system primary-backup-async --seed 2 --format json")
+        .last();
+    assert!(
+        dir.read("fuzz.jsonl").contains(alone["digest"].as_str().unwrap()),
+        "`run` should repeat a seed"
+    );
 }
 
 #[test]
 fn search_starts_at_its_first_seed_and_stops_at_a_limit() {
     let dir = TestDir::new();
     let output = dir.run("fuzz small.toml --system dual-primary --first-seed 70 --until-failure --jobs 1");
-    assert!(output.code == 1 && output.out.starts_with("seed 70: "), "{}{}", output.out, output.err);
-    assert_eq!(dir.run("fuzz brief.toml --system dual-primary --runs 2 --format json").last()["seeds"], 2);
-    assert_eq!(dir.run("fuzz small.toml --time-limit 0s --jobs 1 --first-seed 0xffffffffffffffff").err, "");
+    assert!(
+        output.code == 1 && output.out.starts_with("seed 70: "),
+        "{}{}",
+        output.out,
+        output.err
+    );
+    assert_eq!(
+        dir.run("fuzz brief.toml --system dual-primary --runs 2 --format json")
+            .last()["seeds"],
+        2
+    );
+    assert_eq!(
+        dir.run("fuzz small.toml --time-limit 0s --jobs 1 --first-seed 0xffffffffffffffff")
+            .err,
+        ""
+    );
 }
 
 #[test]
@@ -35,15 +58,31 @@ fn first_seed_with_a_symptom_is_shown_and_the_smallest_is_recorded() {
         "{}",
         output.out
     );
-    let outcomes =
-        dir.run("sweep merge log.jsonl --format json").lines().into_iter().filter(|line| line["kind"] == "outcome");
+    let outcomes = dir
+        .run("sweep merge log.jsonl --format json")
+        .lines()
+        .into_iter()
+        .filter(|line| line["kind"] == "outcome");
     let size = |outcome: &Value| {
-        ["acked", "failed", "unknown"].iter().map(|count| outcome[count].as_u64()).sum::<Option<u64>>()
+        ["acked", "failed", "unknown"]
+            .iter()
+            .map(|count| outcome[count].as_u64())
+            .sum::<Option<u64>>()
     };
     let smallest = &outcomes.min_by_key(size).unwrap()["seed"];
-    assert!(summary.contains(&format!("replay target/schism/brief-dual-primary-{smallest}-")), "{summary}");
+    assert!(
+        summary.contains(&format!("replay target/schism/brief-dual-primary-{smallest}-")),
+        "{summary}"
+    );
     let is_failure = |line: &Value| line["kind"] == "failure";
-    assert_eq!(dir.run("sweep merge log.jsonl --format json").lines().into_iter().filter(is_failure).count(), 6);
+    assert_eq!(
+        dir.run("sweep merge log.jsonl --format json")
+            .lines()
+            .into_iter()
+            .filter(is_failure)
+            .count(),
+        6
+    );
 }
 
 #[test]
@@ -56,7 +95,10 @@ fn random_sequences_change_a_run_and_the_printed_command_repeats_it() {
         let outcome = dir.run(&format!("{command} --out recorded.toml --format json")).last();
         dir.read("log.jsonl").contains(outcome["digest"].as_str().unwrap())
     };
-    assert!(is_logged(command) && !is_logged(&command.replace("--random-sequences", "")), "{command}");
+    assert!(
+        is_logged(command) && !is_logged(&command.replace("--random-sequences", "")),
+        "{command}"
+    );
     let refused = dir.run_expecting(64, "fuzz recorded.toml --random-sequences");
     assert_mentions(&refused.err, "it is a recording");
 }

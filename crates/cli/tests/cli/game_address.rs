@@ -11,8 +11,15 @@ fn phones_can_connect_only_to_the_given_address() {
     let dir = TestDir::new();
     let mut command = dir.command("playground --port 0 --class --address 127.0.0.2 --format json");
     let mut server = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
-    let line = BufReader::new(server.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-    let port = line.split_once("http://127.0.0.2:").and_then(|(_, rest)| rest.split_once('/')).map(|(port, _)| port);
+    let line = BufReader::new(server.stdout.take().unwrap())
+        .lines()
+        .next()
+        .unwrap()
+        .unwrap();
+    let port = line
+        .split_once("http://127.0.0.2:")
+        .and_then(|(_, rest)| rest.split_once('/'))
+        .map(|(port, _)| port);
     let accepts = |host| port.is_some_and(|port| std::net::TcpStream::connect(format!("{host}:{port}")).is_ok());
     let accepted = ["127.0.0.2", "127.0.0.3"].map(accepts);
     server.kill().unwrap();
@@ -23,7 +30,14 @@ fn phones_can_connect_only_to_the_given_address() {
 #[test]
 fn address_of_no_interface_is_rejected() {
     let dir = TestDir::new();
-    for address in ["203.0.113.77", "0.0.0.0", "::", "::ffff:0.0.0.0", "224.0.0.1", "255.255.255.255"] {
+    for address in [
+        "203.0.113.77",
+        "0.0.0.0",
+        "::",
+        "::ffff:0.0.0.0",
+        "224.0.0.1",
+        "255.255.255.255",
+    ] {
         let output = dir.run_expecting(64, &format!("playground --port 0 --class --address {address}"));
         assert_mentions(&output.err, "is not an address of this machine");
     }

@@ -11,8 +11,16 @@ fn html_report_is_written_and_reproducible() {
         assert_eq!(output.out, format!("{}report: {name}\n", plain.out));
     }
     let html = dir.read("one.html");
-    assert_eq!(html, dir.read("pages/two.html"), "the report should depend only on the runs");
-    for expected in ["<title>brief, seed 0: raft and dual-primary", "schism compare brief.toml --seed 0", "</html>"] {
+    assert_eq!(
+        html,
+        dir.read("pages/two.html"),
+        "the report should depend only on the runs"
+    );
+    for expected in [
+        "<title>brief, seed 0: raft and dual-primary",
+        "schism compare brief.toml --seed 0",
+        "</html>",
+    ] {
         assert!(html.contains(expected), "{expected}");
     }
 }
@@ -20,10 +28,19 @@ fn html_report_is_written_and_reproducible() {
 #[test]
 fn html_report_keeps_stdout_json_only() {
     let dir = TestDir::new();
-    let output = dir.run_expecting(1, "run brief.toml --system dual-primary --no-record --format json --html run.html");
-    assert_eq!((output.out.lines().count(), output.last()["kind"].as_str()), (1, Some("outcome")));
+    let output = dir.run_expecting(
+        1,
+        "run brief.toml --system dual-primary --no-record --format json --html run.html",
+    );
+    assert_eq!(
+        (output.out.lines().count(), output.last()["kind"].as_str()),
+        (1, Some("outcome"))
+    );
     assert_eq!(output.err, "report: run.html\n");
-    assert!(dir.read("run.html").contains("schism run brief.toml --system dual-primary --seed 0"));
+    assert!(
+        dir.read("run.html")
+            .contains("schism run brief.toml --system dual-primary --seed 0")
+    );
 }
 
 #[test]

@@ -8,7 +8,11 @@ fn help_and_errors_need_no_checkout_and_no_build() {
     let dir = TestDir::installed();
     assert_transcript(&dir, "installed");
     let output = dir.run("run split-brain --system dual-primary --sim fast");
-    let hint = output.out.lines().find_map(|line| line.strip_prefix("reproduce: schism ")).unwrap();
+    let hint = output
+        .out
+        .lines()
+        .find_map(|line| line.strip_prefix("reproduce: schism "))
+        .unwrap();
     assert!(dir.run(hint).out.contains("\nidentical: "), "{hint}");
 }
 

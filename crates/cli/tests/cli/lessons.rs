@@ -26,7 +26,9 @@ pub(crate) fn run_lesson(file: &LessonFile, seed: u64) -> VariantComparison {
 /// answered correctly if `is_correct` is set, and incorrectly otherwise. The choices are shuffled per student, so their
 /// letters depend on `student`.
 pub(crate) fn student_answers(lesson: &str, student: &str, number: &str, is_correct: bool) -> String {
-    let file = find_lesson(lesson).unwrap().with_shuffled_choices(student_seed(student, lesson));
+    let file = find_lesson(lesson)
+        .unwrap()
+        .with_shuffled_choices(student_seed(student, lesson));
     let answer = |question: &Question| match question.as_numeric() {
         Some(_) => number.to_string(),
         None => find_choice_letter(&question.choices, |choice| choice.correct == is_correct),
@@ -41,7 +43,13 @@ fn run(dir: &TestDir, args: &str, code: i32) -> CommandOutput {
     output
 }
 
-const RAFT_LESSONS: [&str; 5] = ["raft-intro", "raft-election", "raft-replication", "raft-log-repair", "raft-figure-8"];
+const RAFT_LESSONS: [&str; 5] = [
+    "raft-intro",
+    "raft-election",
+    "raft-replication",
+    "raft-log-repair",
+    "raft-figure-8",
+];
 
 /// Returns the lessons that run in a second or two.
 fn short_lessons() -> impl Iterator<Item = LessonFile> {
@@ -53,7 +61,11 @@ fn short_lessons() -> impl Iterator<Item = LessonFile> {
 
 /// Returns the short lessons, or all of them if `SCHISM_SEEDS` is set.
 pub(crate) fn selected_lessons() -> Vec<LessonFile> {
-    if std::env::var_os(SEEDS_ENV_VAR).is_some() { builtin_lessons() } else { short_lessons().collect() }
+    if std::env::var_os(SEEDS_ENV_VAR).is_some() {
+        builtin_lessons()
+    } else {
+        short_lessons().collect()
+    }
 }
 
 /// Runs a command in a network namespace without network access. Runs it normally if user namespaces are disabled.
@@ -68,13 +80,18 @@ fn run_offline(dir: &TestDir, args: &str) -> CommandOutput {
     }
     let schism = dir.command(args);
     let mut command = unshare(schism.get_program());
-    command.args(schism.get_args()).current_dir(schism.get_current_dir().unwrap());
+    command
+        .args(schism.get_args())
+        .current_dir(schism.get_current_dir().unwrap());
     CommandOutput::from(command.output().unwrap())
 }
 
 pub(crate) fn failed_claims(claims: &[CheckedClaim]) -> Vec<String> {
     let describe = |claim: &CheckedClaim| {
-        format!("{}: {}: measured {:?}, predicted {}", claim.variant, claim.name, claim.measured, claim.predicted)
+        format!(
+            "{}: {}: measured {:?}, predicted {}",
+            claim.variant, claim.name, claim.measured, claim.predicted
+        )
     };
     claims.iter().filter(|claim| !claim.holds).map(describe).collect()
 }
@@ -84,10 +101,20 @@ pub(crate) fn failed_claims(claims: &[CheckedClaim]) -> Vec<String> {
 fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Vec<String> {
     let mut errors = Vec::new();
     let questions = &file.lesson.questions;
-    for (number, question) in questions.iter().enumerate().filter(|(_, question)| question.as_numeric().is_some()) {
-        let Some(answers) = question.answers.as_ref().filter(|all| !all.correct.is_empty() && !all.wrong.is_empty())
+    for (number, question) in questions
+        .iter()
+        .enumerate()
+        .filter(|(_, question)| question.as_numeric().is_some())
+    {
+        let Some(answers) = question
+            .answers
+            .as_ref()
+            .filter(|all| !all.correct.is_empty() && !all.wrong.is_empty())
         else {
-            errors.push(format!("question {} needs both correct and wrong sample answers", number + 1));
+            errors.push(format!(
+                "question {} needs both correct and wrong sample answers",
+                number + 1
+            ));
             continue;
         };
         for (answer, is_correct) in answers
@@ -99,7 +126,10 @@ fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Ve
             let mut given = vec![String::new(); questions.len()];
             given[number] = answer.to_string();
             if grade_answers(&file.lesson, &given, &comparison.claims)[number].is_correct != is_correct {
-                errors.push(format!("question {}: expected {answer} to be graded {is_correct}", number + 1));
+                errors.push(format!(
+                    "question {}: expected {answer} to be graded {is_correct}",
+                    number + 1
+                ));
             }
         }
     }
@@ -118,15 +148,19 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
                 assert_eq!(span.from_ns, at_ns, "{name}, {variant}: {timeline:?}");
                 at_ns = span.until_ns;
             }
-            assert!(timeline.ended_ns.is_none_or(|ended_ns| ended_ns == at_ns), "{name}, {variant}: {timeline:?}");
+            assert!(
+                timeline.ended_ns.is_none_or(|ended_ns| ended_ns == at_ns),
+                "{name}, {variant}: {timeline:?}"
+            );
             assert!(
                 timeline.served.is_some() || timeline.ended_ns.is_none(),
                 "{name}, {variant}: completed without an outcome: {timeline:?}"
             );
         }
         // A request that fails immediately, for example because no port is free, has no spans.
-        let ended =
-            timelines.iter().filter(|timeline| timeline.ended_ns.is_some_and(|ended_ns| ended_ns > timeline.at_ns));
+        let ended = timelines
+            .iter()
+            .filter(|timeline| timeline.ended_ns.is_some_and(|ended_ns| ended_ns > timeline.at_ns));
         let spans: usize = ended.clone().map(|timeline| timeline.spans.len()).sum();
         assert!(spans >= ended.count(), "{name}, {variant}: {spans} spans");
     }
@@ -134,9 +168,17 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
 
 /// Asserts that a lesson's evidence yields at least one non-empty chart.
 fn assert_evidence_has_a_chart(file: &LessonFile, comparison: &VariantComparison) {
-    let evidence_run = comparison.runs.iter().find(|run| run.setup.variant == file.lesson.evidence).unwrap();
+    let evidence_run = comparison
+        .runs
+        .iter()
+        .find(|run| run.setup.variant == file.lesson.evidence)
+        .unwrap();
     let mut charts = evidence_run.results.evidence.iter().map(EvidenceChart::from_table);
-    assert!(charts.any(|chart| !chart.series.is_empty() && !chart.labels.is_empty()), "{}", file.name);
+    assert!(
+        charts.any(|chart| !chart.series.is_empty() && !chart.labels.is_empty()),
+        "{}",
+        file.name
+    );
 }
 
 /// Asserts that every naive variant scores worse than every fixed one on the deciding claim.
@@ -147,10 +189,16 @@ fn assert_naive_variants_are_worse(file: &LessonFile, comparison: &VariantCompar
     let DecidingClaim { claim, more_is_better } = file.decides.clone().unwrap_or_else(|| panic!("{}", file.name));
     let name = &file.name;
     let values = |naive: bool| {
-        let variants = file.model.variants().iter().filter(move |variant| variant.naive == naive);
+        let variants = file
+            .model
+            .variants()
+            .iter()
+            .filter(move |variant| variant.naive == naive);
         variants.filter_map(|variant| {
-            let checked =
-                comparison.claims.iter().find(|checked| checked.variant == variant.name && checked.name == claim)?;
+            let checked = comparison
+                .claims
+                .iter()
+                .find(|checked| checked.variant == variant.name && checked.name == claim)?;
             checked.measured
         })
     };
@@ -161,7 +209,10 @@ fn assert_naive_variants_are_worse(file: &LessonFile, comparison: &VariantCompar
         best_naive.is_finite() && worst_fixed.is_finite(),
         "{name}: both naive and fixed variants must measure `{claim}`"
     );
-    assert!(best_naive < worst_fixed, "{name}: {claim}, naive {best_naive}, fixed {worst_fixed}");
+    assert!(
+        best_naive < worst_fixed,
+        "{name}: {claim}, naive {best_naive}, fixed {worst_fixed}"
+    );
 }
 
 /// The published numbers were produced with `SCHISM_SEEDS=20`. The chapter tests cover every lesson with one seed.
@@ -180,9 +231,17 @@ fn every_seed_meets_every_prediction() {
                 file.name,
                 failed_claims(&comparison.claims)
             );
-            assert_eq!(sample_answer_errors(&file, &comparison), Vec::<String>::new(), "{}, seed {seed}", file.name);
+            assert_eq!(
+                sample_answer_errors(&file, &comparison),
+                Vec::<String>::new(),
+                "{}, seed {seed}",
+                file.name
+            );
             // These predictions are lower bounds given by the distances.
-            for claim in comparison.claims.iter().filter(|claim| file.name == "five-data-centres" && claim.unit == "ms")
+            for claim in comparison
+                .claims
+                .iter()
+                .filter(|claim| file.name == "five-data-centres" && claim.unit == "ms")
             {
                 assert!(claim.measured >= Some(claim.predicted), "seed {seed}: {claim:?}");
             }
@@ -202,14 +261,27 @@ fn raft_lessons_follow_their_scripts() {
     ];
     for (name, (parameter, values)) in RAFT_LESSONS.into_iter().zip(changes) {
         let file = find_lesson(name).unwrap();
-        let evidence =
-            |seed| run_lesson(&file, seed).runs.into_iter().map(|run| run.results.evidence).collect::<Vec<_>>();
+        let evidence = |seed| {
+            run_lesson(&file, seed)
+                .runs
+                .into_iter()
+                .map(|run| run.results.evidence)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(evidence(1), evidence(2), "{name}");
         for (seed, value) in (3..).zip(values) {
-            let model =
-                file.model.with_parameters(&[(parameter.into(), (*value).into())].into_iter().collect()).unwrap();
-            let claims = lessons::compare_variants(&*model, model.variants(), seed).unwrap().claims;
-            assert_eq!(failed_claims(&claims), Vec::<String>::new(), "{name}, {parameter} = {value}");
+            let model = file
+                .model
+                .with_parameters(&[(parameter.into(), (*value).into())].into_iter().collect())
+                .unwrap();
+            let claims = lessons::compare_variants(&*model, model.variants(), seed)
+                .unwrap()
+                .claims;
+            assert_eq!(
+                failed_claims(&claims),
+                Vec::<String>::new(),
+                "{name}, {parameter} = {value}"
+            );
         }
     }
 }
@@ -218,22 +290,37 @@ fn raft_lessons_follow_their_scripts() {
 /// disagrees with the simulation, or whose question has no criteria.
 fn answer_key_errors(file: &LessonFile, seed: u64) -> Vec<String> {
     // A question with a measurement has no answer key.
-    let questions = file.lesson.questions.iter().filter(|question| question.measurement().is_none());
+    let questions = file
+        .lesson
+        .questions
+        .iter()
+        .filter(|question| question.measurement().is_none());
     let choices = questions.flat_map(|question| question.choices.iter().map(move |choice| (question, choice)));
     let check = |(question, choice): (&Question, &AnswerChoice)| {
-        let wrong =
-            |reason: &str| Some(format!("{}: `{}`, marked {}: {reason}", file.name, choice.text, choice.correct));
+        let wrong = |reason: &str| {
+            Some(format!(
+                "{}: `{}`, marked {}: {reason}",
+                file.name, choice.text, choice.correct
+            ))
+        };
         if question.criteria.is_empty() {
             return wrong("the question has no criteria");
         }
         // Parsing guarantees that a choice without a simulation states a reason.
         let result = simulate_choice(&*file.model, question, choice, seed).unwrap()?;
         let passes = result.iter().all(|result| result.met);
-        if passes == choice.correct { None } else { wrong(&format!("{result:?}")) }
+        if passes == choice.correct {
+            None
+        } else {
+            wrong(&format!("{result:?}"))
+        }
     };
     std::thread::scope(|scope| {
         let threads: Vec<_> = choices.map(|choice| scope.spawn(move || check(choice))).collect();
-        threads.into_iter().filter_map(|thread| thread.join().unwrap()).collect()
+        threads
+            .into_iter()
+            .filter_map(|thread| thread.join().unwrap())
+            .collect()
     })
 }
 
@@ -253,9 +340,19 @@ fn answer_keys_match_the_simulations() {
 fn incorrect_answer_key_is_detected() {
     for (name, from, to, expected) in [
         // With three voters in the east and two in the west, adding a sixth voter does not give the west a quorum.
-        ("split-brain", "east_with_witness = 2, west", "east_with_witness = 3, west", "one in the third site"),
+        (
+            "split-brain",
+            "east_with_witness = 2, west",
+            "east_with_witness = 3, west",
+            "one in the third site",
+        ),
         // If the database can process all audit records concurrently, a bigger pool fixes the problem.
-        ("pool-exhaustion", "slow_concurrency = 100", "slow_concurrency = 250", "Give the pool more connections"),
+        (
+            "pool-exhaustion",
+            "slow_concurrency = 100",
+            "slow_concurrency = 250",
+            "Give the pool more connections",
+        ),
         // A short backlog is served before any client times out, whatever the retry policy.
         ("retry-storm", "stall_s = 2.0", "stall_s = 0.4", "Exponential backoff"),
     ] {
@@ -263,7 +360,10 @@ fn incorrect_answer_key_is_detected() {
         assert!(text.contains(from), "{name} does not contain `{from}`");
         let file = LessonFile::parse("own.toml", &text.replace(from, to)).unwrap();
         let wrong = answer_key_errors(&file, 11);
-        assert!(wrong.iter().any(|wrong| wrong.contains(expected)), "{name}: {expected} in {wrong:#?}");
+        assert!(
+            wrong.iter().any(|wrong| wrong.contains(expected)),
+            "{name}: {expected} in {wrong:#?}"
+        );
     }
 }
 
@@ -281,20 +381,31 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
     };
     let lesson = lesson_with("slow_concurrency = 400");
     assert!(
-        lesson.background.ends_with("Changed in this file: slow_concurrency is 400, not 100.\n"),
+        lesson
+            .background
+            .ends_with("Changed in this file: slow_concurrency is 400, not 100.\n"),
         "{}",
         lesson.background
     );
-    assert!(lesson.questions[0].explanation.as_ref().unwrap().starts_with("With the default parameters: "));
-    let bigger =
-        find_choice_letter(&lesson.questions[1].choices, |choice| choice.text.starts_with("Give the pool more"));
+    assert!(
+        lesson.questions[0]
+            .explanation
+            .as_ref()
+            .unwrap()
+            .starts_with("With the default parameters: ")
+    );
+    let bigger = find_choice_letter(&lesson.questions[1].choices, |choice| {
+        choice.text.starts_with("Give the pool more")
+    });
     let graded = grade_answers(&lesson, &["50".into(), bigger], &[]).remove(1);
     assert!(graded.is_correct, "{graded:?}");
     assert_eq!(graded.explanation, "Fast calls served in time: 100.0 %. Good.");
     // The choice "three seconds instead of one" does not apply if the wait timeout was two seconds.
     let text = text.replace("wait_timeout_s = 1.0", "wait_timeout_s = 2.0");
     let mut lesson = LessonFile::parse("own.toml", &text).unwrap().lesson;
-    lesson.compute_answer_key(&*find_lesson("pool-exhaustion").unwrap().model, 7).unwrap();
+    lesson
+        .compute_answer_key(&*find_lesson("pool-exhaustion").unwrap().model, 7)
+        .unwrap();
     assert_eq!((lesson.questions.len(), lesson.skipped.len()), (1, 1));
 }
 
@@ -307,7 +418,10 @@ fn no_request_is_refused_before_the_dns_move() {
         let rows = &comparison.runs[0].results.evidence[0].rows;
         let refused = |row: &Vec<String>| row[3].parse::<u32>().unwrap();
         let (before, after): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row[0].starts_with('-'));
-        assert!(before.len() == 2 && before.iter().all(|row| refused(row) == 0), "seed {seed}: {rows:?}");
+        assert!(
+            before.len() == 2 && before.iter().all(|row| refused(row) == 0),
+            "seed {seed}: {rows:?}"
+        );
         assert!(after.iter().all(|row| refused(row) > 100), "seed {seed}: {rows:?}");
     }
 }
@@ -326,10 +440,20 @@ fn perturbed_parameters_break_the_predictions() {
                 file.name,
                 failed_claims(&comparison.claims)
             );
-            !failed_claims(&check_predictions(&original, variant.name, &comparison.runs[0].results.measured)).is_empty()
+            !failed_claims(&check_predictions(
+                &original,
+                variant.name,
+                &comparison.runs[0].results.measured,
+            ))
+            .is_empty()
         };
         let is_detected = file.perturbed.variants().iter().any(breaks);
-        assert!(is_detected, "{}: {:?} changes nothing", file.name, file.perturbed.parameters());
+        assert!(
+            is_detected,
+            "{}: {:?} changes nothing",
+            file.name,
+            file.perturbed.parameters()
+        );
     }
 }
 
@@ -339,10 +463,16 @@ fn extreme_parameters_do_not_panic() {
     for BuiltinLesson { name, text, .. } in LESSONS {
         let file = lessons::find_lesson(name).unwrap();
         for (field, value) in file.model.parameters() {
-            let extremes: &[&str] =
-                if value.is_integer() { &["0", "4294967295", "-1"] } else { &["0.0", "-1.0", "1e300", "nan", "inf"] };
+            let extremes: &[&str] = if value.is_integer() {
+                &["0", "4294967295", "-1"]
+            } else {
+                &["0.0", "-1.0", "1e300", "nan", "inf"]
+            };
             for extreme in extremes {
-                let from = text.lines().find(|line| line.starts_with(&format!("{field} = "))).unwrap();
+                let from = text
+                    .lines()
+                    .find(|line| line.starts_with(&format!("{field} = ")))
+                    .unwrap();
                 let modified = text.replacen(from, &format!("{field} = {extreme}"), 1);
                 if let Err(error) = LessonFile::parse("own.toml", &modified) {
                     let message = error.to_plain_text();
@@ -360,9 +490,18 @@ fn extreme_parameters_do_not_panic() {
 fn digest_is_the_same_in_another_process() {
     let dir = TestDir::new();
     for file in selected_lessons() {
-        let args = format!("lesson {} --seed 5 --answer {} --format json", file.name, file.lesson.example_answers());
+        let args = format!(
+            "lesson {} --seed 5 --answer {} --format json",
+            file.name,
+            file.lesson.example_answers()
+        );
         let summary = run(&dir, &args, 0).last();
-        assert_eq!(summary["digest"], run_lesson(&file, 5).digest().to_string(), "{}", file.name);
+        assert_eq!(
+            summary["digest"],
+            run_lesson(&file, 5).digest().to_string(),
+            "{}",
+            file.name
+        );
     }
 }
 
@@ -373,11 +512,18 @@ fn solutions_are_hidden_until_answered() {
         for format in ["text", "json"] {
             let output = run(&dir, &format!("lesson {} --seed 5 --format {format}", file.name), 0);
             let hidden = file.lesson.questions.iter().flat_map(|question| &question.choices);
-            for text in hidden.map(|choice| choice.explanation.as_str()).chain([file.lesson.takeaway.as_str()]) {
+            for text in hidden
+                .map(|choice| choice.explanation.as_str())
+                .chain([file.lesson.takeaway.as_str()])
+            {
                 let start: String = text.chars().take(30).collect();
                 assert!(!output.out.contains(&start), "{} {format} reveals `{start}`", file.name);
             }
-            assert!(!output.out.contains("claims hold") && !output.out.contains("\"claims\""), "{}", output.out);
+            assert!(
+                !output.out.contains("claims hold") && !output.out.contains("\"claims\""),
+                "{}",
+                output.out
+            );
             assert!(!output.out.contains("\"is_correct\""), "{}", output.out);
         }
     }
@@ -388,8 +534,16 @@ fn solutions_are_hidden_until_answered() {
 #[test]
 fn answering_prints_only_the_results() {
     let answers = student_answers("latency-not-bandwidth", "ada", "4800", false);
-    let output = run(&TestDir::new(), &format!("lesson latency-not-bandwidth --student ada --answer {answers}"), 0).out;
-    assert!(output.starts_with("\nResults\n\n1. 4800 ms: within tolerance. The answer is "), "{output}");
+    let output = run(
+        &TestDir::new(),
+        &format!("lesson latency-not-bandwidth --student ada --answer {answers}"),
+        0,
+    )
+    .out;
+    assert!(
+        output.starts_with("\nResults\n\n1. 4800 ms: within tolerance. The answer is "),
+        "{output}"
+    );
     // Every explanation has the letter of its choice, including that of the wrong answer.
     let (_, explanations) = output.split_once("incorrect. The answer is ").unwrap();
     let letters: String = explanations
@@ -403,38 +557,78 @@ fn answering_prints_only_the_results() {
 #[test]
 fn grading_reports_scores_and_tampered_submissions() {
     let dir = TestDir::new();
-    let choices =
-        [("ada", "0", true), ("bob", "0", false), ("eve", "99", true), ("old", "0", true), ("two", "0", true)];
+    let choices = [
+        ("ada", "0", true),
+        ("bob", "0", false),
+        ("eve", "99", true),
+        ("old", "0", true),
+        ("two", "0", true),
+    ];
     let answers =
         choices.map(|(student, number, right)| (student, student_answers("retry-storm", student, number, right)));
     for (student, answer) in &answers {
-        run(&dir, &format!("lesson retry-storm --student {student} --out class --answer {answer}"), 0);
+        run(
+            &dir,
+            &format!("lesson retry-storm --student {student} --out class --answer {answer}"),
+            0,
+        );
     }
     let again = run(&dir, "lesson retry-storm --student ada --out class --answer 0,a,a", 64);
-    assert!(again.err.contains("already exists and is not overwritten"), "{}", again.err);
+    assert!(
+        again.err.contains("already exists and is not overwritten"),
+        "{}",
+        again.err
+    );
     let file = |student: &str| format!("class/{student}-retry-storm.json");
     let read = |student: &str| std::fs::read_to_string(dir.path(&file(student))).unwrap();
     dir.write(&file("bob"), &format!("\u{feff}{}", read("bob").replace('\n', "\r\n")));
     dir.write(&file("eve"), &read("eve").replace("\"99\"", "\"0\""));
-    dir.write(&file("old"), &read("old").replace("\"lesson_version\": 3", "\"lesson_version\": 0"));
+    dir.write(
+        &file("old"),
+        &read("old").replace("\"lesson_version\": 3", "\"lesson_version\": 0"),
+    );
     std::fs::create_dir(dir.path("class/late")).unwrap();
     dir.write("class/late/two-retry-storm.json", &read("two"));
     dir.write(&file("mal"), &read("ada"));
     dir.write("class/notes.json", "{}");
-    run(&dir, &format!("lesson retry-storm --student zoe --out class --answer {}", answers[0].1), 0);
+    run(
+        &dir,
+        &format!("lesson retry-storm --student zoe --out class --answer {}", answers[0].1),
+        0,
+    );
     std::fs::rename(dir.path(&file("zoe")), dir.path("class/homework.json")).unwrap();
 
     let output = run(&dir, "lesson grade class --format json", 1);
     let summary = output.last();
-    let rejected = [("edited", 1), ("renamed", 1), ("duplicate", 2), ("wrong_version", 1), ("unreadable", 1)];
+    let rejected = [
+        ("edited", 1),
+        ("renamed", 1),
+        ("duplicate", 2),
+        ("wrong_version", 1),
+        ("unreadable", 1),
+    ];
     for (state, count) in [("files", 9), ("ok", 3)].into_iter().chain(rejected) {
         assert_eq!(summary[state], count, "{state} in {}", output.out);
     }
     let csv = run(&dir, "lesson grade class --csv", 1);
-    assert!(csv.out.starts_with("student,lesson,score,max_score,answer,state,reason,file\n"), "{}", csv.out);
+    assert!(
+        csv.out
+            .starts_with("student,lesson,score,max_score,answer,state,reason,file\n"),
+        "{}",
+        csv.out
+    );
     let [(_, ada), (_, bob), ..] = &answers;
-    assert!(csv.out.contains(&format!("ada,retry-storm,3,3,\"{ada}\",ok,,ada-retry-storm.json")), "{}", csv.out);
-    assert!(csv.out.contains(&format!("bob,retry-storm,1,3,\"{bob}\",ok,")), "{}", csv.out);
+    assert!(
+        csv.out
+            .contains(&format!("ada,retry-storm,3,3,\"{ada}\",ok,,ada-retry-storm.json")),
+        "{}",
+        csv.out
+    );
+    assert!(
+        csv.out.contains(&format!("bob,retry-storm,1,3,\"{bob}\",ok,")),
+        "{}",
+        csv.out
+    );
     run(&dir, "lesson grade nowhere", 65);
 }
 
@@ -443,9 +637,10 @@ fn grading_reports_scores_and_tampered_submissions() {
 #[cfg(unix)]
 #[test]
 fn background_is_printed_before_the_simulation() {
-    for (name, before, after) in
-        [("retry-storm", "garbage", "1. The stall is over"), ("dns-is-slow", "Is it an attack", "You have 30 minutes")]
-    {
+    for (name, before, after) in [
+        ("retry-storm", "garbage", "1. The stall is over"),
+        ("dns-is-slow", "Is it an attack", "You have 30 minutes"),
+    ] {
         let shell_command = format!("{} lesson {name} 2>&1 < /dev/null", env!("CARGO_BIN_EXE_schism"));
         let message =
             String::from_utf8(Command::new("sh").args(["-c", &shell_command]).output().unwrap().stdout).unwrap();
@@ -462,7 +657,11 @@ fn invalid_arguments_report_allowed_values() {
         ("lesson retry-strom", 65, "`retry-storm`?"),
         ("lesson retry-storm --answer 1", 64, "expected 3 answers, found 1"),
         ("lesson retry-storm --answer 1,z,a", 64, "allowed: a, b, c, d"),
-        ("lesson retry-storm --answer 150,a,a", 64, "`150` is out of range; allowed: 0 to 100"),
+        (
+            "lesson retry-storm --answer 150,a,a",
+            64,
+            "`150` is out of range; allowed: 0 to 100",
+        ),
         ("lesson dns-outage --answer=-27,a", 64, "allowed: 0 or more queries"),
         ("lesson retry-storm --student ../x --answer 1,a", 64, "expected 1 to 64"),
         ("lesson retry-storm --html page.html", 64, "--reveal"),
@@ -484,9 +683,15 @@ fn custom_lesson_runs_by_path() {
     let text = find_builtin_lesson("retry-storm").unwrap().text;
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = 1.5"));
     let custom = run(&dir, "lesson own.toml --reveal --format json", 0).last();
-    assert_ne!(custom["digest"], run(&dir, "lesson retry-storm --reveal --format json", 0).last()["digest"]);
+    assert_ne!(
+        custom["digest"],
+        run(&dir, "lesson retry-storm --reveal --format json", 0).last()["digest"]
+    );
     let answered = run(&dir, "lesson own.toml --answer 0,a,a", 0).out;
-    assert!(answered.contains("To see all measurements:\n  schism lesson own.toml --seed 0 --reveal"), "{answered}");
+    assert!(
+        answered.contains("To see all measurements:\n  schism lesson own.toml --seed 0 --reveal"),
+        "{answered}"
+    );
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = \"2 s\""));
     let line = text.lines().position(|line| line == "stall_s = 2.0").unwrap() + 1;
     let output = run(&dir, "lesson own.toml", 65);
@@ -494,13 +699,26 @@ fn custom_lesson_runs_by_path() {
     // A question that has no answer under the modified parameters is reported and skipped.
     dir.write(
         "own.toml",
-        &find_builtin_lesson("head-of-line").unwrap().text.replace("work_ms = 1000.0", "work_ms = 30.0"),
+        &find_builtin_lesson("head-of-line")
+            .unwrap()
+            .text
+            .replace("work_ms = 1000.0", "work_ms = 30.0"),
     );
     let output = run(&dir, "lesson own.toml", 0);
-    assert!(output.out.contains("Skipped, because it applies only to the unmodified lesson: "), "{}", output.out);
+    assert!(
+        output
+            .out
+            .contains("Skipped, because it applies only to the unmodified lesson: "),
+        "{}",
+        output.out
+    );
     dir.write("scenario.toml", schism::scenario::built_in_sources()[0].1);
     let output = run(&dir, "lesson scenario.toml", 65);
-    assert!(output.err.contains("scenario.toml is not a lesson file"), "{}", output.err);
+    assert!(
+        output.err.contains("scenario.toml is not a lesson file"),
+        "{}",
+        output.err
+    );
 }
 
 /// A lesson about the built-in systems also includes the command that compares their runs.
@@ -537,7 +755,9 @@ mod chapters {
     }
 
     fn chapter(name: &str) -> PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/lessons").join(name)
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../../docs/lessons")
+            .join(name)
     }
 
     /// Compares a chapter's transcript of `commands` with their actual output. If `BLESS` is set, updates the chapter
@@ -547,7 +767,9 @@ mod chapters {
         let path = chapter(page);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let start = format!("```console\n$ cargo run -- {command}\n");
-        let at = text.find(&start).unwrap_or_else(|| panic!("{} has no transcript of `{command}`", path.display()))
+        let at = text
+            .find(&start)
+            .unwrap_or_else(|| panic!("{} has no transcript of `{command}`", path.display()))
             + start.len();
         let end = at + text[at..].find("```").unwrap();
         let output = |command: &String| run_offline(dir, &format!("{command} --ascii")).out;
@@ -556,7 +778,10 @@ mod chapters {
             printed += &format!("$ cargo run -- {next}\n{}", output(next));
         }
         assert!(!printed.contains(" ."), "a quantity is missing its unit in:\n{printed}");
-        assert!(printed.lines().all(|line| line.chars().count() <= 80), "a line is too long in:\n{printed}");
+        assert!(
+            printed.lines().all(|line| line.chars().count() <= 80),
+            "a line is too long in:\n{printed}"
+        );
         if text[at..end] == printed {
             return;
         }
@@ -574,9 +799,14 @@ mod chapters {
     #[test]
     fn lesson_transcripts_are_current() {
         let dir = TestDir::checkout();
-        let chapters: Vec<_> =
-            builtin_lessons().iter().map(|file| (format!("{}.md", file.name), commands(file))).collect();
-        chapters.par_iter().with_max_len(1).for_each(|(page, commands)| check_transcript(page, commands, &dir));
+        let chapters: Vec<_> = builtin_lessons()
+            .iter()
+            .map(|file| (format!("{}.md", file.name), commands(file)))
+            .collect();
+        chapters
+            .par_iter()
+            .with_max_len(1)
+            .for_each(|(page, commands)| check_transcript(page, commands, &dir));
     }
 
     #[test]
@@ -588,7 +818,10 @@ mod chapters {
             let cause = case.causes.iter().find(|cause| cause.correct).unwrap();
             let inquiries: Vec<String> = cause.decided_by.iter().map(usize::to_string).collect();
             let inquiries = inquiries.join(",");
-            let command = format!("lesson {} --seed {SEED} --ask {inquiries} --cause {letter} --fix a", case.name);
+            let command = format!(
+                "lesson {} --seed {SEED} --ask {inquiries} --cause {letter} --fix a",
+                case.name
+            );
             check_transcript("cases.md", &[command], &dir);
         }
     }
@@ -610,7 +843,10 @@ mod chapters {
 #[test]
 fn span_kinds_match_lesson_measurements() {
     let mean_ms = |timelines: &[RequestTimeline], kind: SpanKind| {
-        let matching = timelines.iter().flat_map(|timeline| &timeline.spans).filter(|span| span.kind == kind);
+        let matching = timelines
+            .iter()
+            .flat_map(|timeline| &timeline.spans)
+            .filter(|span| span.kind == kind);
         let sum: u64 = matching.map(|span| span.until_ns - span.from_ns).sum();
         sum as f64 / timelines.len() as f64 / 1e6
     };
@@ -624,11 +860,20 @@ fn span_kinds_match_lesson_measurements() {
     };
     for run in run_lesson(&find_lesson("latency-not-bandwidth").unwrap(), 7).runs {
         let timelines = &run.results.timelines;
-        let (distance, queue) = (mean_ms(timelines, SpanKind::Distance), mean_ms(timelines, SpanKind::Queueing));
-        let expected = [measured(&run, "propagation delay per page"), measured(&run, "queueing delay per page")];
+        let (distance, queue) = (
+            mean_ms(timelines, SpanKind::Distance),
+            mean_ms(timelines, SpanKind::Queueing),
+        );
+        let expected = [
+            measured(&run, "propagation delay per page"),
+            measured(&run, "queueing delay per page"),
+        ];
         // The lesson counts all remaining time as propagation delay. Each of the 30 responses is rounded to a tick, and
         // those rounding errors are included.
-        assert!((0.0..=31.0).contains(&(expected[0] - distance)), "{distance} and {expected:?}");
+        assert!(
+            (0.0..=31.0).contains(&(expected[0] - distance)),
+            "{distance} and {expected:?}"
+        );
         assert!((queue - expected[1]).abs() < 0.1, "{queue} and {expected:?}");
     }
     // Each file of the first page spends one second being processed and 40 ms in flight in each direction.
@@ -636,34 +881,62 @@ fn span_kinds_match_lesson_measurements() {
     for run in run_lesson(&head_of_line, 7).runs {
         let page = &run.results.timelines[..50];
         let (processing, distance) = (mean_ms(page, SpanKind::Processing), mean_ms(page, SpanKind::Distance));
-        assert!((1000.0..1010.0).contains(&processing), "{}: {processing}", run.setup.variant);
+        assert!(
+            (1000.0..1010.0).contains(&processing),
+            "{}: {processing}",
+            run.setup.variant
+        );
         assert!((80.0..100.0).contains(&distance), "{}: {distance}", run.setup.variant);
     }
     // Queueing and waiting for lost responses must not be counted as propagation.
     let overrides = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
     for (name, changes, naive, longest_ms) in [
-        ("consistency-or-availability", toml::Table::new(), "dual-primary", 4 * 10),
+        (
+            "consistency-or-availability",
+            toml::Table::new(),
+            "dual-primary",
+            4 * 10,
+        ),
         ("million-connections", overrides, "one-address", 4 * 20),
     ] {
         let model = find_lesson(name).unwrap().model.with_parameters(&changes).unwrap();
-        let run = lessons::compare_variants(&*model, model.variant(naive), 7).unwrap().runs.remove(0);
+        let run = lessons::compare_variants(&*model, model.variant(naive), 7)
+            .unwrap()
+            .runs
+            .remove(0);
         let spans = run.results.timelines.iter().flat_map(|timeline| &timeline.spans);
         let distances = spans.filter(|span| span.kind == SpanKind::Distance);
         let longest = distances.max_by_key(|span| span.until_ns - span.from_ns).unwrap();
-        assert!(longest.until_ns - longest.from_ns <= longest_ms * 1_000_000, "{name}: {longest:?}");
+        assert!(
+            longest.until_ns - longest.from_ns <= longest_ms * 1_000_000,
+            "{name}: {longest:?}"
+        );
     }
     // A request that timed out counts as not served.
     let one_region = find_lesson("one-region").unwrap();
     let comparison = lessons::compare_variants(&*one_region.model, one_region.model.variant("ipv6-first"), 7).unwrap();
-    let timelines = comparison.runs[0].results.timelines.iter().filter(|timeline| timeline.at_ns > 5_000_000_000);
+    let timelines = comparison.runs[0]
+        .results
+        .timelines
+        .iter()
+        .filter(|timeline| timeline.at_ns > 5_000_000_000);
     let (served, unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
         timelines.partition(|timeline| timeline.served == Some(true));
     let percent_unserved = 100.0 * unserved.len() as f64 / (served.len() + unserved.len()) as f64;
     let expected = measured(&comparison.runs[0], "failure rate, all users");
-    assert!((percent_unserved - expected).abs() < 0.5, "{percent_unserved} and {expected}");
+    assert!(
+        (percent_unserved - expected).abs() < 0.5,
+        "{percent_unserved} and {expected}"
+    );
     // Requests hardly queue before the storm, and queue for a long time during it.
     let comparison = run_lesson(&find_lesson("retry-storm").unwrap(), 7);
-    let storm = &comparison.runs.iter().find(|run| run.setup.variant == "immediate").unwrap().results.timelines;
+    let storm = &comparison
+        .runs
+        .iter()
+        .find(|run| run.setup.variant == "immediate")
+        .unwrap()
+        .results
+        .timelines;
     let (before, after): (Vec<RequestTimeline>, Vec<RequestTimeline>) = storm
         .iter()
         .filter(|timeline| timeline.ended_ns.is_some())

@@ -12,7 +12,11 @@ fn lists_and_help_fit_in_80_columns() {
     let dir = TestDir::new();
     let commands = "list run compare sweep fuzz replay shrink check export table doctor";
     let helps = commands.split(' ').map(|command| format!("{command} --help"));
-    let all = LISTS.map(String::from).into_iter().chain(["--help".into()]).chain(helps);
+    let all = LISTS
+        .map(String::from)
+        .into_iter()
+        .chain(["--help".into()])
+        .chain(helps);
     for command in all {
         let output = dir.run(&command);
         assert_eq!(output.code, 0, "{command}: {}", output.err);
@@ -49,6 +53,9 @@ fn list_entries_wrap_only_when_necessary() {
 fn every_fault_kind_is_listed() {
     let out = TestDir::new().run("list --faults").out;
     for name in schism_core::fault::kinds::FaultKind::NAMES {
-        assert!(out.lines().any(|line| line.starts_with(name)), "{name} is missing from\n{out}");
+        assert!(
+            out.lines().any(|line| line.starts_with(name)),
+            "{name} is missing from\n{out}"
+        );
     }
 }

@@ -1,6 +1,9 @@
 //! End-to-end tests of the command line.
 
-#![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports, reason = "some tests need Linux"))]
+#![cfg_attr(
+    not(target_os = "linux"),
+    allow(dead_code, unused_imports, reason = "some tests need Linux")
+)]
 
 mod case_study_cli;
 mod check_and_export;

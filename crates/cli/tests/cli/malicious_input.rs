@@ -35,8 +35,14 @@ fn endless_input_and_decompression_bombs_are_rejected() {
     for (args, expected) in [
         ("check /dev/zero", "unrecognized format"),
         ("check zeros.gz", "unrecognized format"),
-        ("check --input-format json zeros.gz", "larger than 128 MiB; raise --input-limit"),
-        ("check --input-limit 1 lines.gz", "larger than 1 MiB; raise --input-limit"),
+        (
+            "check --input-format json zeros.gz",
+            "larger than 128 MiB; raise --input-limit",
+        ),
+        (
+            "check --input-limit 1 lines.gz",
+            "larger than 1 MiB; raise --input-limit",
+        ),
         ("run /dev/zero", "size limit for scenarios (16 MiB)"),
         ("run keys.toml", "allowed: 1 to 100000"),
         ("sweep merge /dev/zero", "not a sweep log"),
@@ -46,8 +52,12 @@ fn endless_input_and_decompression_bombs_are_rejected() {
         let output = run_bounded(&dir, args);
         assert_eq!(output.code, 65, "{args}: {}", output.err);
         // Undo the line wrapping and frame of the error.
-        let err: String =
-            output.err.split_whitespace().filter(|word| *word != "\u{2502}").collect::<Vec<_>>().join(" ");
+        let err: String = output
+            .err
+            .split_whitespace()
+            .filter(|word| *word != "\u{2502}")
+            .collect::<Vec<_>>()
+            .join(" ");
         assert!(err.contains(expected), "{args}: {err}");
     }
 }
@@ -61,7 +71,11 @@ fn endless_or_oversized_trace_is_rejected() {
     let replay = |reason: &str| {
         let output = run_bounded(&dir, "replay kept.toml");
         assert_eq!(output.code, 65, "{}{}", output.out, output.err);
-        assert!(output.err.contains("kept.trace") && output.err.replace("\n ", "").contains(reason), "{}", output.err);
+        assert!(
+            output.err.contains("kept.trace") && output.err.replace("\n ", "").contains(reason),
+            "{}",
+            output.err
+        );
     };
     // The trace starts with `plain`, and continues with `mib` MiB of zeros. Only two of those need to be compressed,
     // because the blocks of the second refer to nothing but zeros, and can be repeated.
@@ -128,9 +142,18 @@ fn control_characters_in_keys_are_escaped() {
 #[test]
 fn control_characters_in_titles_are_escaped() {
     let dir = TestDir::new();
-    let titled =
-        |line: &str| if line.starts_with("title = ") { r#"title = "a\u001b[2Jb\u202Ec""# } else { line }.to_owned();
-    dir.write("titled.toml", &SMALL.lines().map(|line| titled(line) + "\n").collect::<String>());
+    let titled = |line: &str| {
+        if line.starts_with("title = ") {
+            r#"title = "a\u001b[2Jb\u202Ec""#
+        } else {
+            line
+        }
+        .to_owned()
+    };
+    dir.write(
+        "titled.toml",
+        &SMALL.lines().map(|line| titled(line) + "\n").collect::<String>(),
+    );
     let output = dir.run_expecting(0, "compare titled.toml --html page.html");
     for text in [&output.out, &output.err, &dir.read("page.html")] {
         assert!(!text.contains(['\u{1b}', '\u{202e}']));

@@ -8,12 +8,18 @@ use super::test_dir::TestDir;
 fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
     let dir = TestDir::new();
     let answer = student_answers("pool-exhaustion", "ada", "44", true);
-    dir.run_expecting(0, &format!("lesson pool-exhaustion --student ada --out class --answer {answer}"));
+    dir.run_expecting(
+        0,
+        &format!("lesson pool-exhaustion --student ada --out class --answer {answer}"),
+    );
     for link in ["class/one", "class/two"] {
         std::os::unix::fs::symlink(".", dir.path(link)).unwrap();
     }
     std::os::unix::fs::symlink("/dev/zero", dir.path("class/zero.json")).unwrap();
-    let status = std::process::Command::new("mkfifo").arg(dir.path("class/pipe.json")).status().unwrap();
+    let status = std::process::Command::new("mkfifo")
+        .arg(dir.path("class/pipe.json"))
+        .status()
+        .unwrap();
     assert!(status.success());
     dir.write("class/=1+1.json", "{}");
     dir.write("class/big.json", &" ".repeat(100_000));
@@ -21,16 +27,27 @@ fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
     let lines: Vec<&str> = output.out.lines().collect();
     assert_eq!(lines.len(), 6, "{}", output.out);
     assert!(lines.iter().any(|line| line.ends_with(",'=1+1.json")), "{}", output.out);
-    assert!(lines.iter().any(|line| line.starts_with("ada,pool-exhaustion,2,2,")), "{}", output.out);
+    assert!(
+        lines.iter().any(|line| line.starts_with("ada,pool-exhaustion,2,2,")),
+        "{}",
+        output.out
+    );
     assert_eq!(output.out.matches("not a regular file").count(), 2, "{}", output.out);
-    assert!(output.out.contains("exceeds the size limit for submissions (64 KiB)"), "{}", output.out);
+    assert!(
+        output.out.contains("exceeds the size limit for submissions (64 KiB)"),
+        "{}",
+        output.out
+    );
 }
 
 #[test]
 fn html_does_not_overwrite_a_submission_or_lesson() {
     let dir = TestDir::new();
     dir.write("ada.json", "{}");
-    dir.write("mine.toml", include_str!("../../../classroom/lessons/pool-exhaustion.toml"));
+    dir.write(
+        "mine.toml",
+        include_str!("../../../classroom/lessons/pool-exhaustion.toml"),
+    );
     dir.assert_overwrite_is_refused("lesson grade . --html ada.json");
     dir.assert_overwrite_is_refused("lesson mine.toml --reveal --html mine.toml");
 }

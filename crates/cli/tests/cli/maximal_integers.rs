@@ -16,8 +16,14 @@ fn every_numeric_option_is_rejected_or_works() {
     for (arguments, code) in [
         ("run small.toml --seed MAX --check-steps MAX --check-determinism", 0),
         ("run small.toml --seed MAX0", 64),
-        ("sweep small.toml --seeds 1 --max-failures MAX --determinism-samples MAX --memory MAX --time-limit MAXs", 0),
-        ("sweep small.toml --system dual-primary --seeds MAX --until-failure --jobs 1 --out all.jsonl", 1),
+        (
+            "sweep small.toml --seeds 1 --max-failures MAX --determinism-samples MAX --memory MAX --time-limit MAXs",
+            0,
+        ),
+        (
+            "sweep small.toml --system dual-primary --seeds MAX --until-failure --jobs 1 --out all.jsonl",
+            1,
+        ),
         ("sweep merge all.jsonl", 1),
         ("sweep small.toml --seeds MAX+1", 64),
         ("sweep small.toml --seeds 0..=MAX", 64),
@@ -34,8 +40,17 @@ fn every_numeric_option_is_rejected_or_works() {
         ("check h.edn --check-memory MAX", 64),
         ("check h.edn --input-limit MAX", 64),
     ] {
-        let output = dir.command(&arguments.replace("MAX", MAX)).env("JOB_COMPLETION_INDEX", MAX).output().unwrap();
-        assert_eq!(output.status.code(), Some(code), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = dir
+            .command(&arguments.replace("MAX", MAX))
+            .env("JOB_COMPLETION_INDEX", MAX)
+            .output()
+            .unwrap();
+        assert_eq!(
+            output.status.code(),
+            Some(code),
+            "{arguments}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 }
 

@@ -15,7 +15,12 @@ fn example_path(file: &str) -> String {
 
 /// Runs a command for `system`, asserts its exit code, and returns its output as one line.
 fn run_with_system(dir: &TestDir, arguments: &str, system: &str, exit_code: i32) -> String {
-    let CommandOutput { code, out, err } = dir.command(arguments).args(["--system", system]).output().unwrap().into();
+    let CommandOutput { code, out, err } = dir
+        .command(arguments)
+        .args(["--system", system])
+        .output()
+        .unwrap()
+        .into();
     assert_eq!(code, exit_code, "{arguments} --system {system}: {out}{err}");
     Vec::from_iter(out.split_whitespace().chain(err.split_whitespace())).join(" ")
 }
@@ -28,7 +33,12 @@ fn only_key_value_histories_can_be_exported() {
     dir.write("nodes.toml", THREE_NODES);
     let export = |service: &str, file: &str, format: &str, exit_code| {
         let system = format!("{service}:python3 '{}'", example_path(file));
-        run_with_system(&dir, &format!("export nodes.toml --seed 1 --to {format} --out history"), &system, exit_code)
+        run_with_system(
+            &dir,
+            &format!("export nodes.toml --seed 1 --to {format} --out history"),
+            &system,
+            exit_code,
+        )
     };
     export("nodes", "../course/solutions/snapshots.py", "jepsen", 0);
     dir.run_expecting(0, "check history");
@@ -50,9 +60,15 @@ fn unsupported_workload_is_a_usage_error_that_mentions_maelstrom() {
 #[test]
 fn replay_and_resume_notice_a_changed_program() {
     let dir = TestDir::new();
-    dir.write("one.toml", include_str!("../../../node-protocol/tests/nodes/one-node.toml"));
+    dir.write(
+        "one.toml",
+        include_str!("../../../node-protocol/tests/nodes/one-node.toml"),
+    );
     std::fs::copy(example_path("python/node.py"), dir.path("node.py")).unwrap();
-    let (program, correct) = (include_str!("../../../../examples/nodes/python/echo.py"), r#"message["body"]["echo"]"#);
+    let (program, correct) = (
+        include_str!("../../../../examples/nodes/python/echo.py"),
+        r#"message["body"]["echo"]"#,
+    );
     let run = |echo: &str, arguments, exit_code, expected| {
         dir.write("echo.py", &program.replace(correct, echo));
         let output = run_with_system(&dir, arguments, "nodes/echo:python3 echo.py", exit_code);
@@ -61,8 +77,18 @@ fn replay_and_resume_notice_a_changed_program() {
     run("'wrong'", "run one.toml --out run.toml", 1, "violation");
     run(correct, "replay run.toml", 0, "20 of 20 other schedules passed");
     run(correct, "sweep one.toml --seeds 1 --out log.jsonl", 0, "1 seed");
-    run("'wrong'", "sweep one.toml --seeds 2 --out log.jsonl --resume", 65, "echo.py");
-    run(&format!("{correct}, at=__import__('time').time_ns()"), "replay run.toml", 70, "echo.py differs");
+    run(
+        "'wrong'",
+        "sweep one.toml --seeds 2 --out log.jsonl --resume",
+        65,
+        "echo.py",
+    );
+    run(
+        &format!("{correct}, at=__import__('time').time_ns()"),
+        "replay run.toml",
+        70,
+        "echo.py differs",
+    );
 }
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -84,8 +110,18 @@ mod maelstrom {
     fn correct_program_passes_and_broken_one_shrinks_and_replays() {
         let gossip = include_str!("../../../node-protocol/tests/nodes/gossip.py");
         let dir = project(gossip, &format!("{THREE_NODES}{PARTITION}"));
-        run_with_system(&dir, "sweep nodes.toml --seeds 2 --expect pass", "maelstrom/broadcast:python3 node", 0);
-        run_with_system(&dir, "shrink nodes.toml --out shrunk.toml", "maelstrom/broadcast:./node --send-once", 0);
+        run_with_system(
+            &dir,
+            "sweep nodes.toml --seeds 2 --expect pass",
+            "maelstrom/broadcast:python3 node",
+            0,
+        );
+        run_with_system(
+            &dir,
+            "shrink nodes.toml --out shrunk.toml",
+            "maelstrom/broadcast:./node --send-once",
+            0,
+        );
         let shrunk = Recording::parse("shrunk.toml", &dir.read("shrunk.toml")).unwrap();
         assert!(shrunk.spec.script.len() < 10);
         let replayed = dir.run_expecting(1, "replay shrunk.toml");

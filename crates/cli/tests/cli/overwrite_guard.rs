@@ -37,8 +37,12 @@ fn compare_does_not_overwrite_the_recordings_in_its_output_directory() {
     let dir = TestDir::new();
     let compare = "compare small.toml --out recordings";
     dir.run(compare);
-    let mut files = std::fs::read_dir(dir.path("recordings")).unwrap().map(|entry| entry.unwrap().path());
-    let recording = files.find(|path| path.extension().is_some_and(|extension| extension == "toml")).unwrap();
+    let mut files = std::fs::read_dir(dir.path("recordings"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let recording = files
+        .find(|path| path.extension().is_some_and(|extension| extension == "toml"))
+        .unwrap();
     dir.run_expecting(64, &format!("{compare} --html {}", recording.display()));
 }
 
@@ -46,9 +50,17 @@ fn compare_does_not_overwrite_the_recordings_in_its_output_directory() {
 #[test]
 fn files_are_recognized_through_links_and_other_spellings() {
     let dir = TestDir::new();
-    dir.write("h.edn", "{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value nil}\n");
+    dir.write(
+        "h.edn",
+        "{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value nil}\n",
+    );
     std::fs::hard_link(dir.path("h.edn"), dir.path("hard")).unwrap();
-    for (target, link) in [("h.edn", "soft"), (".", "here"), ("new", "dangling"), ("loop/loop", "loop")] {
+    for (target, link) in [
+        ("h.edn", "soft"),
+        (".", "here"),
+        ("new", "dangling"),
+        ("loop/loop", "loop"),
+    ] {
         std::os::unix::fs::symlink(target, dir.path(link)).unwrap();
     }
     let absolute = dir.path("h.edn").display().to_string();
@@ -60,7 +72,10 @@ fn files_are_recognized_through_links_and_other_spellings() {
     for name in ["here/new", "dangling", "other/../new"] {
         dir.assert_overwrite_is_refused(&format!("sweep split-brain --out {name} --junit new"));
     }
-    let from_stdin = dir.command("check - --svg h.edn").stdin(std::fs::File::open(dir.path("h.edn")).unwrap()).output();
+    let from_stdin = dir
+        .command("check - --svg h.edn")
+        .stdin(std::fs::File::open(dir.path("h.edn")).unwrap())
+        .output();
     assert_eq!(from_stdin.unwrap().status.code(), Some(64));
     dir.run_expecting(70, "check h.edn --svg loop");
 }

@@ -40,7 +40,9 @@ fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
 fn apply_change(lesson: &LessonFile, change: &ParameterChange) -> LessonFile {
     let text = find_builtin_lesson(&lesson.name).unwrap().text;
     let edit_line = |edit_line: &str| {
-        let value = edit_line.split_once(" = ").and_then(|(name, _)| change.get(name).map(|value| (name, value)));
+        let value = edit_line
+            .split_once(" = ")
+            .and_then(|(name, _)| change.get(name).map(|value| (name, value)));
         value.map_or(format!("{edit_line}\n"), |(name, value)| format!("{name} = {value}\n"))
     };
     let (parameters, rest) = text.split_once("[perturbed]").unwrap();
@@ -49,7 +51,9 @@ fn apply_change(lesson: &LessonFile, change: &ParameterChange) -> LessonFile {
     let modified = modified.unwrap_or_else(|error| panic!("{}, {change:?}: {}", lesson.name, error.to_plain_text()));
     let parameters = modified.model.parameters();
     for (name, value) in change {
-        let found = parameters.get(name).unwrap_or_else(|| panic!("{} has no `{name}`", lesson.name));
+        let found = parameters
+            .get(name)
+            .unwrap_or_else(|| panic!("{} has no `{name}`", lesson.name));
         assert_eq!(found.to_string(), *value, "{}: {name}", lesson.name);
     }
     modified
@@ -60,7 +64,11 @@ fn proposed_changes_are_valid() {
     for lesson in builtin_lessons() {
         for change in parse_proposed_changes(&lesson) {
             let modified = apply_change(&lesson, &change);
-            assert!(!modified.lesson.questions.is_empty(), "{}, {change:?}: no questions remain", lesson.name);
+            assert!(
+                !modified.lesson.questions.is_empty(),
+                "{}, {change:?}: no questions remain",
+                lesson.name
+            );
         }
     }
 }
@@ -73,13 +81,19 @@ fn proposed_changes_affect_the_measurements() {
         let measured = |comparison: &VariantComparison| {
             let claims = comparison.claims.iter();
             // Compare as text, because NaN is not equal to itself.
-            claims.map(|claim| format!("{} {} {:?}", claim.variant, claim.name, claim.measured)).collect::<Vec<_>>()
+            claims
+                .map(|claim| format!("{} {} {:?}", claim.variant, claim.name, claim.measured))
+                .collect::<Vec<_>>()
         };
         let unchanged = measured(&run_lesson(&lesson, 0));
         for change in parse_proposed_changes(&lesson) {
             let comparison = run_lesson(&apply_change(&lesson, &change), 0);
             if !comparison.all_claims_hold() {
-                failures.push(format!("{}, {change:?}: {:?}", lesson.name, failed_claims(&comparison.claims)));
+                failures.push(format!(
+                    "{}, {change:?}: {:?}",
+                    lesson.name,
+                    failed_claims(&comparison.claims)
+                ));
             }
             if measured(&comparison) == unchanged {
                 failures.push(format!("{}, {change:?} changes nothing", lesson.name));

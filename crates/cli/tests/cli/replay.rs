@@ -27,14 +27,25 @@ fn replay(dir: &TestDir) -> (CommandOutput, String) {
 fn running_a_recording_replays_it() {
     let dir = dir_with_recording();
     let replayed = dir.run(&format!("replay {RECORDED} --timeline"));
-    assert!(replayed.code == 1 && replayed.out.contains("\ntime  "), "{}", replayed.out);
+    assert!(
+        replayed.code == 1 && replayed.out.contains("\ntime  "),
+        "{}",
+        replayed.out
+    );
     // `SCHISM_SEED` does not override a recording's seed.
-    let run = dir.command(&format!("run {RECORDED} --timeline")).env("SCHISM_SEED", "5").output().unwrap();
+    let run = dir
+        .command(&format!("run {RECORDED} --timeline"))
+        .env("SCHISM_SEED", "5")
+        .output()
+        .unwrap();
     assert_eq!(CommandOutput::from(run).out, replayed.out);
     let shown = dir.run_expecting(1, &format!("replay {RECORDED} --html page.html --check-determinism"));
     assert_mentions(&shown.out, "same digest in a fresh process");
     assert!(dir.read("page.html").contains("schism replay kept.toml"));
-    assert!(!dir.path("target/schism").read_dir().unwrap().any(|_| true), "a recording should not be recorded again");
+    assert!(
+        !dir.path("target/schism").read_dir().unwrap().any(|_| true),
+        "a recording should not be recorded again"
+    );
     // With another system or seed, the output states what was recorded.
     let other = dir.run_expecting(0, &format!("run {RECORDED} --system raft --seed 4"));
     let expected =
@@ -53,7 +64,13 @@ fn different_runs_with_same_name_and_seed_get_different_files() {
     }
     let sweep = dir.run("sweep other.toml --system dual-primary --seeds 1");
     let output = dir.run("replay target/schism --format json");
-    assert_eq!((output.code, output.last()["identical"].as_u64()), (0, Some(2)), "{}{}", sweep.out, output.out);
+    assert_eq!(
+        (output.code, output.last()["identical"].as_u64()),
+        (0, Some(2)),
+        "{}{}",
+        sweep.out,
+        output.out
+    );
 }
 
 #[test]
@@ -100,14 +117,20 @@ fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
     let dir = dir_with_recording();
     // Pair the recording with another seed's trace and a digest that matches no run.
     dir.run_expecting(1, "run brief.toml --system dual-primary --seed 4");
-    let other = dir.recorded("target/schism/brief-dual-primary-4").replace(".toml", ".trace");
+    let other = dir
+        .recorded("target/schism/brief-dual-primary-4")
+        .replace(".toml", ".trace");
     std::fs::copy(dir.path(&other), dir.path("kept.trace")).unwrap();
     let text = dir.read(RECORDED);
     let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap();
     dir.write(RECORDED, &text.replace(digest, &"0".repeat(32)));
-    let event = replay(&dir).0.last()["first_diverging_event"].as_str().unwrap().to_string();
-    let (recorded_event, replayed_event) =
-        event.split_once("`, found `").unwrap_or_else(|| panic!("expected both events in {event}"));
+    let event = replay(&dir).0.last()["first_diverging_event"]
+        .as_str()
+        .unwrap()
+        .to_string();
+    let (recorded_event, replayed_event) = event
+        .split_once("`, found `")
+        .unwrap_or_else(|| panic!("expected both events in {event}"));
     let recorded_event = recorded_event.split_once(" differs: expected `").unwrap().1;
     assert!(
         recorded_event.contains(" s ")
@@ -118,7 +141,11 @@ fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
 
     std::fs::write(dir.path("kept.trace"), b"schism-trace 3\nnothing").unwrap();
     let output = dir.run_expecting(65, &format!("replay {RECORDED}"));
-    assert!(output.err.contains("kept.trace") && output.err.contains("remove"), "{}", output.err);
+    assert!(
+        output.err.contains("kept.trace") && output.err.contains("remove"),
+        "{}",
+        output.err
+    );
 }
 
 #[test]
@@ -126,7 +153,12 @@ fn vanished_violation_is_inconclusive_if_same_build_recorded_it() {
     let dir = dir_with_recording();
     set_partition_duration(&dir, 100);
     let (output, result) = replay(&dir);
-    assert_eq!((output.code, result.as_str()), (2, "inconclusive"), "the system has not changed: {}", output.out);
+    assert_eq!(
+        (output.code, result.as_str()),
+        (2, "inconclusive"),
+        "the system has not changed: {}",
+        output.out
+    );
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
     let (output, result) = replay(&dir);
     assert_eq!((output.code, result.as_str()), (0, "passes"), "{}", output.out);
@@ -144,7 +176,12 @@ fn different_failed_checks_are_a_different_violation() {
     dir.write(RECORDED, &other.replace(digest, &"0".repeat(32)));
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
     let (output, result) = replay(&dir);
-    assert_eq!((output.code, result.as_str()), (1, "different_violation"), "{}", output.out);
+    assert_eq!(
+        (output.code, result.as_str()),
+        (1, "different_violation"),
+        "{}",
+        output.out
+    );
 }
 
 #[test]
@@ -155,7 +192,10 @@ fn integers_may_have_any_radix() {
     let (seed, after) = after.split_once('\n').unwrap();
     let (schedule, script) = after.split_once("\n  [10, ").unwrap();
     let seed: u64 = seed.parse().unwrap();
-    dir.write(RECORDED, &format!("{before}\nseed = {seed:#b}\n{schedule}\n  [0xa, {script}"));
+    dir.write(
+        RECORDED,
+        &format!("{before}\nseed = {seed:#b}\n{schedule}\n  [0xa, {script}"),
+    );
     assert_eq!(replay(&dir).1, "identical");
 }
 
@@ -166,27 +206,44 @@ fn integers_may_have_any_radix() {
 fn git_bisect_works_with_replay_exit_codes() {
     let dir = dir_with_recording();
     let run = |program: &str, arguments: &[&str]| {
-        let output = Command::new(program).current_dir(dir.path(".")).args(arguments).output().unwrap();
+        let output = Command::new(program)
+            .current_dir(dir.path("."))
+            .args(arguments)
+            .output()
+            .unwrap();
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.success(), "{program} {arguments:?}: {text}{}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{program} {arguments:?}: {text}{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         text
     };
     run("git", &["init", "--quiet"]);
     run("git", &["config", "user.name", "a"]);
     run("git", &["config", "user.email", "a@example.org"]);
     let schism = env!("CARGO_BIN_EXE_schism");
-    let bodies =
-        ["--system raft", "--system raft", "--check-steps x", "--system dual-primary", "--system dual-primary"];
+    let bodies = [
+        "--system raft",
+        "--system raft",
+        "--check-steps x",
+        "--system dual-primary",
+        "--system dual-primary",
+    ];
     for (number, arguments) in bodies.iter().enumerate() {
-        dir.write("schism", &format!("#!/bin/sh\n# {number}\nexec '{schism}' \"$@\" {arguments}\n"));
+        dir.write(
+            "schism",
+            &format!("#!/bin/sh\n# {number}\nexec '{schism}' \"$@\" {arguments}\n"),
+        );
         run("chmod", &["+x", "schism"]);
         run("git", &["add", "schism"]);
         run("git", &["commit", "--quiet", "-m", &format!("commit {number}")]);
     }
     let doc = include_str!("../../../../docs/reference/command-line.md");
     let line = doc.lines().find(|line| line.contains("git bisect run")).unwrap().trim();
-    let line =
-        line.replace("cargo build --locked --package schism-cli", "true").replace("target/debug/schism", "./schism");
+    let line = line
+        .replace("cargo build --locked --package schism-cli", "true")
+        .replace("target/debug/schism", "./schism");
     run("git", &["bisect", "start", "HEAD", "HEAD~4"]);
     let bisect_output = run("sh", &["-c", &format!("{line} || true")]);
     // The skipped commit lies between the last good and the first bad one.

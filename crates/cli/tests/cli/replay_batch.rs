@@ -13,10 +13,22 @@ fn dir_with_recordings() -> (TestDir, String) {
     let saved = dir.recorded(SAVED_STEM);
     let text = dir.read(&saved);
     // Simulate the digest of another build.
-    let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap().to_string();
-    dir.write("sims/regressions/diverged.toml", &text.replace(&digest, &"0".repeat(32)));
+    let digest = text
+        .split("digest = \"")
+        .nth(1)
+        .unwrap()
+        .split('"')
+        .next()
+        .unwrap()
+        .to_string();
+    dir.write(
+        "sims/regressions/diverged.toml",
+        &text.replace(&digest, &"0".repeat(32)),
+    );
     // With one leader too many, the recorded leaders are ignored.
-    let changed = text.replace("for_ms = 2000", "for_ms = 20").replace("leaders = [", "leaders = ['',");
+    let changed = text
+        .replace("for_ms = 2000", "for_ms = 20")
+        .replace("leaders = [", "leaders = ['',");
     dir.write("sims/regressions/changed.toml", &changed);
     dir.write("sims/regressions/half.toml", &text[..text.len() / 2]);
     dir.write("sims/regressions/unreadable.toml", "version = 99\n");
@@ -33,7 +45,10 @@ fn results(output: &CommandOutput) -> Vec<(String, String)> {
 #[test]
 fn replay_under_another_leader_does_not_pass() {
     let (dir, original) = dir_with_recordings();
-    dir.write("shorter.toml", &dir.read(&original).replace("for_ms = 2000", "for_ms = 20"));
+    dir.write(
+        "shorter.toml",
+        &dir.read(&original).replace("for_ms = 2000", "for_ms = 20"),
+    );
     let output = dir.run_expecting(2, "replay shorter.toml");
     assert_mentions(&output.out, "did not reach the recorded situation");
 }
@@ -49,9 +64,15 @@ fn each_recording_in_directory_is_classified() {
         (original.rsplit('/').next().unwrap(), "identical"),
         ("unreadable.toml", "unreadable"),
     ];
-    assert_eq!(results(&output), expected.map(|(file, result)| (file.to_string(), result.to_string())));
+    assert_eq!(
+        results(&output),
+        expected.map(|(file, result)| (file.to_string(), result.to_string()))
+    );
     let summary = output.last();
-    assert_eq!((summary["kind"].as_str(), summary["files"].as_u64()), (Some("replays"), Some(5)));
+    assert_eq!(
+        (summary["kind"].as_str(), summary["files"].as_u64()),
+        (Some("replays"), Some(5))
+    );
     assert_transcript(&dir, "replay-directory");
     // An unreadable file never counts as a pass.
     dir.run_expecting(0, &format!("replay {original} sims/regressions/diverged.toml"));
@@ -69,17 +90,31 @@ fn directory_without_recordings_fails() {
 fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
     let (dir, original) = dir_with_recordings();
     let changed = dir.read("sims/regressions/changed.toml");
-    let output = dir.command("replay sims/regressions --update").env("CI", "1").output().unwrap();
+    let output = dir
+        .command("replay sims/regressions --update")
+        .env("CI", "1")
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(64));
     let replayed = dir.run("replay sims/regressions --update --format json");
-    assert_eq!((replayed.code, replayed.last()["updated"].as_u64()), (1, Some(1)), "{}", replayed.out);
+    assert_eq!(
+        (replayed.code, replayed.last()["updated"].as_u64()),
+        (1, Some(1)),
+        "{}",
+        replayed.out
+    );
     assert_eq!(dir.read("sims/regressions/changed.toml"), changed);
     assert_eq!(dir.read("sims/regressions/diverged.toml"), dir.read(original));
     for file in ["changed", "half", "unreadable"] {
         std::fs::remove_file(dir.path(&format!("sims/regressions/{file}.toml"))).unwrap();
     }
     let replayed = dir.run("replay sims/regressions --format json");
-    assert_eq!((replayed.code, replayed.last()["identical"].as_u64()), (0, Some(2)), "{}", replayed.out);
+    assert_eq!(
+        (replayed.code, replayed.last()["identical"].as_u64()),
+        (0, Some(2)),
+        "{}",
+        replayed.out
+    );
 }
 
 /// A recording captures the behaviour at the time it was saved, so a commit that changes the behaviour must update the
@@ -89,7 +124,14 @@ fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
 fn committed_recordings_of_other_designs_replay_identically() {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../engines/tests/regressions");
     let output = TestDir::new().run(&format!("replay {dir} --format json"));
-    let others: Vec<_> = results(&output).into_iter().filter(|(_, result)| result != "identical").collect();
-    assert_eq!(others, [], "to update them, run: cargo run -- replay crates/engines/tests/regressions --update");
+    let others: Vec<_> = results(&output)
+        .into_iter()
+        .filter(|(_, result)| result != "identical")
+        .collect();
+    assert_eq!(
+        others,
+        [],
+        "to update them, run: cargo run -- replay crates/engines/tests/regressions --update"
+    );
     assert_eq!(output.code, 0, "{}", output.err);
 }

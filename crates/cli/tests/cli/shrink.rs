@@ -13,24 +13,51 @@ fn recorded_split_brain_shrinks_and_replays_identically() {
     let dir = TestDir::new();
     let output = dir.run("run small.toml --system dual-primary --seed 3");
     let recorded = dir.recorded(RECORDED_STEM);
-    assert!(output.out.contains(&format!("minimize: schism shrink {recorded}")), "{}", output.out);
-    let line = dir.run_expecting(0, &format!("shrink {recorded} --format json --jobs 2")).last();
+    assert!(
+        output.out.contains(&format!("minimize: schism shrink {recorded}")),
+        "{}",
+        output.out
+    );
+    let line = dir
+        .run_expecting(0, &format!("shrink {recorded} --format json --jobs 2"))
+        .last();
     let shrunk = dir.recorded(SHRUNK_STEM);
-    assert_eq!((line["kind"].as_str(), line["check"].as_str()), (Some("shrink"), Some("split_brain")));
-    assert_eq!((line["file"].as_str(), line["finished"].as_bool()), (Some(&*shrunk), Some(true)));
+    assert_eq!(
+        (line["kind"].as_str(), line["check"].as_str()),
+        (Some("shrink"), Some("split_brain"))
+    );
+    assert_eq!(
+        (line["file"].as_str(), line["finished"].as_bool()),
+        (Some(&*shrunk), Some(true))
+    );
     let after = |field: &str| line[format!("{field}_after")].as_u64().unwrap();
-    assert!(after("faults") == 1 && after("message_faults") == 0 && after("operations") <= 6, "{line}");
+    assert!(
+        after("faults") == 1 && after("message_faults") == 0 && after("operations") <= 6,
+        "{line}"
+    );
     assert!(after("nodes") == 2 && line["nodes_before"] == 3, "{line}");
     assert_eq!(line["necessity"][0]["needed"], true, "{line}");
 
     let replayed = dir.run(&format!("replay {shrunk} --format json"));
-    assert_eq!((replayed.code, replayed.last()["result"].as_str()), (1, Some("identical")), "{}", replayed.out);
+    assert_eq!(
+        (replayed.code, replayed.last()["result"].as_str()),
+        (1, Some("identical")),
+        "{}",
+        replayed.out
+    );
     assert_eq!(replayed.lines()[0]["violations"][0]["check"], "split_brain");
     let trace = std::fs::metadata(dir.path(&shrunk.replace(".toml", ".trace"))).unwrap();
-    assert!(trace.len() < 16_384, "the trace should be small, but has {} bytes", trace.len());
+    assert!(
+        trace.len() < 16_384,
+        "the trace should be small, but has {} bytes",
+        trace.len()
+    );
 
     // Shrinking from the scenario with a different number of jobs gives a byte-identical file.
-    dir.run_expecting(0, "shrink small.toml --system dual-primary --seed 3 --jobs 1 --out other.toml");
+    dir.run_expecting(
+        0,
+        "shrink small.toml --system dual-primary --seed 3 --jobs 1 --out other.toml",
+    );
     assert_eq!(dir.read("other.toml"), dir.read(shrunk));
 }
 
@@ -80,11 +107,27 @@ fn interrupted_shrink_writes_a_recording_that_replays() {
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // Opening the pipe waits for the command to open it, which it does after installing its signal handlers.
     let mut pipe = std::fs::File::options().write(true).open(dir.path("pipe")).unwrap();
-    assert!(Command::new("sh").args(["-c", &format!("kill -INT {}", child.id())]).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", &format!("kill -INT {}", child.id())])
+            .status()
+            .unwrap()
+            .success()
+    );
     pipe.write_all(dir.read("small.toml").as_bytes()).unwrap();
     drop(pipe);
     let output = CommandOutput::from(child.wait_with_output().unwrap());
-    assert!(output.code == 0 && output.out.contains("interrupted before"), "{}{}", output.out, output.err);
+    assert!(
+        output.code == 0 && output.out.contains("interrupted before"),
+        "{}{}",
+        output.out,
+        output.err
+    );
     let replayed = dir.run("replay best.toml --format json");
-    assert_eq!((replayed.code, replayed.last()["result"].as_str()), (1, Some("identical")), "{}", replayed.out);
+    assert_eq!(
+        (replayed.code, replayed.last()["result"].as_str()),
+        (1, Some("identical")),
+        "{}",
+        replayed.out
+    );
 }

@@ -19,13 +19,23 @@ fn results_do_not_depend_on_jobs() {
     let dir = TestDir::new();
     let sweep = |flags: &str| {
         let out = format!("{}.jsonl", flags.replace([' ', '-'], ""));
-        let output = dir.run_expecting(0, &format!("sweep small.toml --seeds 5..9 --format json --out {out} {flags}"));
+        let output = dir.run_expecting(
+            0,
+            &format!("sweep small.toml --seeds 5..9 --format json --out {out} {flags}"),
+        );
         (dir.read(&out), without_times(output.last()))
     };
     let single_job = sweep("--jobs 1");
-    let lines: Vec<Value> = single_job.0.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let lines: Vec<Value> = single_job
+        .0
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect();
     assert_eq!(missing_fields(&lines[0]), Vec::<String>::new());
-    assert_eq!(lines[1..].iter().map(|line| line["seed"].clone()).collect::<Vec<_>>(), [5, 6, 7, 8]);
+    assert_eq!(
+        lines[1..].iter().map(|line| line["seed"].clone()).collect::<Vec<_>>(),
+        [5, 6, 7, 8]
+    );
     assert_eq!(
         (&single_job.1["compared"], &single_job.1["differing"]),
         (&json!(1), &json!([])),
@@ -34,30 +44,64 @@ fn results_do_not_depend_on_jobs() {
     assert_eq!(sweep("--jobs 3"), single_job);
     // Merging the log reproduces the summary.
     let merged = without_times(dir.run("sweep merge jobs1.jsonl --format json").last());
-    let metrics = |summary: &Value| json!([summary["operations"], summary["messages_dropped"], summary["simulated_s"]]);
+    let metrics = |summary: &Value| {
+        json!([
+            summary["operations"],
+            summary["messages_dropped"],
+            summary["simulated_s"]
+        ])
+    };
     assert_eq!(metrics(&merged), metrics(&single_job.1));
 }
 
 #[test]
 fn enumeration_counts_its_schedules_across_shards_and_its_failures_replay() {
-    let (dir, sweep) = (TestDir::new(), "sweep small-cluster --enumerate nodes=2,until=leader_elected");
+    let (dir, sweep) = (
+        TestDir::new(),
+        "sweep small-cluster --enumerate nodes=2,until=leader_elected",
+    );
     let first = dir.run(&format!("{sweep} --shard 1/2 --out 1.jsonl"));
-    assert!(first.out.contains("enumerated: 16 of the 32 schedules") && first.code == 0, "{}", first.out);
+    assert!(
+        first.out.contains("enumerated: 16 of the 32 schedules") && first.code == 0,
+        "{}",
+        first.out
+    );
     dir.run(&format!("{sweep} --shard 2/2 --out 2.jsonl"));
-    assert!(dir.run("sweep merge 1.jsonl 2.jsonl").out.contains("enumerated: all 32 schedules"));
+    assert!(
+        dir.run("sweep merge 1.jsonl 2.jsonl")
+            .out
+            .contains("enumerated: all 32 schedules")
+    );
     let failed = dir.run(&format!("{sweep} --system dual-primary --until-failure"));
     let replays = dir.run("replay target/schism --format json").last();
-    assert_eq!((failed.code, &replays["identical"]), (1, &replays["files"]), "{}", failed.out);
+    assert_eq!(
+        (failed.code, &replays["identical"]),
+        (1, &replays["files"]),
+        "{}",
+        failed.out
+    );
 }
 
 #[test]
 fn each_cell_of_the_partitions_has_the_command_that_replays_it() {
     let dir = TestDir::new();
-    let (grid, page) = (dir.run("partitions --nodes 2 --format json --html page.html").last(), dir.read("page.html"));
-    for cell in grid["rows"].as_array().unwrap().iter().flat_map(|row| row["cells"].as_array().unwrap()) {
+    let (grid, page) = (
+        dir.run("partitions --nodes 2 --format json --html page.html").last(),
+        dir.read("page.html"),
+    );
+    for cell in grid["rows"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|row| row["cells"].as_array().unwrap())
+    {
         let command = cell["replay"].as_str().unwrap();
         let outcome = dir.run(&command[command.find("run small-cluster").unwrap()..]);
-        assert_eq!((outcome.code == 1, page.contains(command)), (cell["problem"] == "split-brain", true), "{cell}");
+        assert_eq!(
+            (outcome.code == 1, page.contains(command)),
+            (cell["problem"] == "split-brain", true),
+            "{cell}"
+        );
     }
 }
 
@@ -65,7 +109,10 @@ fn each_cell_of_the_partitions_has_the_command_that_replays_it() {
 fn expect_violation_inverts_exit_code() {
     let dir = TestDir::new();
     assert_transcript(&dir, "sweep-expect");
-    assert!(!dir.path("target").exists(), "expected violations should not be recorded");
+    assert!(
+        !dir.path("target").exists(),
+        "expected violations should not be recorded"
+    );
 }
 
 #[test]
@@ -73,20 +120,27 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
     let dir = TestDir::new();
     let mut digests = Vec::new();
     for (flag, sim) in [("", "turmoil"), (" --sim fast", "fast")] {
-        let outcome = dir.run(&format!("run small.toml --seed 3 --out {sim}.toml --format json{flag}")).last();
+        let outcome = dir
+            .run(&format!("run small.toml --seed 3 --out {sim}.toml --format json{flag}"))
+            .last();
         assert_eq!(outcome["sim"], sim);
         assert!(dir.run(&format!("replay {sim}.toml")).out.contains("identical"));
-        let sweep = dir.run(&format!("sweep small.toml --seeds 3..4 --expect violation --out {sim}.jsonl{flag}"));
+        let sweep = dir.run(&format!(
+            "sweep small.toml --seeds 3..4 --expect violation --out {sim}.jsonl{flag}"
+        ));
         let merged = dir.run(&format!("sweep merge {sim}.jsonl --expect violation"));
         for output in [sweep, merged] {
             assert!(
-                output.out.contains(&format!("run small.toml --system raft --seed 3 --sim {sim}\n")),
+                output
+                    .out
+                    .contains(&format!("run small.toml --system raft --seed 3 --sim {sim}\n")),
                 "{}",
                 output.out
             );
         }
         assert!(
-            dir.read(format!("{sim}.jsonl")).contains(outcome["digest"].as_str().unwrap()),
+            dir.read(format!("{sim}.jsonl"))
+                .contains(outcome["digest"].as_str().unwrap()),
             "the sweep should produce the same run as `schism run`"
         );
         digests.push(outcome["digest"].clone());
@@ -97,7 +151,10 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
         65,
         "logs from different simulators should not merge"
     );
-    assert_eq!(dir.run("replay fast.toml --sim turmoil --format json").lines()[0]["sim"], "turmoil");
+    assert_eq!(
+        dir.run("replay fast.toml --sim turmoil --format json").lines()[0]["sim"],
+        "turmoil"
+    );
 }
 
 #[test]
@@ -111,9 +168,13 @@ fn declared_limitation_is_reported_and_does_not_fail_sweep() {
         &format!("{strict}\n[expect.lease.tolerate]\nunavailable_percent = 50\nbecause = \"No step-down.\""),
     );
     assert_transcript(&dir, "sweep-tolerated");
-    assert!(dir.read("report.xml").contains(r#"skipped="1" errors="0" failures="0""#));
+    assert!(
+        dir.read("report.xml")
+            .contains(r#"skipped="1" errors="0" failures="0""#)
+    );
     assert_eq!(
-        dir.run("sweep known.toml --system lease --seeds 2 --determinism-samples 0").code,
+        dir.run("sweep known.toml --system lease --seeds 2 --determinism-samples 0")
+            .code,
         1,
         "the sweep should fail if the limitation occurs more often than declared"
     );
@@ -123,8 +184,17 @@ fn declared_limitation_is_reported_and_does_not_fail_sweep() {
 fn every_symptom_prints_a_replay_command() {
     let dir = TestDir::new();
     let output = dir.run_expecting(1, "sweep brief.toml --seeds 2 --system dual-primary");
-    let replays: Vec<&str> = output.out.lines().filter_map(|line| line.trim().strip_prefix("schism ")).collect();
-    assert_eq!(replays.len(), 4, "each seed has a new symptom, and so is also in the summary: {}", output.out);
+    let replays: Vec<&str> = output
+        .out
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("schism "))
+        .collect();
+    assert_eq!(
+        replays.len(),
+        4,
+        "each seed has a new symptom, and so is also in the summary: {}",
+        output.out
+    );
     for replay in replays {
         let replayed = dir.run_expecting(1, replay);
         assert_mentions(&replayed.out, "identical");
@@ -137,7 +207,11 @@ fn slow_seed_that_advances_is_not_a_hang() {
     let dir = TestDir::new();
     let endless = BRIEF.replace("duration_ms = 8000", "duration_ms = 36_000_000");
     dir.write("endless.toml", &endless);
-    let mut sweep = dir.command("sweep endless.toml --seeds 1 --seed-timeout 2").stdout(Stdio::null()).spawn().unwrap();
+    let mut sweep = dir
+        .command("sweep endless.toml --seeds 1 --seed-timeout 2")
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
     std::thread::sleep(Duration::from_secs(5));
     let status = sweep.try_wait().unwrap();
     sweep.kill().unwrap();
@@ -166,7 +240,11 @@ fn killed_sweep_leaves_usable_log() {
     sweep.kill().unwrap();
     sweep.wait().unwrap();
     let merged = dir.run("sweep merge log.jsonl --format json");
-    assert_eq!(merged.code, 2, "an incomplete sweep should be inconclusive: {}{}", merged.out, merged.err);
+    assert_eq!(
+        merged.code, 2,
+        "an incomplete sweep should be inconclusive: {}{}",
+        merged.out, merged.err
+    );
     let seeds: Vec<u64> = merged.lines().iter().filter_map(|line| line["seed"].as_u64()).collect();
     assert!(seeds.len() >= 3 && seeds.is_sorted(), "{seeds:?}");
     assert_eq!(merged.last()["not_run"], 1_000_000 - seeds.len());
@@ -179,14 +257,22 @@ fn killed_sweep_leaves_usable_log() {
     assert_eq!(truncated.last()["seeds"], seeds.len() - 1);
 
     let third = dir.run("sweep small.toml --seeds 1 --out log.jsonl");
-    assert_eq!((third.code, dir.read("log.jsonl.1")), (0, text[..text.len() - 200].to_string()), "{}", third.err);
+    assert_eq!(
+        (third.code, dir.read("log.jsonl.1")),
+        (0, text[..text.len() - 200].to_string()),
+        "{}",
+        third.err
+    );
     dir.run_expecting(65, "sweep merge small.toml");
 
     // A log without its header is rejected, both alone and after another log.
     let (first, rest) = text.split_once('\n').unwrap();
     dir.write("headless.jsonl", rest);
     dir.run_expecting(65, "sweep merge headless.jsonl");
-    dir.write("joined.jsonl", &first.replace("\"first_seed\":0,\"seeds\":1000000", "\"first_seed\":0,\"seeds\":1"));
+    dir.write(
+        "joined.jsonl",
+        &first.replace("\"first_seed\":0,\"seeds\":1000000", "\"first_seed\":0,\"seeds\":1"),
+    );
     dir.write("joined.jsonl", &format!("{}\n{rest}", dir.read("joined.jsonl")));
     let joined = dir.run_expecting(65, "sweep merge joined.jsonl");
     assert_mentions(&joined.err, "belongs to a log whose header");
@@ -195,11 +281,18 @@ fn killed_sweep_leaves_usable_log() {
 #[test]
 fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
     let dir = TestDir::new();
-    let undisturbed =
-        dir.run_expecting(1, "sweep small.toml --system dual-primary --seeds 40 --out whole.jsonl --format json");
+    let undisturbed = dir.run_expecting(
+        1,
+        "sweep small.toml --system dual-primary --seeds 40 --out whole.jsonl --format json",
+    );
     let arguments = "sweep small.toml --system dual-primary --seeds 40 --out log.jsonl --resume --format json";
     for attempt in 0_usize..10 {
-        let mut sweep = dir.command(arguments).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut sweep = dir
+            .command(arguments)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         let lines = || std::fs::read_to_string(dir.path("log.jsonl")).map_or(0, |text| text.matches('\n').count());
         while lines() < 3 * attempt + 2 && sweep.try_wait().unwrap().is_none() {
             std::thread::sleep(Duration::from_millis(1));
@@ -230,7 +323,11 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
     assert_eq!(metrics(&resumed), metrics(&undisturbed));
     let other = dir.run_expecting(65, "sweep small.toml --seeds 40 --out log.jsonl --resume");
     assert_mentions(&other.err, "a sweep with a different system");
-    assert_eq!(dir.read("log.jsonl"), dir.read("whole.jsonl"), "the log should be unchanged");
+    assert_eq!(
+        dir.read("log.jsonl"),
+        dir.read("whole.jsonl"),
+        "the log should be unchanged"
+    );
 }
 
 #[test]
@@ -245,25 +342,48 @@ fn unbounded_sweep_stops_on_time_or_failure_limit() {
     // Add enough operations that every seed also exercises the short pause.
     dir.write("busy.toml", &SMALL.replace("operations = 60", "operations = 240"));
     let output = dir.run_expecting(0, "sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl");
-    assert!(output.out.contains("\n  stopped      by --time-limit 1s\n"), "{}", output.out);
+    assert!(
+        output.out.contains("\n  stopped      by --time-limit 1s\n"),
+        "{}",
+        output.out
+    );
     let resume = "resume: schism sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl --resume";
     assert!(output.out.ends_with(&format!("{resume}\n")), "{}", output.out);
     assert_eq!(dir.run("sweep merge log.jsonl").code, 0, "no seed should be missing");
     // Simulate being killed before the first seed finished.
-    dir.write("begun.jsonl", &(dir.read("log.jsonl").lines().next().unwrap().to_owned() + "\n"));
+    dir.write(
+        "begun.jsonl",
+        &(dir.read("log.jsonl").lines().next().unwrap().to_owned() + "\n"),
+    );
     let empty = dir.run_expecting(2, "sweep merge begun.jsonl");
     assert_mentions(&empty.out, "inconclusive: no seed ran");
-    let more = dir.run("sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl --resume --format json").last();
+    let more = dir
+        .run("sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl --resume --format json")
+        .last();
     assert!(more["seeds"].as_u64() > more["resumed"].as_u64(), "{more}");
 
     let output = dir.run("sweep small.toml --system dual-primary --until-failure --jobs 1 --format json");
     // A second seed may start while the first is being reported.
-    assert!(output.code == 1 && (1..=2).contains(&output.last()["violations"].as_u64().unwrap()), "{}", output.out);
-    assert!(output.last()["stopped"].as_str().unwrap().contains("failure"), "{}", output.out);
+    assert!(
+        output.code == 1 && (1..=2).contains(&output.last()["violations"].as_u64().unwrap()),
+        "{}",
+        output.out
+    );
+    assert!(
+        output.last()["stopped"].as_str().unwrap().contains("failure"),
+        "{}",
+        output.out
+    );
     let output = dir.run("sweep small.toml --system dual-primary --seeds 9 --max-failures 3 --jobs 1 --format json");
-    let (violations, not_run) =
-        (output.last()["violations"].as_u64().unwrap(), output.last()["not_run"].as_u64().unwrap());
-    assert!(output.code == 1 && (3..=4).contains(&violations) && violations + not_run == 9, "{}", output.out);
+    let (violations, not_run) = (
+        output.last()["violations"].as_u64().unwrap(),
+        output.last()["not_run"].as_u64().unwrap(),
+    );
+    assert!(
+        output.code == 1 && (3..=4).contains(&violations) && violations + not_run == 9,
+        "{}",
+        output.out
+    );
     // A range that did not run completely is inconclusive.
     dir.run_expecting(2, "sweep small.toml --seeds 1000000 --time-limit 1s");
     assert_transcript(&dir, "sweep-errors");
@@ -294,7 +414,10 @@ fn merged_shards_equal_unsharded_log() {
         dir.run_expecting(1, &format!("{sweep} --shard {index}/3 --out {index}.jsonl"));
     }
     let partial = dir.run("sweep merge 3.jsonl 1.jsonl --out partial.jsonl --expect violation");
-    assert_eq!((partial.code, partial.err.as_str()), (2, "missing: shard 2/3, seeds 1..3\n"));
+    assert_eq!(
+        (partial.code, partial.err.as_str()),
+        (2, "missing: shard 2/3, seeds 1..3\n")
+    );
     let merged = dir.run("sweep merge partial.jsonl 2.jsonl 1.jsonl --out merged.jsonl");
     assert_eq!((merged.code, merged.err.as_str()), (unsharded.code, ""));
     assert_eq!(dir.read("merged.jsonl"), dir.read("whole.jsonl"));
@@ -306,25 +429,45 @@ fn sweep_and_merge_give_same_reports() {
     let dir = TestDir::new();
     let sweep = "sweep brief.toml --seeds 3 --system dual-primary --jobs 1 --out log.jsonl --annotations";
     let output = dir.run_expecting(1, &format!("{sweep} --junit a.xml --markdown a.md"));
-    assert_eq!(output.out.matches("\n::error title=brief under dual-primary%2C seed ").count(), 3, "{}", output.out);
+    assert_eq!(
+        output
+            .out
+            .matches("\n::error title=brief under dual-primary%2C seed ")
+            .count(),
+        3,
+        "{}",
+        output.out
+    );
     dir.run_expecting(1, "sweep merge log.jsonl --junit b.xml --markdown b.md");
     // Only the sweep writes recordings, so the reproduction commands differ.
     let without_replays = |name: &str| {
         let text = dir.read(name);
-        text.lines().map(|line| line.split("schism r").next().unwrap().to_string()).collect::<Vec<_>>()
+        text.lines()
+            .map(|line| line.split("schism r").next().unwrap().to_string())
+            .collect::<Vec<_>>()
     };
     assert_eq!(without_replays("a.md"), without_replays("b.md"));
     let first = dir.recorded("target/schism/brief-dual-primary-0");
     assert!(
-        dir.read("a.md").contains(&format!("| split_brain | 0, 1, 2 | `schism replay {first}` |")),
+        dir.read("a.md")
+            .contains(&format!("| split_brain | 0, 1, 2 | `schism replay {first}` |")),
         "{}",
         dir.read("a.md")
     );
     for name in ["a.xml", "b.xml"] {
-        assert!(dir.read(name).contains(r#"tests="3" skipped="0" errors="0" failures="3""#), "{}", dir.read(name));
+        assert!(
+            dir.read(name)
+                .contains(r#"tests="3" skipped="0" errors="0" failures="3""#),
+            "{}",
+            dir.read(name)
+        );
     }
     let json = dir.run("sweep merge log.jsonl --annotations --format json");
-    assert!(json.err.starts_with("::error title=") && json.lines().len() == 7, "{}", json.err);
+    assert!(
+        json.err.starts_with("::error title=") && json.lines().len() == 7,
+        "{}",
+        json.err
+    );
     dir.run_expecting(70, "sweep brief.toml --seeds 1 --junit target");
 }
 
@@ -334,12 +477,21 @@ fn interrupted_sweep_prints_summary() {
     for (signal, system, code) in [("-INT", "dual-primary", 1), ("-TERM", "raft", 2)] {
         let dir = TestDir::new();
         let sweep = start_long_sweep(&dir, &format!("--system {system} --format json"));
-        assert!(Command::new("kill").args([signal, &sweep.id().to_string()]).status().unwrap().success());
+        assert!(
+            Command::new("kill")
+                .args([signal, &sweep.id().to_string()])
+                .status()
+                .unwrap()
+                .success()
+        );
         let output = CommandOutput::from(sweep.wait_with_output().unwrap());
         assert_eq!((output.code, output.err.as_str()), (code, ""), "{}", output.out);
         let summary = output.last();
         let logged = dir.read("log.jsonl").lines().count() - 1;
-        assert_eq!(summary["seeds"], logged, "the log should hold exactly the finished seeds");
+        assert_eq!(
+            summary["seeds"], logged,
+            "the log should hold exactly the finished seeds"
+        );
         assert_eq!(summary["not_run"], 1_000_000 - logged);
         assert_eq!(
             (&summary["panics"], &summary["worker_crashes"]),
@@ -355,8 +507,13 @@ fn sweep_stops_when_stdout_is_closed() {
     let mut command = dir.command("sweep small.toml --system dual-primary --seeds 1000000 --format json");
     let mut sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();
-    BufReader::new(sweep.stdout.take().unwrap()).read_line(&mut line).unwrap();
-    assert!(line.contains(r#""kind":"failure""#), "failures should be printed immediately: {line}");
+    BufReader::new(sweep.stdout.take().unwrap())
+        .read_line(&mut line)
+        .unwrap();
+    assert!(
+        line.contains(r#""kind":"failure""#),
+        "failures should be printed immediately: {line}"
+    );
     let output = CommandOutput::from(sweep.wait_with_output().unwrap());
     assert_eq!((output.code, output.err.as_str()), (1, ""));
 }
@@ -366,14 +523,25 @@ fn sweep_stops_when_stdout_is_closed() {
 fn out_of_memory_is_attributed_to_its_seed() {
     let dir = TestDir::new();
     dir.write("hungry.toml", &SMALL.replace("clients = 2", "clients = 9_000"));
-    let output =
-        dir.run_expecting(70, "sweep hungry.toml --seeds 7..9 --jobs 1 --memory 64 --format json --out log.jsonl");
+    let output = dir.run_expecting(
+        70,
+        "sweep hungry.toml --seeds 7..9 --jobs 1 --memory 64 --format json --out log.jsonl",
+    );
     for (seed, line) in (7..).zip(&output.lines()[..2]) {
         assert_eq!(line["seed"], seed);
         let reason = line["reason"].as_str().unwrap();
-        assert!(reason.starts_with("harness: the worker process exited with signal: 6 (SIGABRT)"), "{line}");
-        assert!(reason.contains("memory allocation of ") && reason.ends_with("(--memory allows 64 MiB)"), "{line}");
-        assert_eq!(line["replay"], format!("schism run hungry.toml --system raft --seed {seed} --sim turmoil"));
+        assert!(
+            reason.starts_with("harness: the worker process exited with signal: 6 (SIGABRT)"),
+            "{line}"
+        );
+        assert!(
+            reason.contains("memory allocation of ") && reason.ends_with("(--memory allows 64 MiB)"),
+            "{line}"
+        );
+        assert_eq!(
+            line["replay"],
+            format!("schism run hungry.toml --system raft --seed {seed} --sim turmoil")
+        );
     }
     assert_eq!(output.last()["worker_crashes"], 2);
     let merged = dir.run("sweep merge log.jsonl --format json");
@@ -408,10 +576,17 @@ fn full_disk_error_includes_path() {
 #[cfg(target_os = "linux")]
 #[test]
 fn sweep_with_an_incomplete_log_fails_and_can_be_resumed() {
-    let (dir, sweep) = (TestDir::new(), "sweep small.toml --system raft --seeds 3 --out log.jsonl");
+    let (dir, sweep) = (
+        TestDir::new(),
+        "sweep small.toml --system raft --seeds 3 --out log.jsonl",
+    );
     // The limit has room for the header only.
     let output = dir.run_in_shell("trap '' XFSZ; ulimit -f 1; exec", sweep);
-    assert!(output.code == 70 && output.err.contains("is missing from the log"), "{}", output.err);
+    assert!(
+        output.code == 70 && output.err.contains("is missing from the log"),
+        "{}",
+        output.err
+    );
     dir.run_expecting(0, &format!("{sweep} --resume"));
     assert_eq!(dir.read("log.jsonl").matches(r#""kind":"outcome""#).count(), 3);
 }
@@ -420,10 +595,17 @@ fn sweep_with_an_incomplete_log_fails_and_can_be_resumed() {
 fn complete_sweep_is_not_reported_as_stopped() {
     let dir = TestDir::new();
     for limit in ["--time-limit 1ms", "--until-failure"] {
-        let output = dir.run(&format!("sweep small.toml --system dual-primary --seeds 1 --out log.jsonl {limit}"));
+        let output = dir.run(&format!(
+            "sweep small.toml --system dual-primary --seeds 1 --out log.jsonl {limit}"
+        ));
         // The time limit may expire before the only seed starts.
         let is_complete = output.out.contains("small under dual-primary, 1 seed on");
-        assert_ne!(output.out.contains("\n  stopped    "), is_complete, "{limit}: {}", output.out);
+        assert_ne!(
+            output.out.contains("\n  stopped    "),
+            is_complete,
+            "{limit}: {}",
+            output.out
+        );
         assert_ne!(output.out.contains("resume: "), is_complete, "{limit}: {}", output.out);
     }
 }
@@ -436,6 +618,11 @@ fn resume_leaves_a_file_unchanged_unless_it_is_a_log_of_the_same_sweep() {
     for text in [r#"{"mine": 1}"#, "one\ntwo", &other[..other.len() - 9]] {
         dir.write("log.jsonl", text);
         let output = dir.run("sweep small.toml --system raft --seeds 1 --out log.jsonl --resume");
-        assert_eq!((output.code, dir.read("log.jsonl").as_str()), (65, text), "{}", output.err);
+        assert_eq!(
+            (output.code, dir.read("log.jsonl").as_str()),
+            (65, text),
+            "{}",
+            output.err
+        );
     }
 }

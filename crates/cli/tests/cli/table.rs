@@ -22,7 +22,11 @@ fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
         let mut cells = lines.iter().filter(|line| line["system"] == system);
         cells.all(|line| line["anomalies"].as_object().unwrap().is_empty() && line["seeds"] == 2)
     };
-    assert!(lines.len() == 4 && safe("raft") && !safe("dual-primary"), "{}", output.out);
+    assert!(
+        lines.len() == 4 && safe("raft") && !safe("dual-primary"),
+        "{}",
+        output.out
+    );
     snapbox::assert_data_eq!(dir.read("table.md"), snapbox::file!["../transcripts/table.md"]);
     dir.write(
         "strict.toml",

@@ -24,7 +24,10 @@ pub(crate) struct TestDir {
 
 impl TestDir {
     pub(crate) fn new() -> TestDir {
-        let dir = TestDir { directory: tempfile::tempdir().unwrap(), program: PROGRAM.into() };
+        let dir = TestDir {
+            directory: tempfile::tempdir().unwrap(),
+            program: PROGRAM.into(),
+        };
         dir.write("brief.toml", BRIEF);
         dir.write("small.toml", SMALL);
         dir
@@ -46,7 +49,10 @@ impl TestDir {
     pub(crate) fn checkout() -> TestDir {
         let dir = TestDir::new();
         std::fs::create_dir_all(dir.path("crates/commands")).unwrap();
-        dir.write("crates/commands/Cargo.toml", include_str!("../../../commands/Cargo.toml"));
+        dir.write(
+            "crates/commands/Cargo.toml",
+            include_str!("../../../commands/Cargo.toml"),
+        );
         dir
     }
 
@@ -65,11 +71,19 @@ impl TestDir {
     /// Returns the path of the only recording whose name is `stem` followed by a digest.
     pub(crate) fn recorded(&self, stem: &str) -> String {
         let (dir, name) = stem.rsplit_once('/').unwrap();
-        let files = std::fs::read_dir(self.path(dir)).unwrap().map(|file| file.unwrap().file_name());
+        let files = std::fs::read_dir(self.path(dir))
+            .unwrap()
+            .map(|file| file.unwrap().file_name());
         let files: Vec<String> = files.map(|file| file.into_string().unwrap()).collect();
-        let matches_stem =
-            |file: &&String| file.strip_prefix(name).is_some_and(|rest| rest.len() == "-01234567.toml".len());
-        let matching: Vec<&String> = files.iter().filter(|file| file.ends_with(".toml")).filter(matches_stem).collect();
+        let matches_stem = |file: &&String| {
+            file.strip_prefix(name)
+                .is_some_and(|rest| rest.len() == "-01234567.toml".len())
+        };
+        let matching: Vec<&String> = files
+            .iter()
+            .filter(|file| file.ends_with(".toml"))
+            .filter(matches_stem)
+            .collect();
         assert_eq!(matching.len(), 1, "{stem}: {files:?}");
         format!("{dir}/{}", matching[0])
     }
@@ -83,7 +97,14 @@ impl TestDir {
     fn isolate(&self, mut command: Command) -> Command {
         command.current_dir(self.directory.path());
         // The developer's own environment must not affect the tests.
-        for variable in ["SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_LOG", "CI", "NO_COLOR"] {
+        for variable in [
+            "SCHISM_SEED",
+            "SCHISM_SEEDS",
+            "SCHISM_JOBS",
+            "SCHISM_LOG",
+            "CI",
+            "NO_COLOR",
+        ] {
             command.env_remove(variable);
         }
         command
@@ -104,18 +125,26 @@ impl TestDir {
     /// Runs the command in `sh`, with `prefix` before it on the command line.
     pub(crate) fn run_in_shell(&self, prefix: &str, arguments: &str) -> CommandOutput {
         let mut shell = Command::new("sh");
-        shell.args(["-c", &format!(r#"{prefix} "$0" {arguments}"#)]).arg(&self.program);
+        shell
+            .args(["-c", &format!(r#"{prefix} "$0" {arguments}"#)])
+            .arg(&self.program);
         CommandOutput::from(self.isolate(shell).output().unwrap())
     }
 
     /// Asserts that a command refuses to overwrite a file, and changes no file in the directory.
     pub(crate) fn assert_overwrite_is_refused(&self, arguments: &str) {
         let files = || -> BTreeMap<PathBuf, Option<Vec<u8>>> {
-            let paths = std::fs::read_dir(self.path("")).unwrap().map(|entry| entry.unwrap().path());
+            let paths = std::fs::read_dir(self.path(""))
+                .unwrap()
+                .map(|entry| entry.unwrap().path());
             paths.map(|path| (path.clone(), std::fs::read(path).ok())).collect()
         };
         let (before, output) = (files(), self.run(arguments));
-        assert!(output.code == 64 && output.err.contains("would overwrite"), "{arguments}: {}", output.err);
+        assert!(
+            output.code == 64 && output.err.contains("would overwrite"),
+            "{arguments}: {}",
+            output.err
+        );
         assert!(files() == before, "{arguments} changed a file");
     }
 }
@@ -130,7 +159,11 @@ pub(crate) struct CommandOutput {
 impl From<Output> for CommandOutput {
     fn from(output: Output) -> CommandOutput {
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        CommandOutput { code: output.status.code().unwrap(), out: text(output.stdout), err: text(output.stderr) }
+        CommandOutput {
+            code: output.status.code().unwrap(),
+            out: text(output.stdout),
+            err: text(output.stderr),
+        }
     }
 }
 
@@ -155,7 +188,10 @@ pub(crate) fn collapse_whitespace(text: &str) -> String {
 /// Asserts that `text` contains `phrase`, wherever its lines are wrapped.
 #[track_caller]
 pub(crate) fn assert_mentions(text: &str, phrase: &str) {
-    assert!(collapse_whitespace(text).contains(&collapse_whitespace(phrase)), "`{phrase}` is missing from:\n{text}");
+    assert!(
+        collapse_whitespace(text).contains(&collapse_whitespace(phrase)),
+        "`{phrase}` is missing from:\n{text}"
+    );
 }
 
 /// Returns the documented fields for each kind of JSON line.
@@ -168,7 +204,10 @@ fn documented_fields() -> BTreeMap<String, Vec<String>> {
             in_fields_block = line == "```fields";
         } else if in_fields_block {
             let (kind, names) = line.split_once(": ").unwrap();
-            fields.entry(kind.into()).or_default().extend(names.split_whitespace().map(String::from));
+            fields
+                .entry(kind.into())
+                .or_default()
+                .extend(names.split_whitespace().map(String::from));
         }
     }
     fields
@@ -177,6 +216,12 @@ fn documented_fields() -> BTreeMap<String, Vec<String>> {
 pub(crate) fn missing_fields(line: &Value) -> Vec<String> {
     let documented = documented_fields();
     let kind = line["kind"].as_str().unwrap();
-    let fields = documented.get(kind).unwrap_or_else(|| panic!("{kind} is not documented"));
-    fields.iter().filter(|field| line.get(field.as_str()).is_none()).cloned().collect()
+    let fields = documented
+        .get(kind)
+        .unwrap_or_else(|| panic!("{kind} is not documented"));
+    fields
+        .iter()
+        .filter(|field| line.get(field.as_str()).is_none())
+        .cloned()
+        .collect()
 }

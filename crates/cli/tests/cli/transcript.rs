@@ -12,10 +12,18 @@ use std::path::Path;
 pub(crate) fn assert_transcript(dir: &TestDir, name: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/transcripts/{name}.txt"));
     let mut actual = Vec::new();
-    for line in std::fs::read_to_string(&path).unwrap().lines().filter(|line| line.starts_with("$ schism")) {
+    for line in std::fs::read_to_string(&path)
+        .unwrap()
+        .lines()
+        .filter(|line| line.starts_with("$ schism"))
+    {
         let arguments = line.splitn(3, ' ').nth(2).unwrap_or_default();
         let CommandOutput { code, out, err } = dir.command(arguments).env("LC_ALL", "C").output().unwrap().into();
-        let err = if err.is_empty() { err } else { format!("[stderr]\n{err}") };
+        let err = if err.is_empty() {
+            err
+        } else {
+            format!("[stderr]\n{err}")
+        };
         actual.push(format!("{line}\n{out}{err}[exit {code}]\n"));
     }
     assert!(!actual.is_empty(), "{} has no commands", path.display());

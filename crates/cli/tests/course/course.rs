@@ -50,22 +50,35 @@ pub(crate) fn example_course() -> PathBuf {
 /// Returns the command that grades a directory without a salt.
 pub(crate) fn grade_command(course: &Path, dir: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
-    command.args(["course", "grade"]).arg(dir).arg("--course").arg(course).env_remove("SCHISM_COURSE_SALT");
+    command
+        .args(["course", "grade"])
+        .arg(dir)
+        .arg("--course")
+        .arg(course)
+        .env_remove("SCHISM_COURSE_SALT");
     // The grader writes its reports below the working directory.
     command.current_dir(env!("CARGO_TARGET_TMPDIR"));
     command
 }
 
 fn run_grader(course: &Path, dir: &Path, extra_args: &[&str]) -> Output {
-    grade_command(course, dir).args(extra_args).output().expect("cannot start the command")
+    grade_command(course, dir)
+        .args(extra_args)
+        .output()
+        .expect("cannot start the command")
 }
 
 /// Returns the trial records and the student records of the JSON output.
 pub(crate) fn parse_records(output: &Output) -> (Vec<Value>, Vec<Value>) {
     let text = String::from_utf8_lossy(&output.stdout);
-    let all = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("invalid JSON line"));
+    let all = text
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).expect("invalid JSON line"));
     let (trials, others): (Vec<_>, Vec<_>) = all.partition(|line| line["kind"] == "trial");
-    (trials, others.into_iter().filter(|line| line["kind"] == "student").collect())
+    (
+        trials,
+        others.into_iter().filter(|line| line["kind"] == "student").collect(),
+    )
 }
 
 pub(crate) fn grade_records(course: &Path, dir: &Path, extra_args: &[&str]) -> (Vec<Value>, Vec<Value>) {
@@ -100,16 +113,26 @@ struct Trial {
 }
 
 fn example_trials() -> Vec<Trial> {
-    let course: toml::Table = std::fs::read_to_string(example_course().join("course.toml")).unwrap().parse().unwrap();
+    let course: toml::Table = std::fs::read_to_string(example_course().join("course.toml"))
+        .unwrap()
+        .parse()
+        .unwrap();
     let text = |value: &toml::Value| value.as_str().unwrap().to_owned();
     let mut trials = Vec::new();
     for step in course["steps"].as_array().unwrap() {
         for trial in step["trials"].as_array().unwrap() {
             let (mut course, mut step, mut trial) = (course.clone(), step.clone(), trial.clone());
-            trial["scenario"] = example_course().join(text(&trial["scenario"])).display().to_string().into();
+            trial["scenario"] = example_course()
+                .join(text(&trial["scenario"]))
+                .display()
+                .to_string()
+                .into();
             trial["practice"] = "".into();
-            let found =
-                Trial { step: text(&step["name"]), name: text(&trial["name"]), course: TempDir::new().unwrap() };
+            let found = Trial {
+                step: text(&step["name"]),
+                name: text(&trial["name"]),
+                course: TempDir::new().unwrap(),
+            };
             step["trials"] = vec![trial].into();
             course["steps"] = vec![step].into();
             std::fs::write(found.course.path().join("course.toml"), course.to_string()).unwrap();
@@ -124,20 +147,33 @@ impl Trial {
     fn failure(&self, submission: &Path, number: u32) -> Option<String> {
         let mut command = grade_command(self.course.path(), submission);
         command.args(["--format", "json", "--reveal", "--jobs", "1"]);
-        let output = command.env("SCHISM_COURSE_SALT", format!("class-salt-{number:010}")).output().unwrap();
+        let output = command
+            .env("SCHISM_COURSE_SALT", format!("class-salt-{number:010}"))
+            .output()
+            .unwrap();
         let (rows, _) = parse_records(&output);
         let row = rows.iter().find(|row| row["part"] == "held_out");
         let row = row.unwrap_or_else(|| panic!("{}", String::from_utf8_lossy(&output.stderr)));
         // An incorrect program must fail because of its bug, not because it is broken.
-        let is_broken = row["message"].as_str().is_some_and(|message| message.contains("Traceback"));
-        assert!(row["state"] == "passed" || row["state"] == "failed" && !is_broken, "{row}");
+        let is_broken = row["message"]
+            .as_str()
+            .is_some_and(|message| message.contains("Traceback"));
+        assert!(
+            row["state"] == "passed" || row["state"] == "failed" && !is_broken,
+            "{row}"
+        );
         (row["state"] == "failed").then(|| format!("{}: {}", row["reason"], row["message"]))
     }
 }
 
 pub(crate) fn python_files(dir: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(dir).expect("cannot read the directory").flatten().map(|entry| entry.path());
-    let mut files: Vec<_> = paths.filter(|path| path.extension().is_some_and(|extension| extension == "py")).collect();
+    let paths = std::fs::read_dir(dir)
+        .expect("cannot read the directory")
+        .flatten()
+        .map(|entry| entry.path());
+    let mut files: Vec<_> = paths
+        .filter(|path| path.extension().is_some_and(|extension| extension == "py"))
+        .collect();
     files.sort();
     files
 }
@@ -156,17 +192,25 @@ pub(crate) fn incorrect_submission(program: &Path) -> TempDir {
 /// Returns the program in `independent/` after these replacements. It was written from the starter directory alone, and
 /// differs from the solutions in most design choices.
 pub(crate) fn independent_submission(replacements: &[[String; 2]]) -> TempDir {
-    let (source, dir) =
-        (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/course/independent"), TempDir::new().unwrap());
+    let (source, dir) = (
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/course/independent"),
+        TempDir::new().unwrap(),
+    );
     let mut unused = Vec::from_iter(replacements);
     for file in std::fs::read_dir(source).unwrap().map(Result::unwrap) {
         let text = std::fs::read_to_string(file.path()).unwrap();
         unused.retain(|[from, _]| !text.contains(from));
-        let text = replacements.iter().fold(text, |text, [from, to]| text.replace(from, to));
+        let text = replacements
+            .iter()
+            .fold(text, |text, [from, to]| text.replace(from, to));
         std::fs::write(dir.path().join(file.file_name()), text).unwrap();
     }
     assert!(unused.is_empty(), "the source does not contain {unused:?}");
-    std::fs::copy(example_course().join("../nodes/javascript/node.mjs"), dir.path().join("node.mjs")).unwrap();
+    std::fs::copy(
+        example_course().join("../nodes/javascript/node.mjs"),
+        dir.path().join("node.mjs"),
+    )
+    .unwrap();
     dir
 }
 
@@ -174,7 +218,11 @@ pub(crate) fn independent_submission(replacements: &[[String; 2]]) -> TempDir {
 #[test]
 fn solutions_contain_the_current_node_library() {
     let read = |file: &str| std::fs::read_to_string(example_course().join(file)).expect("cannot read the file");
-    assert_eq!(read("solutions/node.py"), read("../nodes/python/node.py"), "copy the library to the solutions again");
+    assert_eq!(
+        read("solutions/node.py"),
+        read("../nodes/python/node.py"),
+        "copy the library to the solutions again"
+    );
 }
 
 #[test]
@@ -187,11 +235,17 @@ fn solutions_pass_the_trials_that_name_the_bugs_of_incorrect_programs() {
         ("log", "figure-8", "commits_old_terms", "section 5.4.2"),
         ("persistence", "voter-restart", "vote_not_saved", "votedFor"),
     ] {
-        let trial = trials.iter().find(|known| known.step == step && known.name == trial).unwrap();
+        let trial = trials
+            .iter()
+            .find(|known| known.step == step && known.name == trial)
+            .unwrap();
         assert_eq!(trial.failure(&example_course().join("solutions"), 0), None, "{step}");
         let submission = incorrect_submission(&example_course().join(format!("wrong/{step}/{program}.py")));
         let failure = trial.failure(submission.path(), 0);
-        assert!(failure.as_ref().is_some_and(|failure| failure.contains(expected)), "{program}: {failure:?}");
+        assert!(
+            failure.as_ref().is_some_and(|failure| failure.contains(expected)),
+            "{program}: {failure:?}"
+        );
     }
 }
 
@@ -200,20 +254,41 @@ fn solutions_pass_the_trials_that_name_the_bugs_of_incorrect_programs() {
 fn selected_salts_and_trials() -> (Range<u32>, Vec<Trial>) {
     let salts = std::env::var("SCHISM_COURSE_SALTS").map_or(Ok(2), |count| count.parse());
     let mut trials = example_trials();
-    trials.retain(|trial| std::env::var("SCHISM_COURSE").ok().is_none_or(|step| step == trial.step));
+    trials.retain(|trial| {
+        std::env::var("SCHISM_COURSE")
+            .ok()
+            .is_none_or(|step| step == trial.step)
+    });
     assert!(!trials.is_empty(), "SCHISM_COURSE must be unset or the name of a step");
-    (0..salts.ok().filter(|count| *count > 0).expect("SCHISM_COURSE_SALTS must be a positive number"), trials)
+    (
+        0..salts
+            .ok()
+            .filter(|count| *count > 0)
+            .expect("SCHISM_COURSE_SALTS must be a positive number"),
+        trials,
+    )
 }
 
 #[test]
 fn leader_may_sync_in_the_output_in_which_it_commits() {
     let submission = incorrect_submission(&example_course().join("wrong/persistence/leader_does_not_sync.py"));
     let trials = example_trials();
-    let power = trials.iter().find(|trial| trial.step == "persistence" && trial.name == "power").unwrap();
-    assert!(power.failure(submission.path(), 0).is_some_and(|failure| failure.contains("log_durability")));
+    let power = trials
+        .iter()
+        .find(|trial| trial.step == "persistence" && trial.name == "power")
+        .unwrap();
+    assert!(
+        power
+            .failure(submission.path(), 0)
+            .is_some_and(|failure| failure.contains("log_durability"))
+    );
     let main = submission.path().join("main.py");
     let late_sync = "    def advance_commit(self):\n        super().sync()\n        super().advance_commit()\n\nrun(";
-    std::fs::write(&main, std::fs::read_to_string(&main).unwrap().replace("run(", late_sync)).unwrap();
+    std::fs::write(
+        &main,
+        std::fs::read_to_string(&main).unwrap().replace("run(", late_sync),
+    )
+    .unwrap();
     assert_eq!(power.failure(submission.path(), 0), None);
 }
 
@@ -234,7 +309,11 @@ fn assert_full_marks(solutions: &Path) {
     let steps: BTreeSet<&str> = trials.iter().map(|trial| trial.step.as_str()).collect();
     let arguments: Vec<&str> = steps.into_iter().flat_map(|step| ["--step", step]).collect();
     let (practice, _) = grade_records(&example_course(), solutions, &arguments);
-    let mut failures: Vec<_> = practice.iter().filter(|row| row["state"] != "passed").map(Value::to_string).collect();
+    let mut failures: Vec<_> = practice
+        .iter()
+        .filter(|row| row["state"] != "passed")
+        .map(Value::to_string)
+        .collect();
     for (salt, trial) in salts.flat_map(|salt| trials.iter().map(move |trial| (salt, trial))) {
         let failure = trial.failure(solutions, salt);
         failures.extend(failure.map(|failure| format!("salt {salt}, {} {}: {failure}", trial.step, trial.name)));
@@ -252,7 +331,10 @@ fn incorrect_programs_lose_points_under_every_salt() {
         for program in python_files(&example_course().join("wrong").join(&step[0].step)) {
             let (submission, mut trials) = (incorrect_submission(&program), Vec::from_iter(step));
             for salt in salts.clone() {
-                match trials.iter().position(|trial| trial.failure(submission.path(), salt).is_some()) {
+                match trials
+                    .iter()
+                    .position(|trial| trial.failure(submission.path(), salt).is_some())
+                {
                     // Start with the same trial under the next salt.
                     Some(index) => trials[..=index].rotate_right(1),
                     None => missed.push(format!("{} under salt {salt}", program.display())),
@@ -265,12 +347,26 @@ fn incorrect_programs_lose_points_under_every_salt() {
 
 #[test]
 fn each_invalid_submission_is_reported_with_its_state() {
-    let (course, dir) = (one_step_course(), tempfile::tempdir().expect("cannot create the directory"));
+    let (course, dir) = (
+        one_step_course(),
+        tempfile::tempdir().expect("cannot create the directory"),
+    );
     let class = dir.path();
     submit(class, "good", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
     submit(class, "crashes", &[PYTHON_MANIFEST, ("node.py", "raise SystemExit(3)")]);
-    submit(class, "no-json", &[PYTHON_MANIFEST, ("node.py", "print('hello', flush=True)\ninput()\ninput()")]);
-    submit(class, "floods", &[PYTHON_MANIFEST, ("node.py", "while True: print('{\"log\":\"x\"}')")]);
+    submit(
+        class,
+        "no-json",
+        &[
+            PYTHON_MANIFEST,
+            ("node.py", "print('hello', flush=True)\ninput()\ninput()"),
+        ],
+    );
+    submit(
+        class,
+        "floods",
+        &[PYTHON_MANIFEST, ("node.py", "while True: print('{\"log\":\"x\"}')")],
+    );
     submit(class, "no-program", &[("nodes.toml", "node = \"no-such-program\"\n")]);
     submit(class, "no-step", &[("nodes.toml", "[steps]\nother = \"x\"\n")]);
     submit(class, "misspelt", &[("nodes.toml", "\nnoed = \"x\"\n")]);
@@ -319,61 +415,127 @@ fn each_invalid_submission_is_reported_with_its_state() {
 
 #[test]
 fn looping_program_times_out_only_once() {
-    let (course, class) = (one_step_course(), tempfile::tempdir().expect("cannot create the directory"));
+    let (course, class) = (
+        one_step_course(),
+        tempfile::tempdir().expect("cannot create the directory"),
+    );
     let loops = [PYTHON_MANIFEST, ("node.py", "while True: pass")];
     submit(class.path(), "loops", &loops);
     let salt = course.path().join("salt");
     std::fs::write(&salt, "12345678").expect("cannot write the file");
     let mut command = grade_command(course.path(), Path::new("loops"));
     command.args(["--format", "json", "--jobs", "1"]);
-    command.arg("--salt-file").arg(&salt).current_dir(class.path()).env("SCHISM_NODES_TIMEOUT", "1");
+    command
+        .arg("--salt-file")
+        .arg(&salt)
+        .current_dir(class.path())
+        .env("SCHISM_NODES_TIMEOUT", "1");
     let (trials, _) = parse_records(&command.output().expect("cannot start the command"));
-    let states: Vec<_> = trials.iter().map(|trial| (trial["state"].as_str(), trial["run"].as_u64())).collect();
+    let states: Vec<_> = trials
+        .iter()
+        .map(|trial| (trial["state"].as_str(), trial["run"].as_u64()))
+        .collect();
     assert_eq!(states, [(Some("no_response"), Some(1)), (Some("not_run"), Some(0))]);
 }
 
 /// Held-out seeds earn separate points and are not revealed to the student.
 #[test]
 fn held_out_seeds_are_graded_but_not_revealed() {
-    let (course, class) = (one_step_course(), tempfile::tempdir().expect("cannot create the directory"));
+    let (course, class) = (
+        one_step_course(),
+        tempfile::tempdir().expect("cannot create the directory"),
+    );
     // The salt must not be in the program's environment.
     let echo = format!("import os\nassert 'SCHISM_COURSE_SALT' not in os.environ\n{ECHO}");
     submit(class.path(), "good", &[PYTHON_MANIFEST, ("node.py", &echo)]);
-    submit(class.path(), "bad", &[PYTHON_MANIFEST, ("node.py", &ECHO.replace("body[\"echo\"]", "\"echo\""))]);
+    submit(
+        class.path(),
+        "bad",
+        &[
+            PYTHON_MANIFEST,
+            ("node.py", &ECHO.replace("body[\"echo\"]", "\"echo\"")),
+        ],
+    );
     let run = |extra_args: &[&str]| {
         let mut command = grade_command(course.path(), Path::new("."));
-        command.args(extra_args).current_dir(class.path()).env("SCHISM_COURSE_SALT", "no student knows");
+        command
+            .args(extra_args)
+            .current_dir(class.path())
+            .env("SCHISM_COURSE_SALT", "no student knows");
         command.output().expect("cannot start the command")
     };
     let first = run(&["--format", "json"]);
     let (trials, students) = parse_records(&first);
-    let points: Vec<_> = students.iter().map(|student| (&student["points"], &student["max_points"])).collect();
+    let points: Vec<_> = students
+        .iter()
+        .map(|student| (&student["points"], &student["max_points"]))
+        .collect();
     assert_eq!(points, [(&0.into(), &6.into()), (&6.into(), &6.into())], "{trials:?}");
-    let seeds: Vec<_> = trials.iter().map(|trial| (trial["part"].as_str(), trial.get("seed").is_some())).collect();
+    let seeds: Vec<_> = trials
+        .iter()
+        .map(|trial| (trial["part"].as_str(), trial.get("seed").is_some()))
+        .collect();
     let (practice, held_out) = (Some("practice"), Some("held_out"));
-    assert_eq!(seeds, [(practice, true), (held_out, false), (practice, false), (held_out, false)]);
-    assert!(trials[1].get("message").is_none() && trials[1]["reason"] == "service", "{}", trials[1]);
+    assert_eq!(
+        seeds,
+        [
+            (practice, true),
+            (held_out, false),
+            (practice, false),
+            (held_out, false)
+        ]
+    );
+    assert!(
+        trials[1].get("message").is_none() && trials[1]["reason"] == "service",
+        "{}",
+        trials[1]
+    );
     let revealed = parse_records(&run(&["--format", "json", "--reveal"])).0;
-    assert!(revealed[1]["seed"].as_u64().is_some_and(|seed| seed > 1), "{}", revealed[1]);
+    assert!(
+        revealed[1]["seed"].as_u64().is_some_and(|seed| seed > 1),
+        "{}",
+        revealed[1]
+    );
     // The grade depends only on the code, the seeds and the salt.
     assert_eq!(run(&["--format", "json", "--jobs", "1"]).stdout, first.stdout);
     let csv = String::from_utf8(run(&["--csv"]).stdout).expect("invalid UTF-8");
-    assert!(csv.starts_with("student,step,trial,part,state,points,max_points") && csv.lines().count() == 5, "{csv}");
+    assert!(
+        csv.starts_with("student,step,trial,part,state,points,max_points") && csv.lines().count() == 5,
+        "{csv}"
+    );
 }
 
 #[test]
 fn grades_are_exported_for_gradescope_and_junit() {
-    let (course, class) = (one_step_course(), tempfile::tempdir().expect("cannot create the directory"));
+    let (course, class) = (
+        one_step_course(),
+        tempfile::tempdir().expect("cannot create the directory"),
+    );
     submit(class.path(), "good", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
     let file = |name: &str| class.path().join(name).display().to_string();
     let (results, xml) = (file("results.json"), file("junit.xml"));
-    let output = run_grader(course.path(), &class.path().join("good"), &["--gradescope", &results, "--junit", &xml]);
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = run_grader(
+        course.path(),
+        &class.path().join("good"),
+        &["--gradescope", &results, "--junit", &xml],
+    );
+    assert_eq!(
+        output.status.code(),
+        Some(0),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let stdout = String::from_utf8_lossy(&output.stdout);
-    assert!(stdout.contains("good: 3 of 3 points") && stdout.contains("Only the practice seeds were run"), "{stdout}");
+    assert!(
+        stdout.contains("good: 3 of 3 points") && stdout.contains("Only the practice seeds were run"),
+        "{stdout}"
+    );
     let results: Value = serde_json::from_str(&std::fs::read_to_string(results).expect("cannot read the output file"))
         .expect("invalid JSON");
-    assert_eq!((&results["tests"][0]["score"], &results["tests"][0]["max_score"]), (&3.into(), &3.into()));
+    assert_eq!(
+        (&results["tests"][0]["score"], &results["tests"][0]["max_score"]),
+        (&3.into(), &3.into())
+    );
     let xml = std::fs::read_to_string(xml).expect("cannot read the output file");
     assert!(xml.contains(r#"<testsuite name="good" tests="1""#), "{xml}");
     let usage = run_grader(course.path(), class.path(), &["--salt-file", &file("no-such-file")]);
@@ -391,10 +553,17 @@ fn reports_do_not_overwrite_inputs_and_maximal_points_are_rejected() {
     let (course, class) = (one_step_course(), tempfile::tempdir().unwrap());
     submit(class.path(), "ada", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
     let in_course = ["course.toml", "second.toml"].map(|name| course.path().join(name));
-    for input in in_course.into_iter().chain(["ada/nodes.toml", "ada/node.py"].map(|name| class.path().join(name))) {
+    for input in in_course
+        .into_iter()
+        .chain(["ada/nodes.toml", "ada/node.py"].map(|name| class.path().join(name)))
+    {
         let output = run_grader(course.path(), class.path(), &["--junit", input.to_str().unwrap()]);
         assert_eq!(output.status.code(), Some(64), "{}", input.display());
     }
-    std::fs::write(course.path().join("course.toml"), ONE_STEP.replace("points = 3", "points = 4294967295")).unwrap();
+    std::fs::write(
+        course.path().join("course.toml"),
+        ONE_STEP.replace("points = 3", "points = 4294967295"),
+    )
+    .unwrap();
     assert_eq!(run_grader(course.path(), class.path(), &[]).status.code(), Some(65));
 }

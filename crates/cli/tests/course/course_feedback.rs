@@ -43,7 +43,12 @@ fn stdout(output: &Output) -> String {
 
 /// Runs a line as a user who pastes it into a shell in `dir`.
 fn paste(line: &str, dir: &Path) -> Output {
-    Command::new("sh").args(["-c", line]).current_dir(dir).env_remove("SCHISM_COURSE_SALT").output().unwrap()
+    Command::new("sh")
+        .args(["-c", line])
+        .current_dir(dir)
+        .env_remove("SCHISM_COURSE_SALT")
+        .output()
+        .unwrap()
 }
 
 /// Returns the line that follows the first line with `label`.
@@ -54,14 +59,25 @@ fn line_after<'a>(text: &'a str, label: &str) -> &'a str {
 
 #[test]
 fn seed_whose_fault_has_no_effect_is_redrawn() {
-    let (course, class) = (course_with_fault(&duplication_fault(20_000)), class_of(&[("good", ECHO)]));
+    let (course, class) = (
+        course_with_fault(&duplication_fault(20_000)),
+        class_of(&[("good", ECHO)]),
+    );
     let salt = course.path().join("salt");
     fs::write(&salt, "a salt for tests").unwrap();
-    let grade =
-        |jobs| grade_records(course.path(), class.path(), &["--salt-file", salt.to_str().unwrap(), "--jobs", jobs]);
+    let grade = |jobs| {
+        grade_records(
+            course.path(),
+            class.path(),
+            &["--salt-file", salt.to_str().unwrap(), "--jobs", jobs],
+        )
+    };
     let (trials, students) = grade("1");
     assert_eq!(students[0]["points"], 6, "{trials:?}");
-    assert!(trials.iter().all(|trial| trial["redrawn"].as_u64() > Some(0)), "{trials:?}");
+    assert!(
+        trials.iter().all(|trial| trial["redrawn"].as_u64() > Some(0)),
+        "{trials:?}"
+    );
     assert_eq!(grade("2").0, trials);
 }
 
@@ -84,7 +100,10 @@ fn redrawing_earns_no_points_without_a_conclusive_pass() {
     assert_eq!(grade(&rare, &refuses_until("1e9")), json!(["unserved", 0]));
     assert_eq!(grade(&rare, &refuses_until("800")), json!(["inconclusive", 2]));
     // The program never reports a leader.
-    assert_eq!(grade("fault = \"pause\"\ntarget = \"@leader\"", ECHO), json!(["inconclusive", 0]));
+    assert_eq!(
+        grade("fault = \"pause\"\ntarget = \"@leader\"", ECHO),
+        json!(["inconclusive", 0])
+    );
 }
 
 #[test]
@@ -109,11 +128,20 @@ fn forgets_its_term() -> String {
 #[test]
 fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
     let student = "Zoë O'Neil, whose directory has a long name #1";
-    let (course, class) = (course_with_fault(&duplication_fault(200_000)), class_of(&[(student, &forgets_its_term())]));
+    let (course, class) = (
+        course_with_fault(&duplication_fault(200_000)),
+        class_of(&[(student, &forgets_its_term())]),
+    );
     let mut command = grade_command(course.path(), Path::new("."));
-    command.current_dir(class.path()).env("LC_ALL", "C").env("COLUMNS", "20");
+    command
+        .current_dir(class.path())
+        .env("LC_ALL", "C")
+        .env("COLUMNS", "20");
     let feedback = stdout(&command.output().unwrap());
-    assert!(feedback.contains("seed 0, monotonic: ") && feedback.contains("Clients saw service: "), "{feedback}");
+    assert!(
+        feedback.contains("seed 0, monotonic: ") && feedback.contains("Clients saw service: "),
+        "{feedback}"
+    );
     let reports = class.path().canonicalize().unwrap().join("target/schism/course");
     let assert_links_to = |text: &str, file: &str| {
         let directory = "Zo%C3%AB%20O%27Neil%2C%20whose%20directory%20has%20a%20long%20name%20%231";
@@ -127,17 +155,27 @@ fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
     let output = paste(line_after(&feedback, "Minimize the run:"), class.path());
     let minimized = stdout(&output);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    assert!(minimized.contains("Original:  1 fault") && minimized.contains("Minimized: 0 faults"), "{minimized}");
+    assert!(
+        minimized.contains("Original:  1 fault") && minimized.contains("Minimized: 0 faults"),
+        "{minimized}"
+    );
     assert!(minimized.contains("seed 0, monotonic: "), "{minimized}");
     assert_links_to(&minimized, "echo-second-0.html");
-    assert_eq!(stdout(&command.output().unwrap()), feedback, "the reports must not count as a submission");
+    assert_eq!(
+        stdout(&command.output().unwrap()),
+        feedback,
+        "the reports must not count as a submission"
+    );
 
     let held_out = line_after(&feedback, "Minimize the run:").replace("--seed 0", "--seed 77 --budget 0");
     assert!(line_after(&stdout(&paste(&held_out, class.path())), "View the run:").contains("/course-private/"));
 
     fs::write(class.path().join(student).join("node.py"), ECHO).unwrap();
     let fixed = paste(line_after(&feedback, "Minimize the run:"), class.path());
-    assert_eq!((fixed.status.code(), stdout(&fixed).as_str()), (Some(0), "The seed passes.\n"));
+    assert_eq!(
+        (fixed.status.code(), stdout(&fixed).as_str()),
+        (Some(0), "The seed passes.\n")
+    );
 }
 
 #[test]
@@ -146,11 +184,18 @@ fn broken_program_is_explained_once() {
     let second_step = ONE_STEP[ONE_STEP.find("[[steps]]").unwrap()..].replace("name = \"echo\"", "name = \"again\"");
     fs::write(course.path().join("course.toml"), format!("{ONE_STEP}{second_step}")).unwrap();
     let class = class_of(&[
-        ("print", &ECHO.replace("answer = ", "print('got', body)\n        answer = ")),
+        (
+            "print",
+            &ECHO.replace("answer = ", "print('got', body)\n        answer = "),
+        ),
         ("syntax", "def f(:"),
         ("exception", &ECHO.replace("body[\"msg_id\"]", "body[\"id\"]")),
     ]);
-    submit(class.path(), "interpreter", &[("nodes.toml", "node = \"python9 a.py\"\nsteps.again = \"python9 b.py\"")]);
+    submit(
+        class.path(),
+        "interpreter",
+        &[("nodes.toml", "node = \"python9 a.py\"\nsteps.again = \"python9 b.py\"")],
+    );
     let remedies = [
         ("print", "standard error"),
         ("syntax", "SyntaxError"),
@@ -161,21 +206,32 @@ fn broken_program_is_explained_once() {
         let mut command = grade_command(course.path(), &class.path().join(student));
         let text = stdout(&command.env("SCHISM_COURSE_SALT", "a salt for tests").output().unwrap());
         let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(unwrapped.matches(remedy).count() == 1 && text.lines().count() <= 20, "{text}");
+        assert!(
+            unwrapped.matches(remedy).count() == 1 && text.lines().count() <= 20,
+            "{text}"
+        );
         assert!(text.contains("3 more rows with the same result"), "{text}");
     }
 }
 
 #[test]
 fn reports_reveal_no_held_out_seed_and_stay_out_of_other_submissions() {
-    let (course, class) = (one_step_course(), class_of(&[("ada", &wrong_echo()), ("bob", &wrong_echo())]));
+    let (course, class) = (
+        one_step_course(),
+        class_of(&[("ada", &wrong_echo()), ("bob", &wrong_echo())]),
+    );
     let (ada, elsewhere) = (class.path().join("ada"), tempdir().unwrap());
     let grade_from_ada = |dir: &str| {
         let mut command = grade_command(course.path(), Path::new(dir));
-        command.args(["--reveal", "--format", "json"]).env("SCHISM_COURSE_SALT", "a salt for tests");
+        command
+            .args(["--reveal", "--format", "json"])
+            .env("SCHISM_COURSE_SALT", "a salt for tests");
         let trials = parse_records(&command.current_dir(&ada).output().unwrap()).0;
         assert!(trials.iter().all(|trial| trial["reproduce"].is_string()), "{trials:?}");
-        trials.iter().map(|trial| trial["report"].is_string()).collect::<Vec<_>>()
+        trials
+            .iter()
+            .map(|trial| trial["report"].is_string())
+            .collect::<Vec<_>>()
     };
     symlink(elsewhere.path(), ada.join("target")).unwrap();
     assert_eq!(grade_from_ada("."), [false, false]);
@@ -189,7 +245,16 @@ fn reports_reveal_no_held_out_seed_and_stay_out_of_other_submissions() {
 #[test]
 fn submissions_may_be_nested_one_level_deep() {
     let (course, class) = (one_step_course(), tempdir().unwrap());
-    let nested = ["ada/raft", "ada/__MACOSX", "ada/.backup", "bob/old", "bob/new", "cy/a/b", "__MACOSX/ada", ".git/x"];
+    let nested = [
+        "ada/raft",
+        "ada/__MACOSX",
+        "ada/.backup",
+        "bob/old",
+        "bob/new",
+        "cy/a/b",
+        "__MACOSX/ada",
+        ".git/x",
+    ];
     for path in nested {
         submit(class.path(), path, &[PYTHON_MANIFEST, ("node.py", ECHO)]);
     }
@@ -204,7 +269,12 @@ fn submissions_may_be_nested_one_level_deep() {
             .map(|trial| json!([trial["student"], trial["state"]]))
             .collect()
     };
-    let expected = json!([["ada", "passed"], ["bob", "ambiguous"], ["cy", "missing"], ["dee", "link"]]);
+    let expected = json!([
+        ["ada", "passed"],
+        ["bob", "ambiguous"],
+        ["cy", "missing"],
+        ["dee", "link"]
+    ]);
     assert_eq!(states(class.path(), &[]), expected);
     let results = course.path().join("results.json");
     assert_eq!(
@@ -217,36 +287,61 @@ fn submissions_may_be_nested_one_level_deep() {
 fn assert_starter_is_graded(language: &str) -> TempDir {
     let home = tempdir().unwrap();
     let mut init = Command::new(env!("CARGO_BIN_EXE_schism"));
-    init.args(["course", "init", "my raft", "--lang", language, "--course"]).arg(example_course()).current_dir(&home);
+    init.args(["course", "init", "my raft", "--lang", language, "--course"])
+        .arg(example_course())
+        .current_dir(&home);
     let instructions = stdout(&init.output().unwrap());
     let copy = home.path().join("my raft/course");
     let without_submission = stdout(&grade_command(&copy, &copy).output().unwrap());
-    assert!(without_submission.contains("not graded: missing"), "every scenario of the copied course must load");
+    assert!(
+        without_submission.contains("not graded: missing"),
+        "every scenario of the copied course must load"
+    );
     // Keep the test short, and independent of the course's trials.
-    let course = ONE_STEP.replace("name = \"echo\"", "name = \"primary\"").replace("service = \"echo\"", "");
+    let course = ONE_STEP
+        .replace("name = \"echo\"", "name = \"primary\"")
+        .replace("service = \"echo\"", "");
     fs::write(copy.join("course.toml"), course).unwrap();
     fs::write(copy.join("second.toml"), ONE_SECOND).unwrap();
     let output = paste(instructions.split_once("step:\n").expect(&instructions).1, home.path());
     assert!(stdout(&output).contains("unserved: none of the"), "{output:?}");
 
     assert_eq!(init.output().unwrap().status.code(), Some(64));
-    assert!(fs::read_to_string(copy.join("course.toml")).unwrap().contains("One step"), "a file was overwritten");
+    assert!(
+        fs::read_to_string(copy.join("course.toml"))
+            .unwrap()
+            .contains("One step"),
+        "a file was overwritten"
+    );
     home
 }
 
 #[test]
 fn python_starter_has_the_reference_and_no_solution() {
     let home = assert_starter_is_graded("python");
-    let files =
-        stdout(&paste("find . -type f ! -name '*.toml' ! -name '*.pyc' | LC_ALL=C sort", &home.path().join("my raft")));
+    let files = stdout(&paste(
+        "find . -type f ! -name '*.toml' ! -name '*.pyc' | LC_ALL=C sort",
+        &home.path().join("my raft"),
+    ));
     assert_eq!(files, "./README.md\n./main.py\n./node.py\n");
     let readme = fs::read_to_string(home.path().join("my raft/README.md")).unwrap();
-    for text in
-        ["`read_ok`", "`write_ok`", "`cas_ok`", "`leader_ok`", "### Errors", "## Actions", "report_raft", "Step `log`"]
-    {
+    for text in [
+        "`read_ok`",
+        "`write_ok`",
+        "`cas_ok`",
+        "`leader_ok`",
+        "### Errors",
+        "## Actions",
+        "report_raft",
+        "Step `log`",
+    ] {
         assert!(readme.contains(text), "{text}");
     }
-    assert_eq!(readme.matches("](").count(), readme.matches("](http").count(), "a link has no target");
+    assert_eq!(
+        readme.matches("](").count(),
+        readme.matches("](http").count(),
+        "a link has no target"
+    );
     assert!(!readme.contains("cargo run"), "a command works only in the repository");
 }
 

@@ -23,7 +23,10 @@ fn first_failure(submission: &Path, step: &str, args: &[&str]) -> Option<Value> 
     let row = rows.next()?;
     assert!(rows.all(|row| row["state"] == "not_run"));
     // A mutant must fail because of its bug, not because it is broken.
-    assert!(row["state"] == "failed" && !row["message"].to_string().contains("Error"), "{row}");
+    assert!(
+        row["state"] == "failed" && !row["message"].to_string().contains("Error"),
+        "{row}"
+    );
     Some(row)
 }
 
@@ -36,9 +39,17 @@ fn hint_fits_the_cause_and_the_solution_passes_the_same_trial() {
         ("log", "one-winner", "refusal_resets_timer", "reset its election timer"),
         ("snapshots", "deposed", "old_round_confirms_read", "new round"),
         ("snapshots", "new-leader", "reads_before_no_op", "until its no-op"),
-        ("snapshots", "late-snapshot", "restores_late_snapshot", "ignore a snapshot"),
+        (
+            "snapshots",
+            "late-snapshot",
+            "restores_late_snapshot",
+            "ignore a snapshot",
+        ),
     ] {
-        assert_eq!(first_failure(&example_course().join("solutions"), step, &["--trial", trial]), None);
+        assert_eq!(
+            first_failure(&example_course().join("solutions"), step, &["--trial", trial]),
+            None
+        );
         let row = first_failure(python_mutant(step, mutant).path(), step, &["--trial", trial]).expect(mutant);
         assert!(row["trial"] == trial && row["hint"].to_string().contains(hint), "{row}");
     }
@@ -49,7 +60,11 @@ fn run_ends_soon_after_it_exceeds_a_limit() {
     // In a complete run, this program sends more than 200,000 messages.
     let submission = independent_submission(&independent_mutants()["elections"]["frequent_heartbeats"]);
     let row = first_failure(submission.path(), "elections", &[]).unwrap();
-    let count = row["message"].as_str().unwrap().split(' ').find_map(|word| word.parse::<u64>().ok());
+    let count = row["message"]
+        .as_str()
+        .unwrap()
+        .split(' ')
+        .find_map(|word| word.parse::<u64>().ok());
     assert!(row["reason"] == "over_limit" && count.unwrap() < 2000, "{row}");
 }
 
@@ -60,8 +75,12 @@ fn every_mutant_loses_points_on_practice_seeds() {
     for (step, mutants) in independent_mutants() {
         let python = python_files(&example_course().join("wrong").join(&step)).into_iter();
         let python = python.map(|file| (file.display().to_string(), incorrect_submission(&file)));
-        let independent = mutants.into_iter().map(|(name, edits)| (name, independent_submission(&edits)));
-        let passing = python.chain(independent).filter(|(_, dir)| first_failure(dir.path(), &step, &[]).is_none());
+        let independent = mutants
+            .into_iter()
+            .map(|(name, edits)| (name, independent_submission(&edits)));
+        let passing = python
+            .chain(independent)
+            .filter(|(_, dir)| first_failure(dir.path(), &step, &[]).is_none());
         missed.extend(passing.map(|(name, _)| name));
     }
     assert!(missed.is_empty(), "{missed:#?}");

@@ -39,10 +39,17 @@ impl ClassFixture {
         for (student, program) in students {
             submit(dir.path(), student, &[PYTHON_MANIFEST, ("node.py", program)]);
         }
-        let output = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().unwrap();
+        let output = Command::new("python3")
+            .args(["-c", "import sys; print(sys.executable)"])
+            .output()
+            .unwrap();
         let python = String::from_utf8(output.stdout).unwrap();
         symlink(python.trim(), python_only_path.path().join("python3")).unwrap();
-        ClassFixture { dir, course, python_only_path }
+        ClassFixture {
+            dir,
+            course,
+            python_only_path,
+        }
     }
 
     fn grade(&self, subdir: &str, in_sandbox: bool, extra_args: &[&str]) -> Output {
@@ -55,7 +62,10 @@ impl ClassFixture {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(stderr.contains("without a sandbox"), !in_sandbox, "{stderr}");
         let (trials, _) = parse_records(&output);
-        assert!(!trials.is_empty() && trials.iter().all(|trial| trial["sandboxed"] == in_sandbox), "{trials:?}");
+        assert!(
+            !trials.is_empty() && trials.iter().all(|trial| trial["sandboxed"] == in_sandbox),
+            "{trials:?}"
+        );
         output
     }
 
@@ -101,7 +111,10 @@ fn program_cannot_read_the_salt() {
     let by_file = ["--salt-file", file.to_str().unwrap()];
     for in_sandbox in [false, true] {
         let stdout = String::from_utf8(class.grade("spy", in_sandbox, &by_file).stdout).unwrap();
-        assert!(stdout.contains("found ") && stdout.contains(&salt) != in_sandbox, "{stdout}");
+        assert!(
+            stdout.contains("found ") && stdout.contains(&salt) != in_sandbox,
+            "{stdout}"
+        );
     }
 }
 
@@ -111,16 +124,30 @@ fn salt_is_not_in_any_environment_or_open_file() {
     let (class, salt) = (ClassFixture::new(&[("spy", READS_THE_SALT)]), salt(2));
     for by_variable in [true, false] {
         let mut command = grade_command(class.course.path(), &class.dir.path().join("spy"));
-        command.args(["--format", "json"]).env("PATH", class.python_only_path.path());
+        command
+            .args(["--format", "json"])
+            .env("PATH", class.python_only_path.path());
         match by_variable {
             true => command.env("SCHISM_COURSE_SALT", &salt),
             false => command.args(["--salt-file", "-"]),
         };
-        let mut grader = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut grader = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         // The grader does not read standard input if the variable is set.
-        let _ = grader.stdin.take().unwrap().write_all(if by_variable { b"" } else { salt.as_bytes() });
+        let _ = grader
+            .stdin
+            .take()
+            .unwrap()
+            .write_all(if by_variable { b"" } else { salt.as_bytes() });
         let stdout = String::from_utf8(grader.wait_with_output().unwrap().stdout).unwrap();
-        assert!(stdout.contains("held_out") && stdout.contains("found ") && !stdout.contains(&salt), "{stdout}");
+        assert!(
+            stdout.contains("held_out") && stdout.contains("found ") && !stdout.contains(&salt),
+            "{stdout}"
+        );
     }
 }
 
@@ -167,9 +194,14 @@ fn nodes_cannot_share_state_through_a_file() {
     let class = ClassFixture::new(&[("replay", SHARES_A_STORE)]);
     let course = class.course.path();
     let text = fs::read_to_string(course.join("course.toml")).unwrap();
-    fs::write(course.join("course.toml"), text.replace("service = \"echo\"", "service = \"lin-kv\"")).unwrap();
-    let three_nodes =
-        ONE_SECOND.replace("nodes = 1", "nodes = 3").replace("operations = 20", "operations = 60\ndelete = 0");
+    fs::write(
+        course.join("course.toml"),
+        text.replace("service = \"echo\"", "service = \"lin-kv\""),
+    )
+    .unwrap();
+    let three_nodes = ONE_SECOND
+        .replace("nodes = 1", "nodes = 3")
+        .replace("operations = 20", "operations = 60\ndelete = 0");
     fs::write(course.join("second.toml"), three_nodes).unwrap();
     for in_sandbox in [false, true] {
         let (points, trials) = class.points("replay", in_sandbox);
@@ -183,12 +215,19 @@ fn nodes_cannot_share_state_through_a_file() {
 fn submission_cannot_run_another_students_program() {
     let class = ClassFixture::new(&[("good", ECHO), ("linked", "")]);
     let path = |rest: &str| class.dir.path().join(rest);
-    submit(class.dir.path(), "borrowed", &[("nodes.toml", "node = \"python3 ../good/node.py\"\n")]);
+    submit(
+        class.dir.path(),
+        "borrowed",
+        &[("nodes.toml", "node = \"python3 ../good/node.py\"\n")],
+    );
     fs::remove_file(path("linked/node.py")).unwrap();
     symlink("../good/node.py", path("linked/node.py")).unwrap();
     for in_sandbox in [false, true] {
         let (_, students) = parse_records(&class.grade("", in_sandbox, &[]));
-        let points: Vec<_> = students.iter().map(|student| student["points"].as_u64().unwrap()).collect();
+        let points: Vec<_> = students
+            .iter()
+            .map(|student| student["points"].as_u64().unwrap())
+            .collect();
         assert_eq!(points, if in_sandbox { [0, 3, 0] } else { [3, 3, 3] }, "{students:?}");
     }
 }
@@ -221,7 +260,11 @@ if os.fork() == 0:
 fn submission_cannot_overwrite_the_results() {
     let class = ClassFixture::new(&[]);
     let results = class.dir.path().join("results.json");
-    submit(class.dir.path(), "forger", &[PYTHON_MANIFEST, ("node.py", &forging_program(&results))]);
+    submit(
+        class.dir.path(),
+        "forger",
+        &[PYTHON_MANIFEST, ("node.py", &forging_program(&results))],
+    );
     for in_sandbox in [false, true] {
         let _ = fs::remove_file(&results);
         class.grade("forger", in_sandbox, &["--gradescope", results.to_str().unwrap()]);
@@ -285,7 +328,10 @@ fn malicious_submissions_do_not_affect_other_grades() {
     assert!(!survivors.is_empty());
     for process in survivors.lines() {
         let pid = Pid::from_raw(process.parse().unwrap()).unwrap();
-        assert!(kill_process(pid, Signal::KILL).is_ok(), "the grader waited for {process}");
+        assert!(
+            kill_process(pid, Signal::KILL).is_ok(),
+            "the grader waited for {process}"
+        );
     }
 }
 
@@ -343,8 +389,14 @@ fn program_inherits_only_the_standard_streams() {
     let by_pipe = "/bin/cat \"$SALT\" | { exec \"$@\" 3<&0 </dev/null; }";
     for (line, in_sandbox) in [(by_file, true), (by_pipe, true), (by_file, false)] {
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", line, "sh"]).arg(env!("CARGO_BIN_EXE_schism")).args(["course", "grade"]);
-        command.arg(class.dir.path().join("looks")).arg("--course").arg(class.course.path());
+        command
+            .args(["-c", line, "sh"])
+            .arg(env!("CARGO_BIN_EXE_schism"))
+            .args(["course", "grade"]);
+        command
+            .arg(class.dir.path().join("looks"))
+            .arg("--course")
+            .arg(class.course.path());
         command
             .args(["--salt-file", "/dev/fd/3", "--format", "json"])
             .env("SALT", &file)
@@ -356,7 +408,9 @@ fn program_inherits_only_the_standard_streams() {
         let is_held_out = |trial: &&Value| trial["part"] == "held_out";
         assert!(trials.iter().filter(is_held_out).count() > 0, "{trials:?}");
         assert!(
-            trials.iter().all(|trial| trial["state"] == "passed" && trial["sandboxed"] == in_sandbox),
+            trials
+                .iter()
+                .all(|trial| trial["state"] == "passed" && trial["sandboxed"] == in_sandbox),
             "{line}: {trials:?}"
         );
     }

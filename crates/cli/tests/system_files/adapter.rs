@@ -23,8 +23,16 @@ fn with_pause_at(at_ms: u64) -> String {
 #[test]
 fn correct_store_passes_and_is_deterministic() {
     let dir = write_store("none", "", SCENARIO);
-    let output = assert_prints(&dir, &format!("sweep calm.toml {SYSTEM} --seeds 1 --format json"), 0, r#""acked":20,"#);
-    assert!(output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#), "{output}");
+    let output = assert_prints(
+        &dir,
+        &format!("sweep calm.toml {SYSTEM} --seeds 1 --format json"),
+        0,
+        r#""acked":20,"#,
+    );
+    assert!(
+        output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#),
+        "{output}"
+    );
 }
 
 #[test]
@@ -32,11 +40,26 @@ fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
     let dir = write_store("loses-writes", "", SCENARIO);
     edit(&dir, "store/fake_store.py", "and number % 3 == 0", "and True");
     let reproduce = format!("replay failure.toml {SYSTEM}");
-    assert_prints(&dir, &format!("run calm.toml {SYSTEM} --out failure.toml"), 1, &reproduce);
+    assert_prints(
+        &dir,
+        &format!("run calm.toml {SYSTEM} --out failure.toml"),
+        1,
+        &reproduce,
+    );
     for command in ["replay", "shrink", "sweep"] {
-        assert_prints(&dir, &format!("{command} failure.toml"), 64, &format!("in that file, pass {SYSTEM}"));
+        assert_prints(
+            &dir,
+            &format!("{command} failure.toml"),
+            64,
+            &format!("in that file, pass {SYSTEM}"),
+        );
     }
-    assert_prints(&dir, "shrink failure.toml --system raft", 64, "is a recording of store/fake.toml");
+    assert_prints(
+        &dir,
+        "shrink failure.toml --system raft",
+        64,
+        "is a recording of store/fake.toml",
+    );
     let shrink = format!("shrink failure.toml {SYSTEM} --budget 16 --jobs 1 --out small.toml --format json");
     let shrunk: serde_json::Value = serde_json::from_str(&assert_prints(&dir, &shrink, 0, "")).unwrap();
     assert!(shrunk["operations_after"].as_u64().unwrap() < 10, "{shrunk}");
@@ -45,19 +68,46 @@ fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
     assert_prints(&dir, &replay, 1, "identical: all events");
     edit(&dir, "store/fake_store.py", "and True", "and False");
     let output = assert_prints(&dir, &replay, 0, "store/fake_store.py differs from the recorded file");
-    assert!(!output.contains("not deterministic") && output.matches("recorded file").count() == 1, "{output}");
+    assert!(
+        !output.contains("not deterministic") && output.matches("recorded file").count() == 1,
+        "{output}"
+    );
 }
 
 #[test]
 fn log_shows_locks_and_queues_in_their_own_terms() {
     let canaries = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries");
-    let dir = write_store("none", "", &SCENARIO.replace("clients = 1", "clients = 3").replace("keys = 1", "keys = 2"));
+    let dir = write_store(
+        "none",
+        "",
+        &SCENARIO
+            .replace("clients = 1", "clients = 3")
+            .replace("keys = 1", "keys = 2"),
+    );
     for (system, expected) in [
-        ("lock", ["acquire <- n1: granted", "acquire <- n1: held by another client", "release <- n1: done"]),
-        ("queue", ["<- n1: enqueued", "dequeue <- n1: item", "dequeue <- n1: empty"]),
+        (
+            "lock",
+            [
+                "acquire <- n1: granted",
+                "acquire <- n1: held by another client",
+                "release <- n1: done",
+            ],
+        ),
+        (
+            "queue",
+            ["<- n1: enqueued", "dequeue <- n1: item", "dequeue <- n1: empty"],
+        ),
     ] {
-        let log = assert_prints(&dir, &format!("run calm.toml --system {canaries}/{system}.toml --log"), 0, "");
-        assert!(expected.iter().all(|text| log.contains(text)) && !log.contains(" k0"), "{log}");
+        let log = assert_prints(
+            &dir,
+            &format!("run calm.toml --system {canaries}/{system}.toml --log"),
+            0,
+            "",
+        );
+        assert!(
+            expected.iter().all(|text| log.contains(text)) && !log.contains(" k0"),
+            "{log}"
+        );
     }
 }
 
@@ -70,7 +120,12 @@ fn expectation_of_the_system_file_applies() {
         "[protocol]",
         "expect.calm = { safety = 'violated', because = 'A bug.' }\n[protocol]",
     );
-    assert_prints(&dir, "compare calm.toml --systems store/fake.toml", 0, "safety violation, as expected");
+    assert_prints(
+        &dir,
+        "compare calm.toml --systems store/fake.toml",
+        0,
+        "safety violation, as expected",
+    );
 }
 
 #[test]
@@ -81,13 +136,23 @@ fn fault_finds_the_leader_once_the_cluster_is_ready() {
     std::fs::write(dir.path().join("calm.toml"), with_pause_at(10)).unwrap();
     assert_prints(&dir, &run, 1, "1 pause");
     edit(&dir, "store/fake_store.py", r#""ready": True"#, r#""ready": False"#);
-    assert_prints(&dir, &run, 70, "did not become ready within 60 s: n1: it reports that it is not ready");
+    assert_prints(
+        &dir,
+        &run,
+        70,
+        "did not become ready within 60 s: n1: it reports that it is not ready",
+    );
 }
 
 #[test]
 fn status_that_takes_seconds_is_accepted() {
     let dir = write_store("none", "", SCENARIO);
-    edit(&dir, "store/fake_store.py", "return self.server.status()", "return time.sleep(3) or self.server.status()");
+    edit(
+        &dir,
+        "store/fake_store.py",
+        "return self.server.status()",
+        "return time.sleep(3) or self.server.status()",
+    );
     assert_prints(&dir, &format!("run calm.toml {SYSTEM} --log"), 0, "leader");
 }
 
@@ -95,10 +160,20 @@ fn status_that_takes_seconds_is_accepted() {
 fn limit_of_the_simulator_stops_every_command_without_a_verdict() {
     let dir = write_store("none", "import signal; signal.raise_signal(signal.SIGTSTP)", SCENARIO);
     for command in ["run", "shrink", "sweep --seeds 2"] {
-        let output = assert_prints(&dir, &format!("{command} calm.toml {SYSTEM}"), 70, "does not support job control");
+        let output = assert_prints(
+            &dir,
+            &format!("{command} calm.toml {SYSTEM}"),
+            70,
+            "does not support job control",
+        );
         assert_eq!(output.matches("cannot simulate").count(), 1, "{output}");
     }
-    assert_prints(&dir, &format!("sweep calm.toml {SYSTEM}"), 70, "giving up after 20 seeds");
+    assert_prints(
+        &dir,
+        &format!("sweep calm.toml {SYSTEM}"),
+        70,
+        "giving up after 20 seeds",
+    );
 }
 
 #[test]
@@ -126,23 +201,51 @@ fn system_that_does_not_work_is_an_error() {
             "",
             "n1 could not start: `python3` ended with exit status: 1; its last output: the log is corrupt",
         ),
-        ("none", "import sys; sys.argv[1:] or __import__('fake')", "dependencies with: pip install fake-client==1.0"),
+        (
+            "none",
+            "import sys; sys.argv[1:] or __import__('fake')",
+            "dependencies with: pip install fake-client==1.0",
+        ),
         ("hangs", "", "did not respond to \"ping\""),
     ] {
-        assert_prints(&write_store(bug, prelude, &SCENARIO.replace("1500", "3000")), &run, 70, message);
+        assert_prints(
+            &write_store(bug, prelude, &SCENARIO.replace("1500", "3000")),
+            &run,
+            70,
+            message,
+        );
     }
     let dir = write_store("none", "", SCENARIO);
     assert_prints(&dir, &format!("run split-brain {SYSTEM}"), 65, "is a single server");
-    assert_prints(&dir, &format!("sweep service --enumerate nodes=2 {SYSTEM}"), 65, "is a single server");
-    edit(&dir, "store/fake.toml", r#"{ command = ["python3""#, r#"{ command = ["absent""#);
-    assert_prints(&dir, &run, 70, "program `absent` not found or not executable; to install it: install python3");
+    assert_prints(
+        &dir,
+        &format!("sweep service --enumerate nodes=2 {SYSTEM}"),
+        65,
+        "is a single server",
+    );
+    edit(
+        &dir,
+        "store/fake.toml",
+        r#"{ command = ["python3""#,
+        r#"{ command = ["absent""#,
+    );
+    assert_prints(
+        &dir,
+        &run,
+        70,
+        "program `absent` not found or not executable; to install it: install python3",
+    );
     edit(&dir, "store/fake.toml", "title", "titel");
     assert_prints(&dir, &run, 65, "error: store/fake.toml:4:1: unknown field `titel`");
 }
 
 #[test]
 fn operations_that_the_adapter_lacks_are_replaced() {
-    let dir = write_store("none", "", &SCENARIO.replace("delete = 0, cas = 0", "delete = 1, cas = 1"));
+    let dir = write_store(
+        "none",
+        "",
+        &SCENARIO.replace("delete = 0, cas = 0", "delete = 1, cas = 1"),
+    );
     let operations = || {
         let log = assert_prints(&dir, &format!("run calm.toml {SYSTEM} --log"), 0, "");
         [" cas k0", " delete k0"].map(|name| log.contains(name))
@@ -161,5 +264,10 @@ fn read_without_a_value_is_an_error_of_the_adapter() {
     serve(Client, Client)";
     edit(&dir, "store/fake_store.py", "serve(Client, Client)", omit_values);
 
-    assert_prints(&dir, &format!("run calm.toml {SYSTEM}"), 70, "responded `ok` without a valid `value`");
+    assert_prints(
+        &dir,
+        &format!("run calm.toml {SYSTEM}"),
+        70,
+        "responded `ok` without a valid `value`",
+    );
 }

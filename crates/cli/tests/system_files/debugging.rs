@@ -34,7 +34,11 @@ script = [
 
 fn write_store(faults: &str) -> TempDir {
     let scenario = SCENARIO.replace("faults = []", &format!("faults = [{faults}]"));
-    write_files(&[("listed.toml", &scenario), ("store.toml", SYSTEM), ("server.py", include_str!("debugging.py"))])
+    write_files(&[
+        ("listed.toml", &scenario),
+        ("store.toml", SYSTEM),
+        ("server.py", include_str!("debugging.py")),
+    ])
 }
 
 #[test]
@@ -51,7 +55,12 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
     ];
     let positions = expected.map(|text| log.find(text).unwrap_or_else(|| panic!("no `{text}` in {log}")));
     assert!(positions.is_sorted(), "{log}");
-    assert_prints(&dir, "run listed.toml --system store.toml --node n2", 64, "unknown node `n2`");
+    assert_prints(
+        &dir,
+        "run listed.toml --system store.toml --node n2",
+        64,
+        "unknown node `n2`",
+    );
 }
 
 #[test]
@@ -61,13 +70,21 @@ fn installation_is_durable_only_after_a_warm_up() {
     assert_prints(&dir, run, 0, "pass");
     edit(&dir, "store.toml", "version = 1", "version = 1\nwarm_up = false");
     let log = assert_prints(&dir, run, 1, "the installation is intact");
-    assert!(log.contains("1.400 s n1 power loss: `id` lost bytes 0..2 (length 0 instead of 2)"), "{log}");
+    assert!(
+        log.contains("1.400 s n1 power loss: `id` lost bytes 0..2 (length 0 instead of 2)"),
+        "{log}"
+    );
 }
 
 #[test]
 fn crash_of_a_leader_that_reports_no_role_is_covered() {
     let dir = write_store(r#"{ fault = "crash", target = "n1", at_ms = 1400, for_ms = 200 }"#);
-    assert_prints(&dir, "run listed.toml --system store.toml --format json", 0, r#""leader_crashed":1"#);
+    assert_prints(
+        &dir,
+        "run listed.toml --system store.toml --format json",
+        0,
+        r#""leader_crashed":1"#,
+    );
 }
 
 #[test]
@@ -87,16 +104,40 @@ fn invalid_listed_operations_and_assumptions_are_located() {
 
 #[test]
 fn triggers_fire_on_what_a_program_shows() {
-    for event in ["command_acknowledged", "file_synced", "file_renamed", "connection_accepted"] {
+    for event in [
+        "command_acknowledged",
+        "file_synced",
+        "file_renamed",
+        "connection_accepted",
+    ] {
         let when = format!("when = {{ event = '{event}', delay_ms = 100 }}");
-        let dir = write_store(&format!("{{ fault = 'crash', target = '@there', at_ms = 1000, for_ms = 100, {when} }}"));
-        let log = assert_prints(&dir, "run listed.toml --system store.toml --log", 2, "fault starts: crash of n1");
-        assert!(log[..log.find(" s fault starts").unwrap()].rsplit(' ').next().unwrap().starts_with("1.6"), "{log}");
+        let dir = write_store(&format!(
+            "{{ fault = 'crash', target = '@there', at_ms = 1000, for_ms = 100, {when} }}"
+        ));
+        let log = assert_prints(
+            &dir,
+            "run listed.toml --system store.toml --log",
+            2,
+            "fault starts: crash of n1",
+        );
+        assert!(
+            log[..log.find(" s fault starts").unwrap()]
+                .rsplit(' ')
+                .next()
+                .unwrap()
+                .starts_with("1.6"),
+            "{log}"
+        );
     }
     let dir =
         write_store("{ fault = 'crash', target = 'n1', at_ms = 1, for_ms = 100, when = { event = 'new_log_line' } }");
     assert_prints(&dir, "run listed.toml --system store.toml", 2, "never triggered");
-    edit(&dir, "server.py", "print(\"stored\"", "print(\"lucky\" if data[self.path] == \"7\" else \"stored\"");
+    edit(
+        &dir,
+        "server.py",
+        "print(\"stored\"",
+        "print(\"lucky\" if data[self.path] == \"7\" else \"stored\"",
+    );
     assert_prints(&dir, "run listed.toml --system store.toml", 0, "during crash at 0.5");
 }
 
@@ -109,7 +150,12 @@ fn sdk_assertions_are_violations_and_coverage() {
         0,
         "covered a key is present; the value is not 7 not covered there are many",
     );
-    assert_prints(&dir, "run listed.toml --system store.toml:bug=assertion", 1, "`the value is not 7` is false on n1");
+    assert_prints(
+        &dir,
+        "run listed.toml --system store.toml:bug=assertion",
+        1,
+        "`the value is not 7` is false on n1",
+    );
     edit(&dir, "server.py", "json.dumps({\"anti", "str({\"anti");
     assert_prints(&dir, "run listed.toml --system store.toml", 70, "that is not valid");
 }
@@ -117,18 +163,33 @@ fn sdk_assertions_are_violations_and_coverage() {
 #[test]
 fn replay_stops_to_copy_data_and_to_inspect_a_process() {
     // A disk fault moves the data directory from memory to the simulated disk.
-    for faults in ["", "{ fault = 'slow_disk', target = 'n1', at_ms = 0, for_ms = 3000, extra_ms = 1 }"] {
+    for faults in [
+        "",
+        "{ fault = 'slow_disk', target = 'n1', at_ms = 0, for_ms = 3000, extra_ms = 1 }",
+    ] {
         let dir = write_store(faults);
         assert_prints(&dir, "run listed.toml --system store.toml --out run.toml", 0, "pass");
         let replay = |options: &str, code, expected| {
-            assert_prints(&dir, &format!("replay run.toml --system store.toml {options}"), code, expected)
+            assert_prints(
+                &dir,
+                &format!("replay run.toml --system store.toml {options}"),
+                code,
+                expected,
+            )
         };
         replay("--at 1s --copy-data copy", 0, "stopped at 1.000 s n1 runs python");
-        assert!(std::fs::read_to_string(dir.path().join("copy/n1/data")).unwrap().contains(r#""/k1": "7""#));
+        assert!(
+            std::fs::read_to_string(dir.path().join("copy/n1/data"))
+                .unwrap()
+                .contains(r#""/k1": "7""#)
+        );
         replay("--at 1s --copy-data copy", 64, "copy exists");
         replay("--at 1s --node n1 --signal USR1", 0, "in serve_forever");
         // The state of a process that is stopped, but not by a tracer.
-        let (script, text) = (dir.path().join("state"), "until grep 'T (stopped)' /proc/$1/status; do sleep 0.1; done");
+        let (script, text) = (
+            dir.path().join("state"),
+            "until grep 'T (stopped)' /proc/$1/status; do sleep 0.1; done",
+        );
         std::fs::write(&script, text).unwrap();
         std::fs::set_permissions(script, PermissionsExt::from_mode(0o755)).unwrap();
         replay("--at 1s --node n1 --debug=./state", 0, "T (stopped)");
@@ -140,11 +201,31 @@ fn replay_stops_to_copy_data_and_to_inspect_a_process() {
 fn search_needs_no_scenario_and_its_failure_shrinks() {
     let (dir, broken) = (write_store(""), "store.toml:bug=no-directory-sync");
     assert_prints(&dir, "fuzz --system store.toml --seeds 1..3", 0, "1 node");
-    let found =
-        assert_prints(&dir, &format!("fuzz --system {broken} --until-failure --seeds 1..21"), 1, "linearizability");
-    let file = found.split(' ').find(|word| word.starts_with("target/schism/")).unwrap();
-    let shrunk = assert_prints(&dir, &format!("shrink {file} --system {broken} --format json"), 0, "power loss of n1");
-    let count = |field: &str| shrunk.split(&format!("\"{field}\":")).nth(1)?.split(',').next()?.parse::<u32>().ok();
+    let found = assert_prints(
+        &dir,
+        &format!("fuzz --system {broken} --until-failure --seeds 1..21"),
+        1,
+        "linearizability",
+    );
+    let file = found
+        .split(' ')
+        .find(|word| word.starts_with("target/schism/"))
+        .unwrap();
+    let shrunk = assert_prints(
+        &dir,
+        &format!("shrink {file} --system {broken} --format json"),
+        0,
+        "power loss of n1",
+    );
+    let count = |field: &str| {
+        shrunk
+            .split(&format!("\"{field}\":"))
+            .nth(1)?
+            .split(',')
+            .next()?
+            .parse::<u32>()
+            .ok()
+    };
     assert_eq!(count("faults_after"), Some(1), "{shrunk}");
     assert!(count("operations_after").unwrap() <= 20, "{shrunk}");
 }
@@ -153,15 +234,22 @@ fn search_needs_no_scenario_and_its_failure_shrinks() {
 fn search_detects_a_program_that_depends_on_the_machine() {
     let (dir, command) = (write_store(""), "fuzz listed.toml --system store.toml --seeds 4");
     let input = dir.path().join("input");
-    let delay =
-        format!("__import__('time').sleep(os.path.getsize('{}') % 97 / 1000); self.end_headers()", input.display());
+    let delay = format!(
+        "__import__('time').sleep(os.path.getsize('{}') % 97 / 1000); self.end_headers()",
+        input.display()
+    );
     edit(&dir, "server.py", "self.end_headers()", &delay);
     let mut file = std::fs::File::create(input).unwrap();
     assert_prints(&dir, command, 0, "gave the same digest");
     std::thread::scope(|scope| {
         let search = scope.spawn(|| {
             assert_prints(&dir, command, 70, "1 seed not deterministic");
-            assert_prints(&dir, "run listed.toml --system store.toml --check-determinism", 70, "two runs differ");
+            assert_prints(
+                &dir,
+                "run listed.toml --system store.toml --check-determinism",
+                70,
+                "two runs differ",
+            );
         });
         while !search.is_finished() {
             std::io::Write::write_all(&mut file, b".").unwrap();

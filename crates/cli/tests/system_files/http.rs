@@ -18,26 +18,43 @@ const SYSTEM: &str = "store/http_store.toml";
 /// Creates a directory with the scenario in `calm.toml` and the store in `store/`.
 fn write_store() -> TempDir {
     let (server, system) = (include_str!("http_store.py"), include_str!("http_store.toml"));
-    write_files(&[("calm.toml", SCENARIO), ("store/http_store.py", server), (SYSTEM, system)])
+    write_files(&[
+        ("calm.toml", SCENARIO),
+        ("store/http_store.py", server),
+        (SYSTEM, system),
+    ])
 }
 
 #[track_caller]
 fn assert_run(dir: &TempDir, options: &str, code: i32, expected: &str) {
-    assert_prints(dir, &format!("run calm.toml --system {SYSTEM} {options}"), code, expected);
+    assert_prints(
+        dir,
+        &format!("run calm.toml --system {SYSTEM} {options}"),
+        code,
+        expected,
+    );
 }
 
 #[test]
 fn correct_store_passes_with_redirects_and_is_deterministic() {
     let sweep = format!("sweep calm.toml --system {SYSTEM} --seeds 1 --format json");
     let output = assert_prints(&write_store(), &sweep, 0, r#""failed":0,"unknown":0,"#);
-    assert!(output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#), "{output}");
+    assert!(
+        output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#),
+        "{output}"
+    );
 }
 
 #[test]
 fn wrong_responses_are_violations() {
     let dir = write_store();
     assert_run(&dir, "--set bug=blind-cas", 1, "linearizability");
-    assert_run(&dir, "--set bug=garbage", 1, r#"{"value": "garbage"}}`, which no client wrote"#);
+    assert_run(
+        &dir,
+        "--set bug=garbage",
+        1,
+        r#"{"value": "garbage"}}`, which no client wrote"#,
+    );
 }
 
 #[test]
@@ -45,7 +62,12 @@ fn only_a_listed_status_is_definite() {
     let dir = write_store();
     assert_run(&dir, "--set bug=error-after-write", 0, "pass");
     edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
-    assert_run(&dir, "--set bug=error-after-write", 1, "remove its response from `refused`");
+    assert_run(
+        &dir,
+        "--set bug=error-after-write",
+        1,
+        "remove its response from `refused`",
+    );
 }
 
 #[test]
@@ -80,7 +102,12 @@ fn requests_that_do_not_fit_the_store_are_explained() {
     assert_run(&dir, "", 70, ":81/get failed: ");
     edit(&dir, SYSTEM, r#""python3", "-I", "-S", "#, "");
     assert_run(&dir, "", 65, "write `./http_store.py`");
-    edit(&dir, SYSTEM, r#"["http_store.py", "{address}", "{first}"]"#, r#""./server -v""#);
+    edit(
+        &dir,
+        SYSTEM,
+        r#"["http_store.py", "{address}", "{first}"]"#,
+        r#""./server -v""#,
+    );
     assert_run(&dir, "", 65, "write a list, such as command = ");
 }
 
@@ -95,26 +122,66 @@ fn files_are_written_only_before_the_first_start_on_a_disk() {
     assert_run(&dir, "", 0, "pass");
     // Without its file, the server would never start again.
     add_fault("fault = 'wipe'");
-    assert_prints(&dir, &format!("run calm.toml --system {SYSTEM} --format json"), 1, r#""liveness":"ok""#);
+    assert_prints(
+        &dir,
+        &format!("run calm.toml --system {SYSTEM} --format json"),
+        1,
+        r#""liveness":"ok""#,
+    );
 }
 
 #[test]
 fn parameters_are_part_of_the_name_in_every_command() {
     let (dir, broken) = (write_store(), format!("{SYSTEM}:bug=blind-cas"));
-    assert_run(&dir, "--set bug=blind-cas --out failure.toml", 1, &format!("replay failure.toml --system '{broken}'"));
-    assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM} --set bug=blind-cas"), 1, "identical");
+    assert_run(
+        &dir,
+        "--set bug=blind-cas --out failure.toml",
+        1,
+        &format!("replay failure.toml --system '{broken}'"),
+    );
+    assert_prints(
+        &dir,
+        &format!("replay failure.toml --system {SYSTEM} --set bug=blind-cas"),
+        1,
+        "identical",
+    );
     assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM}"), 0, "pass");
-    assert_prints(&dir, &format!("sweep calm.toml --system {SYSTEM} --set bug=blind-cas --seeds 1"), 1, &broken);
-    assert_prints(&dir, &format!("compare calm.toml --systems raft,{SYSTEM},{broken}"), 1, "linearizable yes yes no");
-    assert_prints(&dir, &format!("fuzz calm.toml --system {broken} --until-failure --jobs 1"), 1, "seed 0: ");
+    assert_prints(
+        &dir,
+        &format!("sweep calm.toml --system {SYSTEM} --set bug=blind-cas --seeds 1"),
+        1,
+        &broken,
+    );
+    assert_prints(
+        &dir,
+        &format!("compare calm.toml --systems raft,{SYSTEM},{broken}"),
+        1,
+        "linearizable yes yes no",
+    );
+    assert_prints(
+        &dir,
+        &format!("fuzz calm.toml --system {broken} --until-failure --jobs 1"),
+        1,
+        "seed 0: ",
+    );
     let table = "title = ''\ntext = ''\nseeds = 1\nmetrics = ['anomalies']\nscenarios = [{ name = '../calm.toml' }]\n\
                  systems = [{ name = 'http_store.toml:bug=blind-cas' }]";
     std::fs::write(dir.path().join("store/table.toml"), table).unwrap();
     assert_prints(&dir, "table store/table.toml --format json", 0, &broken);
-    assert_prints(&dir, &format!("table store/table.toml --systems {SYSTEM} --format json"), 0, r#""anomalies":{}"#);
+    assert_prints(
+        &dir,
+        &format!("table store/table.toml --systems {SYSTEM} --format json"),
+        0,
+        r#""anomalies":{}"#,
+    );
     assert_run(&dir, "--set bugs=garbage", 65, "did you mean `bug`?");
     assert_run(&dir, "--set bug", 64, "expected NAME=VALUE");
-    assert_prints(&dir, "run calm.toml --system raft --set bug=garbage", 64, "only a system file has parameters");
+    assert_prints(
+        &dir,
+        "run calm.toml --system raft --set bug=garbage",
+        64,
+        "only a system file has parameters",
+    );
 }
 
 #[test]

@@ -18,7 +18,10 @@ use tempfile::TempDir;
 fn command(dir: &TempDir, arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
     command.current_dir(dir.path()).args(arguments.split_whitespace());
-    command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG").env_remove("CI");
+    command
+        .env_remove("SCHISM_SEED")
+        .env_remove("SCHISM_LOG")
+        .env_remove("CI");
     command
 }
 
@@ -28,7 +31,11 @@ fn assert_prints(dir: &TempDir, arguments: &str, code: i32, expected: &str) -> S
     let output = command(dir, arguments).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(output.status.code() == Some(code) && line.contains(expected), "{arguments}: {}\n{text}", output.status);
+    assert!(
+        output.status.code() == Some(code) && line.contains(expected),
+        "{arguments}: {}\n{text}",
+        output.status
+    );
     line
 }
 

@@ -17,7 +17,11 @@ const REMOVE_N3: &str = "{ fault = 'membership', voters = ['n1', 'n2', 'n4'], at
 fn write_store(faults: &str) -> TempDir {
     let (system, server) = (include_str!("operator.toml"), include_str!("operator.py"));
     let scenario = format!("{SCENARIO}faults = [{faults}]");
-    write_files(&[("store.toml", system), ("operator.py", server), ("faults.toml", &scenario)])
+    write_files(&[
+        ("store.toml", system),
+        ("operator.py", server),
+        ("faults.toml", &scenario),
+    ])
 }
 
 fn command(name: &str, target: &str, peer: &str) -> String {
@@ -27,22 +31,54 @@ fn command(name: &str, target: &str, peer: &str) -> String {
 #[test]
 fn setup_runs_once_and_processes_run_only_on_their_nodes() {
     let dir = write_store("{ fault = 'power_loss', target = 'n2', at_ms = 500, for_ms = 100 }");
-    let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "founds 10.0.0.1 --member n1 --member n2 --member n3");
-    assert_eq!((log.matches("| founds").count(), log.matches("/init returned 200").count()), (4, 1), "{log}");
+    let log = assert_prints(
+        &dir,
+        &format!("{RUN} --log"),
+        0,
+        "founds 10.0.0.1 --member n1 --member n2 --member n3",
+    );
+    assert_eq!(
+        (
+            log.matches("| founds").count(),
+            log.matches("/init returned 200").count()
+        ),
+        (4, 1),
+        "{log}"
+    );
     edit(&dir, "store.toml", r#""mkdir", "#, r#""rmdir", "#);
-    assert_prints(&dir, RUN, 70, "step 1 of its set-up fails: `rmdir` ended with exit status: 1");
+    assert_prints(
+        &dir,
+        RUN,
+        70,
+        "step 1 of its set-up fails: `rmdir` ended with exit status: 1",
+    );
 }
 
 #[test]
 fn command_is_logged_replayed_and_kept_by_shrinking_only_if_it_matters() {
-    let dir =
-        write_store(&[command("probe", "n2", "n1").replace("500", "300"), command("move", "n1", "n2")].join(", "));
+    let dir = write_store(
+        &[
+            command("probe", "n2", "n1").replace("500", "300"),
+            command("move", "n1", "n2"),
+        ]
+        .join(", "),
+    );
     let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "command `move` succeeded");
     assert!(log.contains("POST http://10.0.0.1/get/k0 returned 200 OK"), "{log}");
     let broken = "--system store.toml:bug=copy-first";
-    assert_prints(&dir, &format!("run faults.toml {broken} --out run.toml"), 1, "linearizability");
+    assert_prints(
+        &dir,
+        &format!("run faults.toml {broken} --out run.toml"),
+        1,
+        "linearizability",
+    );
     assert_prints(&dir, &format!("replay run.toml {broken}"), 1, "identical");
-    let shrunk = assert_prints(&dir, &format!("shrink run.toml {broken} --budget 8 --jobs 1"), 0, "command `move`");
+    let shrunk = assert_prints(
+        &dir,
+        &format!("shrink run.toml {broken} --budget 8 --jobs 1"),
+        0,
+        "command `move`",
+    );
     assert!(!shrunk.contains("command `probe`"), "{shrunk}");
 }
 
@@ -51,9 +87,17 @@ fn command_that_never_succeeds_is_not_tested() {
     for (fault, reason) in [
         (command("probe", "n1", "n2"), "not the owner"),
         (command("stuck", "n1", "n2"), "it did not end within 100ms"),
-        (command("mvoe", "n1", "n2"), "n1 accepts only: add_member, move, probe, remove_member, stuck"),
+        (
+            command("mvoe", "n1", "n2"),
+            "n1 accepts only: add_member, move, probe, remove_member, stuck",
+        ),
     ] {
-        let output = assert_prints(&write_store(&fault), RUN, 2, "was not tested, because it never succeeded");
+        let output = assert_prints(
+            &write_store(&fault),
+            RUN,
+            2,
+            "was not tested, because it never succeeded",
+        );
         assert!(output.contains(reason), "{output}");
     }
     assert_prints(
@@ -66,11 +110,29 @@ fn command_that_never_succeeds_is_not_tested() {
 
 #[test]
 fn search_draws_commands_and_lists_those_that_never_succeed() {
-    let (dir, search) = (write_store(""), "fuzz --determinism-samples 0 --seeds 2..6 --system store.toml");
-    edit(&dir, "store.toml", r#""membership","#, r#""membership", "crash_process", "pause_process","#);
-    let output = assert_prints(&dir, search, 0, "(commands that never succeeded) add_member, remove_member, stuck");
+    let (dir, search) = (
+        write_store(""),
+        "fuzz --determinism-samples 0 --seeds 2..6 --system store.toml",
+    );
+    edit(
+        &dir,
+        "store.toml",
+        r#""membership","#,
+        r#""membership", "crash_process", "pause_process","#,
+    );
+    let output = assert_prints(
+        &dir,
+        search,
+        0,
+        "(commands that never succeeded) add_member, remove_member, stuck",
+    );
     assert!(output.contains("(successes) move"), "{output}");
-    assert_prints(&dir, &format!("{search}:bug=copy-first --until-failure"), 1, "linearizability");
+    assert_prints(
+        &dir,
+        &format!("{search}:bug=copy-first --until-failure"),
+        1,
+        "linearizability",
+    );
 
     // This seed draws no command, and every other fault is excluded.
     assert_prints(&dir, &search.replace("2..6", "2..3"), 2, "no seed tested a fault");
@@ -80,21 +142,50 @@ fn search_draws_commands_and_lists_those_that_never_succeed() {
 fn removed_node_joins_again_with_an_empty_disk() {
     let dir = write_store(REMOVE_N3);
     // A node that starts after this command serves only after the usual deadline for recovery.
-    edit(&dir, "store.toml", r#"["{add}", "{peer_node}"]"#, r#"["sleep", "6"], env.A = "{add}""#);
+    edit(
+        &dir,
+        "store.toml",
+        r#"["{add}", "{peer_node}"]"#,
+        r#"["sleep", "6"], env.A = "{add}""#,
+    );
     for (order, start_follows) in [("", false), ("before_start = true, ", true)] {
-        edit(&dir, "store.toml", "add_member = { ", &format!("add_member = {{ {order}"));
+        edit(
+            &dir,
+            "store.toml",
+            "add_member = { ",
+            &format!("add_member = {{ {order}"),
+        );
         let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "n3 loses all data on its disk");
         let position = |text| log.find(text).unwrap_or_else(|| panic!("{text}: {log}"));
-        assert_eq!(position("| joins") > position("command `add_member` succeeded"), start_follows, "{log}");
+        assert_eq!(
+            position("| joins") > position("command `add_member` succeeded"),
+            start_follows,
+            "{log}"
+        );
     }
 }
 
 #[test]
 fn membership_change_that_never_completes_is_inconclusive() {
     let dir = write_store(REMOVE_N3);
-    assert_prints(&dir, &format!("{RUN} --set remove=false"), 2, "the command `remove_member` was not tested");
-    assert_prints(&dir, &format!("{RUN} --set add=false"), 2, "n3 was not added to the cluster again");
-    assert_prints(&dir, &format!("{RUN} --set add=absent"), 70, "program `absent` not found");
+    assert_prints(
+        &dir,
+        &format!("{RUN} --set remove=false"),
+        2,
+        "the command `remove_member` was not tested",
+    );
+    assert_prints(
+        &dir,
+        &format!("{RUN} --set add=false"),
+        2,
+        "n3 was not added to the cluster again",
+    );
+    assert_prints(
+        &dir,
+        &format!("{RUN} --set add=absent"),
+        70,
+        "program `absent` not found",
+    );
 }
 
 #[test]
@@ -119,16 +210,34 @@ fn wrong_description_is_shown_with_the_responses() {
     assert_prints(&dir, RUN, 0, "pass");
     edit(&dir, "store.toml", "equals = 7", "equals = 8");
     let output = assert_prints(&dir, RUN, 1, "the description of the system may be at fault");
-    assert!(output.contains(r#"/get/k0 returned 200 OK with the body `{"error": {"code": 7"#), "{output}");
+    assert!(
+        output.contains(r#"/get/k0 returned 200 OK with the body `{"error": {"code": 7"#),
+        "{output}"
+    );
     assert!(output.contains("not checked lost_write, split_brain"), "{output}");
 }
 
 #[test]
 fn program_that_cannot_start_gets_the_refused_calls() {
     let dir = write_store("");
-    edit(&dir, "operator.py", "program, *arguments", "import ctypes; sys.exit(-ctypes.CDLL(None).inotify_init())\n_");
-    assert_prints(&dir, RUN, 70, "refused these system calls, which it does not implement: inotify_init");
+    edit(
+        &dir,
+        "operator.py",
+        "program, *arguments",
+        "import ctypes; sys.exit(-ctypes.CDLL(None).inotify_init())\n_",
+    );
+    assert_prints(
+        &dir,
+        RUN,
+        70,
+        "refused these system calls, which it does not implement: inotify_init",
+    );
 
-    edit(&dir, "operator.py", "import ctypes", "socket.socket().setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 9)");
+    edit(
+        &dir,
+        "operator.py",
+        "import ctypes",
+        "socket.socket().setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 9)",
+    );
     assert_prints(&dir, RUN, 70, "setsockopt of option 18 at level 1");
 }

@@ -46,18 +46,34 @@ const REPLAY: &str = "replay run.toml --system project/system.toml";
 /// Writes a server that loses all writes if the Python expression `is_unlucky` is true.
 fn write_project(is_unlucky: &str) -> TempDir {
     let library = format!("import os\nis_unlucky = {is_unlucky}");
-    let project = [("project/system.toml", SYSTEM), ("project/server.py", SERVER), ("project/table.py", TABLE)];
+    let project = [
+        ("project/system.toml", SYSTEM),
+        ("project/server.py", SERVER),
+        ("project/table.py", TABLE),
+    ];
     write_files(&[&project[..], &[("one.toml", SCENARIO), (LIBRARY, &library)]].concat())
 }
 
 /// Writes the bytecode of `table.py`, after which Python no longer reads the source.
 fn compile(dir: &TempDir) {
     let mut python = std::process::Command::new("python3");
-    assert!(python.args(["-m", "py_compile", "project/table.py"]).current_dir(dir).status().unwrap().success());
+    assert!(
+        python
+            .args(["-m", "py_compile", "project/table.py"])
+            .current_dir(dir)
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 fn record_failure(dir: &TempDir) {
-    assert_prints(dir, "run one.toml --system project/system.toml --out run.toml", 1, "violation");
+    assert_prints(
+        dir,
+        "run one.toml --system project/system.toml --out run.toml",
+        1,
+        "violation",
+    );
 }
 
 #[test]
@@ -87,7 +103,10 @@ fn vanished_failure_is_a_fix_only_after_a_change_of_the_system() {
     edit(&dir, LIBRARY, "False", "True");
     edit(&dir, "project/table.py", "not is_unlucky", "True");
     let output = assert_prints(&dir, REPLAY, 0, "20 of 20 other schedules passed");
-    assert!(output.contains("table.py differs from the recorded file") && !output.contains("library.py"), "{output}");
+    assert!(
+        output.contains("table.py differs from the recorded file") && !output.contains("library.py"),
+        "{output}"
+    );
 }
 
 #[test]

@@ -22,8 +22,18 @@ fn write_store() -> TempDir {
 fn verdicts_do_not_depend_on_the_speed_of_the_system() {
     let dir = write_store();
     for slowdown in [1, 10, 100] {
-        assert_prints(&dir, &format!("{SEARCH}:slowdown={slowdown} --seeds 2"), 0, "no node took over");
-        assert_prints(&dir, &format!("{SEARCH}:slowdown={slowdown}:bug=takeover --seeds 1"), 1, "lost_write");
+        assert_prints(
+            &dir,
+            &format!("{SEARCH}:slowdown={slowdown} --seeds 2"),
+            0,
+            "no node took over",
+        );
+        assert_prints(
+            &dir,
+            &format!("{SEARCH}:slowdown={slowdown}:bug=takeover --seeds 1"),
+            1,
+            "lost_write",
+        );
     }
 }
 
@@ -31,28 +41,57 @@ fn verdicts_do_not_depend_on_the_speed_of_the_system() {
 fn violation_in_a_measurement_fails_the_search_and_its_merged_log() {
     let dir = write_store();
     edit(&dir, "store.toml", "[3]", "[2, 3, 5]");
-    let output = assert_prints(&dir, &format!("{SEARCH}:bug=second-primary --seeds 1 --out log"), 1, "3/5 nodes");
+    let output = assert_prints(
+        &dir,
+        &format!("{SEARCH}:bug=second-primary --seeds 1 --out log"),
+        1,
+        "3/5 nodes",
+    );
     assert!(output.contains("a cluster of 2 is left out"), "{output}");
     let merged = assert_prints(&dir, "sweep merge log", 1, "seed 9000000000000000005: ");
     assert!(merged.contains("settings not covered: 3_nodes, 5_nodes"), "{merged}");
-    assert_prints(&dir, "run service --system store.toml:bug=second-primary --seed 9000000000000000005", 1, "n5");
+    assert_prints(
+        &dir,
+        "run service --system store.toml:bug=second-primary --seed 9000000000000000005",
+        1,
+        "n5",
+    );
 }
 
 #[test]
 fn promise_of_failover_must_be_exercised() {
     let dir = write_store();
     edit(&dir, "store.toml", "failover = false", "failover = true");
-    assert_prints(&dir, &format!("{SEARCH} --seeds 1..2"), 1, "connected_majority: no operations are served");
-    assert_prints(&dir, "fuzz --system raft --seeds 2..3", 2, "no seed exercised connected_majority");
+    assert_prints(
+        &dir,
+        &format!("{SEARCH} --seeds 1..2"),
+        1,
+        "connected_majority: no operations are served",
+    );
+    assert_prints(
+        &dir,
+        "fuzz --system raft --seeds 2..3",
+        2,
+        "no seed exercised connected_majority",
+    );
     assert_prints(&dir, "fuzz --system raft --seeds 1..2", 0, "inconclusive: 0");
 }
 
 #[test]
 fn failed_run_ends_early_and_replays_identically() {
     let (dir, system) = (write_store(), "--system store.toml:bug=exit");
-    let output = assert_prints(&dir, &format!("run service {system} --out run.toml"), 1, "the run ended early, at ");
+    let output = assert_prints(
+        &dir,
+        &format!("run service {system} --out run.toml"),
+        1,
+        "the run ended early, at ",
+    );
     assert!(!output.contains("liveness:"), "{output}");
-    assert!(std::fs::read_to_string(dir.path().join("run.toml")).unwrap().contains("ended_early_ms = "));
+    assert!(
+        std::fs::read_to_string(dir.path().join("run.toml"))
+            .unwrap()
+            .contains("ended_early_ms = ")
+    );
     assert_prints(&dir, &format!("replay run.toml {system}"), 1, "identical");
 }
 
@@ -62,7 +101,12 @@ fn known_failure_is_counted_and_does_not_fail_the_search() {
     edit(&dir, "store.toml", "[3]", "[3, 5]");
     let known = |symptom: &str| format!("{{ symptom = '{symptom}', because = 'n5 is misconfigured.' }}");
     let list = ["linearizability", "lost_write", "split_brain"].map(known).join(", ");
-    edit(&dir, "store.toml", "failover", &format!("known_failures = [{list}]\nfailover"));
+    edit(
+        &dir,
+        "store.toml",
+        "failover",
+        &format!("known_failures = [{list}]\nfailover"),
+    );
     assert_prints(&dir, &search, 0, "): n5 is misconfigured.");
     edit(&dir, "store.toml", "'linearizability'", "'panic'");
     assert_prints(&dir, &search, 1, "failed linearizability: wrong result");

@@ -28,12 +28,21 @@ fn write_store(faults: &str) -> TempDir {
         workload = {{ operations = 90, start_ms = 0, keys = 2, get = 1, put = 30, cas = 0 }}
         faults = [{faults}]"#
     );
-    write_files(&[("short.toml", &scenario), ("store.toml", SYSTEM), ("verdicts.py", include_str!("verdicts.py"))])
+    write_files(&[
+        ("short.toml", &scenario),
+        ("store.toml", SYSTEM),
+        ("verdicts.py", include_str!("verdicts.py")),
+    ])
 }
 
 #[track_caller]
 fn assert_run(dir: &TempDir, mode: &str, code: i32, expected: &str) -> String {
-    assert_prints(dir, &format!("run short.toml --system store.toml --set mode={mode}"), code, expected)
+    assert_prints(
+        dir,
+        &format!("run short.toml --system store.toml --set mode={mode}"),
+        code,
+        expected,
+    )
 }
 
 #[test]
@@ -122,7 +131,12 @@ fn every_node_must_respond_after_the_faults() {
 fn every_kind_of_write_must_succeed_again() {
     let dir = write_store("{ fault = 'crash', target = 'n1', at_ms = 1000, for_ms = 100 }");
     edit(&dir, "short.toml", "get = 1,", "get = 30, delete = 30,");
-    edit(&dir, "store.toml", "refused", "delete = { url = 'http://{address}/{key}' }\nrefused");
+    edit(
+        &dir,
+        "store.toml",
+        "refused",
+        "delete = { url = 'http://{address}/{key}' }\nrefused",
+    );
     assert_run(&dir, "correct", 0, "held");
     assert_run(&dir, "no-deletes", 1, "no delete that is sent to it succeeds");
     assert_run(&dir, "unreadable-key", 1, "violated liveness");
@@ -170,7 +184,12 @@ fn split_brain_is_certified_without_roles() {
 
 #[test]
 fn warm_up_tries_a_node_that_starts_late() {
-    assert_run(&write_store(""), "late-second-owner", 1, "GET http://10.0.0.3/k0 returned 404");
+    assert_run(
+        &write_store(""),
+        "late-second-owner",
+        1,
+        "GET http://10.0.0.3/k0 returned 404",
+    );
 }
 
 #[test]
@@ -205,7 +224,12 @@ fn unsupported_cluster_size_is_invalid_input() {
     let dir = write_store("");
     edit(&dir, "store.toml", "version = 1", "version = 1\nsingle_node = true");
 
-    assert_prints(&dir, "sweep service --enumerate nodes=2 --system store.toml", 65, "is a single server");
+    assert_prints(
+        &dir,
+        "sweep service --enumerate nodes=2 --system store.toml",
+        65,
+        "is a single server",
+    );
 }
 
 #[test]
@@ -214,7 +238,12 @@ fn sweep_continues_after_a_seed_reaches_a_limit_of_the_simulator() {
     edit(&dir, "short.toml", "nodes = 3", "nodes = 1");
     edit(&dir, "short.toml", "get = 1,", "get = 30,");
     // Named pipes are not simulated. Of the two seeds, only the first creates one.
-    edit(&dir, "verdicts.py", "log.seek(0)", "log.seek(0)\nif os.urandom(1)[0] % 2: os.mkfifo('/tmp/pipe')");
+    edit(
+        &dir,
+        "verdicts.py",
+        "log.seek(0)",
+        "log.seek(0)\nif os.urandom(1)[0] % 2: os.mkfifo('/tmp/pipe')",
+    );
 
     for (mode, code) in [("correct", 70), ("forgetful", 1)] {
         let sweep = format!("sweep short.toml --system store.toml --set mode={mode} --seeds 1..3 --jobs 1");

@@ -52,13 +52,20 @@ fn scenario_dir() -> TempDir {
     write_files(&[
         ("partition.toml", PARTITION),
         ("server.py", include_str!("../../../../examples/python-kv/server.py")),
-        ("system.toml", include_str!("../../../../examples/python-kv/system.toml")),
+        (
+            "system.toml",
+            include_str!("../../../../examples/python-kv/system.toml"),
+        ),
     ])
 }
 
 /// Returns standard error on one line, without the frame around error messages.
 fn stderr_text(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).replace('\u{2502}', " ").split_whitespace().collect::<Vec<_>>().join(" ")
+    String::from_utf8_lossy(&output.stderr)
+        .replace('\u{2502}', " ")
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[test]
@@ -71,13 +78,20 @@ fn partition_exposes_local_reads() {
         let output = command(&dir, &arguments).output().unwrap();
         let outcome: Value =
             serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
-        assert!(outcome["counters"]["messages_dropped"].as_u64().unwrap() > 0, "the partition dropped no packets");
+        assert!(
+            outcome["counters"]["messages_dropped"].as_u64().unwrap() > 0,
+            "the partition dropped no packets"
+        );
         assert!(stderr_text(&output).contains("routed: "));
         (output.status.code(), outcome["linearizable"].as_bool())
     };
     assert_eq!(run("none"), (Some(0), Some(true)));
     assert_eq!(run("local-reads"), (Some(1), Some(false)));
-    assert!(std::fs::read_to_string(dir.path().join("page.html")).unwrap().contains("bug=local-reads"));
+    assert!(
+        std::fs::read_to_string(dir.path().join("page.html"))
+            .unwrap()
+            .contains("bug=local-reads")
+    );
 }
 
 #[test]
@@ -89,10 +103,17 @@ fn disk_faults_are_refused() {
         "[nemesis]\nfaults = 1\nstart_ms = 1000\nuntil_ms = 4000\nmin_ms = 200\nmax_ms = 900\nkinds = ['power_loss']\n";
     for faults in [fault, nemesis] {
         std::fs::write(dir.path().join("power.toml"), format!("{before}{faults}")).unwrap();
-        for arguments in ["real power.toml --system system.toml", "real compare power.toml --systems system.toml"] {
+        for arguments in [
+            "real power.toml --system system.toml",
+            "real compare power.toml --systems system.toml",
+        ] {
             let output = command(&dir, arguments).output().unwrap();
             let is_explained = stderr_text(&output).contains("`power_loss`, which only the simulator can inject");
-            assert!(output.status.code() == Some(64) && is_explained, "{arguments}: {}", stderr_text(&output));
+            assert!(
+                output.status.code() == Some(64) && is_explained,
+                "{arguments}: {}",
+                stderr_text(&output)
+            );
         }
     }
 }
@@ -102,8 +123,12 @@ fn disk_faults_are_refused() {
 fn processes() -> BTreeMap<u32, (u32, String)> {
     let mut all = BTreeMap::new();
     for entry in std::fs::read_dir("/proc").unwrap().filter_map(Result::ok) {
-        let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
-        let Ok(text) = std::fs::read_to_string(entry.path().join("stat")) else { continue };
+        let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
+            continue;
+        };
+        let Ok(text) = std::fs::read_to_string(entry.path().join("stat")) else {
+            continue;
+        };
         let fields: Vec<&str> = text.rsplit(')').next().unwrap().split_whitespace().collect();
         // Skip zombies.
         if fields[0] != "Z" {
@@ -120,10 +145,17 @@ fn process_tree(root: u32) -> Vec<(u32, String)> {
     let mut index = 0;
     while index < found.len() {
         let current = found[index];
-        found.extend(all.iter().filter(|(_, (parent, _))| *parent == current).map(|(id, _)| *id));
+        found.extend(
+            all.iter()
+                .filter(|(_, (parent, _))| *parent == current)
+                .map(|(id, _)| *id),
+        );
         index += 1;
     }
-    found.iter().filter_map(|id| Some((*id, all.get(id)?.1.clone()))).collect()
+    found
+        .iter()
+        .filter_map(|id| Some((*id, all.get(id)?.1.clone())))
+        .collect()
 }
 
 /// Waits until all nodes of a run have started and returns its processes.
@@ -151,7 +183,8 @@ fn killing_any_process_ends_all_others() {
         assert!(Command::new("kill").args(["-9", &id]).status().unwrap().success());
         let has_survivors = || {
             let now = processes();
-            tree.iter().any(|(id, since)| now.get(id).is_some_and(|(_, started)| started == since))
+            tree.iter()
+                .any(|(id, since)| now.get(id).is_some_and(|(_, started)| started == since))
         };
         let ended = (0..400).any(|_| {
             // Reap the command so that it does not count as a survivor.
@@ -167,8 +200,14 @@ fn killing_any_process_ends_all_others() {
 fn assert_refused(system: &str, text: &str, code: i32, message: &str) {
     let dir = scenario_dir();
     std::fs::write(dir.path().join("mine.toml"), text).unwrap();
-    let output = command(&dir, &format!("real partition.toml --system {system}")).output().unwrap();
-    assert!(output.status.code() == Some(code) && stderr_text(&output).contains(message), "{}", stderr_text(&output));
+    let output = command(&dir, &format!("real partition.toml --system {system}"))
+        .output()
+        .unwrap();
+    assert!(
+        output.status.code() == Some(code) && stderr_text(&output).contains(message),
+        "{}",
+        stderr_text(&output)
+    );
 }
 
 #[test]
@@ -181,10 +220,18 @@ fn invalid_system_is_rejected_before_the_run() {
 
 #[test]
 fn html_does_not_overwrite_the_scenario() {
-    for arguments in ["real partition.toml --system etcd", "real compare partition.toml --systems etcd"] {
+    for arguments in [
+        "real partition.toml --system etcd",
+        "real compare partition.toml --systems etcd",
+    ] {
         let dir = scenario_dir();
-        let output = command(&dir, &format!("{arguments} --html partition.toml")).output().unwrap();
-        assert!(output.status.code() == Some(64) && stderr_text(&output).contains("would overwrite"), "{output:?}");
+        let output = command(&dir, &format!("{arguments} --html partition.toml"))
+            .output()
+            .unwrap();
+        assert!(
+            output.status.code() == Some(64) && stderr_text(&output).contains("would overwrite"),
+            "{output:?}"
+        );
     }
 }
 

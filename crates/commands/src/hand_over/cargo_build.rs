@@ -16,7 +16,9 @@ const PACKAGE_VARIABLES: [&str; 4] = ["CARGO_BIN_", "CARGO_MANIFEST_", "CARGO_PK
 /// # Errors
 /// Returns an error if the running executable is not in a target directory, or if the build fails.
 pub(super) fn build_complete_executable() -> Result<PathBuf, CliError> {
-    cargo_command().and_then(run_cargo).map_err(|error| CliError::Harness(format!("cannot build schism: {error}")))
+    cargo_command()
+        .and_then(run_cargo)
+        .map_err(|error| CliError::Harness(format!("cannot build schism: {error}")))
 }
 
 fn cargo_command() -> io::Result<Command> {
@@ -25,19 +27,39 @@ fn cargo_command() -> io::Result<Command> {
     let profile_dir = running.ancestors().find(|dir| dir.join(".cargo-lock").exists());
     let Some((mut target_dir, profile)) = profile_dir.and_then(|dir| dir.parent().zip(dir.file_name())) else {
         let remedy = "install schism with `cargo install --locked --path crates/cli`";
-        return Err(io::Error::other(format!("{} is not in cargo's target directory; {remedy}", running.display())));
+        return Err(io::Error::other(format!(
+            "{} is not in cargo's target directory; {remedy}",
+            running.display()
+        )));
     };
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--package", "schism-cli", "--message-format", "json-render-diagnostics"]);
-    cargo.arg("--profile").arg(if profile == "debug" { "dev".as_ref() } else { profile });
-    if let Some(parent) = target_dir.parent().filter(|_| target_dir.ends_with(env!("SCHISM_TARGET"))) {
+    cargo.args([
+        "build",
+        "--package",
+        "schism-cli",
+        "--message-format",
+        "json-render-diagnostics",
+    ]);
+    cargo
+        .arg("--profile")
+        .arg(if profile == "debug" { "dev".as_ref() } else { profile });
+    if let Some(parent) = target_dir
+        .parent()
+        .filter(|_| target_dir.ends_with(env!("SCHISM_TARGET")))
+    {
         cargo.args(["--target", env!("SCHISM_TARGET")]);
         target_dir = parent;
     }
     // Cargo finds the workspace and its configuration through the working directory.
-    cargo.arg("--target-dir").arg(target_dir).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    cargo
+        .arg("--target-dir")
+        .arg(target_dir)
+        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
     for (variable, _) in std::env::vars_os() {
-        if PACKAGE_VARIABLES.iter().any(|prefix| variable.to_string_lossy().starts_with(prefix)) {
+        if PACKAGE_VARIABLES
+            .iter()
+            .any(|prefix| variable.to_string_lossy().starts_with(prefix))
+        {
             cargo.env_remove(variable);
         }
     }
@@ -47,14 +69,22 @@ fn cargo_command() -> io::Result<Command> {
 /// Runs cargo and returns the executable that it reports.
 fn run_cargo(mut cargo: Command) -> io::Result<PathBuf> {
     let (output, writer) = io::pipe()?;
-    let mut child = cargo.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer).spawn()?;
+    let mut child = cargo
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .spawn()?;
     // The command holds the pipe open.
     drop(cargo);
     let (mut executable, mut is_compiling, mut unshown) = (None, false, String::new());
     for line in BufReader::new(output).lines() {
         let line = line?;
         if let Ok(message) = serde_json::from_str::<serde_json::Map<_, _>>(&line) {
-            executable = message.get("executable").and_then(|path| path.as_str()).map(PathBuf::from).or(executable);
+            executable = message
+                .get("executable")
+                .and_then(|path| path.as_str())
+                .map(PathBuf::from)
+                .or(executable);
             continue;
         }
         unshown += &format!("{line}\n");

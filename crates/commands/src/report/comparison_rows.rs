@@ -28,7 +28,12 @@ pub(super) fn render_table(runs: &[CompletedRun], verbose: bool, style: Terminal
         if !lines.is_empty() {
             lines.push(String::new());
         }
-        let mut table = Table { runs, column_width: (LINE_WIDTH - LABEL_WIDTH) / columns, style, lines: &mut lines };
+        let mut table = Table {
+            runs,
+            column_width: (LINE_WIDTH - LABEL_WIDTH) / columns,
+            style,
+            lines: &mut lines,
+        };
         table.add_summary();
         if verbose {
             table.add_other_periods();
@@ -36,7 +41,10 @@ pub(super) fn render_table(runs: &[CompletedRun], verbose: bool, style: Terminal
             table.add_details();
         }
     }
-    lines.push(style.paint(Highlight::Dim, &wrap_text(&availability::definition(&runs[0]), LINE_WIDTH, 2)));
+    lines.push(style.paint(
+        Highlight::Dim,
+        &wrap_text(&availability::definition(&runs[0]), LINE_WIDTH, 2),
+    ));
     lines
 }
 
@@ -50,7 +58,10 @@ impl Cell {
 
     /// Creates a cell that is highlighted as bad if `is_bad` is set, and as good otherwise.
     fn rated(text: impl ToString, is_bad: bool) -> Cell {
-        Cell(text.to_string(), Some(if is_bad { Highlight::Bad } else { Highlight::Good }))
+        Cell(
+            text.to_string(),
+            Some(if is_bad { Highlight::Bad } else { Highlight::Good }),
+        )
     }
 
     /// Returns the text as lines of at most `width` characters, each with the indentation of the text.
@@ -58,11 +69,18 @@ impl Cell {
         if self.0.chars().count() <= width {
             return vec![self.0.replace('\n', " ")];
         }
-        let (indent, text) = self.0.strip_prefix("  ").map_or(("", self.0.as_str()), |text| ("  ", text));
+        let (indent, text) = self
+            .0
+            .strip_prefix("  ")
+            .map_or(("", self.0.as_str()), |text| ("  ", text));
         let width = width - indent.len();
         // The name of an external program can contain a path that is wider than the column.
         let split = |line: &String| Vec::from_iter(Vec::from_iter(line.chars()).chunks(width).map(String::from_iter));
-        wrap_name(text, width).iter().flat_map(split).map(|line| format!("{indent}{line}")).collect()
+        wrap_name(text, width)
+            .iter()
+            .flat_map(split)
+            .map(|line| format!("{indent}{line}"))
+            .collect()
     }
 }
 
@@ -78,7 +96,10 @@ impl Table<'_> {
     fn add_row(&mut self, label: &str, cell: impl Fn(&CompletedRun) -> Cell) {
         let cells = self.runs.iter().map(|run| (cell(run), self.column_width));
         let cells = [(Cell::plain(label), LABEL_WIDTH)].into_iter().chain(cells);
-        let row = cells.map(|(cell, width)| TextCell { lines: cell.wrap(width - GAP), highlight: cell.1 });
+        let row = cells.map(|(cell, width)| TextCell {
+            lines: cell.wrap(width - GAP),
+            highlight: cell.1,
+        });
         let columns = [LABEL_WIDTH, self.column_width].map(Column::Fixed);
         self.lines.extend(format_rows(&columns, [row], self.style));
     }
@@ -86,7 +107,13 @@ impl Table<'_> {
     /// Adds a row that only a key-value store has.
     fn add_store_row(&mut self, label: &str, cell: impl Fn(&CompletedRun) -> Cell) {
         let is_store = |run: &CompletedRun| run.outcome.properties.0.contains_key(&CheckName::SplitBrain);
-        self.add_row(label, |run| if is_store(run) { cell(run) } else { Cell::plain("not applicable") });
+        self.add_row(label, |run| {
+            if is_store(run) {
+                cell(run)
+            } else {
+                Cell::plain("not applicable")
+            }
+        });
     }
 
     fn add_summary(&mut self) {
@@ -108,7 +135,8 @@ impl Table<'_> {
 
     fn add_availability(&mut self, period: &str) {
         let first = &self.runs[0];
-        self.lines.push(format!("availability {}", describe_period(first, period)));
+        self.lines
+            .push(format!("availability {}", describe_period(first, period)));
         for (index, entry) in availability::sites(first, period).enumerate() {
             self.add_row(&format!("  {}", describe_site(first, &entry.site)), |run| {
                 let served = availability::sites(run, period).nth(index).map(|entry| entry.served);
@@ -126,8 +154,12 @@ impl Table<'_> {
         if main_period(first) != "run" {
             self.add_availability("run");
         }
-        self.add_row("  requests served late", |run| Cell::plain(run.outcome.operation_counts("run").late));
-        self.add_row("  requests never served", |run| Cell::plain(run.outcome.operation_counts("run").unserved));
+        self.add_row("  requests served late", |run| {
+            Cell::plain(run.outcome.operation_counts("run").late)
+        });
+        self.add_row("  requests never served", |run| {
+            Cell::plain(run.outcome.operation_counts("run").unserved)
+        });
     }
 
     fn add_write_stalls(&mut self) {
@@ -138,7 +170,11 @@ impl Table<'_> {
         for (index, outage) in outages.iter().enumerate() {
             let stall = |run: &CompletedRun, ms: fn(&WriteOutage) -> u64| {
                 // A triggered fault may fire under only some of the systems.
-                let same = run.outcome.outages.get(index).filter(|found| found.fault == outage.fault);
+                let same = run
+                    .outcome
+                    .outages
+                    .get(index)
+                    .filter(|found| found.fault == outage.fault);
                 Cell::plain(same.map_or("-".into(), |outage| format_seconds(ms(outage) * 1_000_000)))
             };
             let label = format!("  during {} at {}", outage.fault, format_short_seconds(outage.from_ms));
@@ -151,15 +187,24 @@ impl Table<'_> {
         self.add_store_row("conflicting writes", |run| {
             Cell::rated(run.outcome.conflicting_acks, run.outcome.conflicting_acks > 0)
         });
-        self.add_row("replicas equal at the end", |run| property_cell(run, CheckName::Convergence));
+        self.add_row("replicas equal at the end", |run| {
+            property_cell(run, CheckName::Convergence)
+        });
         self.add_row("leader changes", |run| Cell::plain(run.outcome.leader_changes));
         self.add_row("two nodes claiming to lead", |run| {
             let overlap_s = run.outcome.leader_overlap_s;
-            Cell::plain(if overlap_s > 0.0 { describe_occurrence(overlap_s) } else { "no".into() })
+            Cell::plain(if overlap_s > 0.0 {
+                describe_occurrence(overlap_s)
+            } else {
+                "no".into()
+            })
         });
         self.add_row("  requests served by them", |run| {
             let acks = acks_during_overlaps(&overlaps(&run.trace), &run.history, &run.trace);
-            let acks = Vec::from_iter(acks.iter().map(|(node, acks)| format!("{acks} by {}", run.trace.name(*node))));
+            let acks = Vec::from_iter(
+                acks.iter()
+                    .map(|(node, acks)| format!("{acks} by {}", run.trace.name(*node))),
+            );
             Cell::plain(if acks.is_empty() { "-".into() } else { acks.join(",\n") })
         });
         let trace = &self.runs[0].trace;
@@ -170,10 +215,17 @@ impl Table<'_> {
         }
         self.add_row("messages sent", |run| Cell::plain(run.outcome.counters.messages_sent));
         self.add_row("  dropped", |run| Cell::plain(run.outcome.counters.messages_dropped));
-        self.add_row("  reordered", |run| Cell::plain(run.outcome.counters.messages_reordered));
-        self.add_row("  duplicated", |run| Cell::plain(run.outcome.counters.messages_duplicated));
+        self.add_row("  reordered", |run| {
+            Cell::plain(run.outcome.counters.messages_reordered)
+        });
+        self.add_row("  duplicated", |run| {
+            Cell::plain(run.outcome.counters.messages_duplicated)
+        });
         self.add_row("digest", |run| {
-            Cell(run.outcome.digest.to_string().chars().take(12).collect(), Some(Highlight::Dim))
+            Cell(
+                run.outcome.digest.to_string().chars().take(12).collect(),
+                Some(Highlight::Dim),
+            )
         });
     }
 }
@@ -184,16 +236,27 @@ fn verdict_cell(run: &CompletedRun) -> Cell {
     if outcome.verdict == Verdict::Inconclusive {
         return Cell("inconclusive".into(), Some(Highlight::Warn));
     }
-    let safety = if outcome.violates(CheckName::SplitBrain) { "split-brain" } else { "safety violation" };
+    let safety = if outcome.violates(CheckName::SplitBrain) {
+        "split-brain"
+    } else {
+        "safety violation"
+    };
     let violated = [
         outcome.safety_violations().next().map(|_| safety),
         outcome.liveness_violations().next().map(|_| "liveness violation"),
         outcome.violates(CheckName::ConnectedMajority).then_some("unavailable"),
     ];
     let violated: Vec<&str> = violated.into_iter().flatten().collect();
-    let name = if violated.is_empty() { "pass".into() } else { violated.join(" and ") };
+    let name = if violated.is_empty() {
+        "pass".into()
+    } else {
+        violated.join(" and ")
+    };
     let expected = unmet_expectations(&run.spec.settings, outcome).is_empty();
-    Cell::rated(format!("{name},\n{}as expected", if expected { "" } else { "not " }), !expected)
+    Cell::rated(
+        format!("{name},\n{}as expected", if expected { "" } else { "not " }),
+        !expected,
+    )
 }
 
 /// Returns whether a property held, or else its status.
@@ -224,7 +287,11 @@ pub(super) fn describe_two_writers(run: &CompletedRun) -> Option<String> {
 
 /// Describes something that occurred for `duration_s` seconds.
 pub(super) fn describe_occurrence(duration_s: f64) -> String {
-    if duration_s < MIN_DURATION_S { "briefly".into() } else { format!("for {duration_s:.1} s") }
+    if duration_s < MIN_DURATION_S {
+        "briefly".into()
+    } else {
+        format!("for {duration_s:.1} s")
+    }
 }
 
 #[cfg(test)]
@@ -242,9 +309,18 @@ mod tests {
             (&[CheckName::CatchUp], "liveness violation,"),
             (&[CheckName::Reconfiguration], "liveness violation,"),
             (&[CheckName::ConnectedMajority], "unavailable,"),
-            (&[CheckName::Liveness, CheckName::SplitBrain], "split-brain and liveness violation,"),
+            (
+                &[CheckName::Liveness, CheckName::SplitBrain],
+                "split-brain and liveness violation,",
+            ),
         ] {
-            run.outcome.violations = checks.iter().map(|&check| Violation { check, ..violation.clone() }).collect();
+            run.outcome.violations = checks
+                .iter()
+                .map(|&check| Violation {
+                    check,
+                    ..violation.clone()
+                })
+                .collect();
             assert!(verdict_cell(&run).0.starts_with(expected), "{}", verdict_cell(&run).0);
         }
     }

@@ -8,7 +8,13 @@ use schism_viewer::text_table::{Column, format_rows};
 
 /// Appends the violation, its rule, the steps that led to it, and the logs.
 pub(super) fn write_explanation(explanation: &Explanation, text: &mut TextBuilder) {
-    let Explanation { violation, rule, steps, omitted, logs } = explanation;
+    let Explanation {
+        violation,
+        rule,
+        steps,
+        omitted,
+        logs,
+    } = explanation;
     text.certificate("  ", &format!("{}: {}", violation.check.name(), violation.certificate));
     text.prefixed_paragraph(None, "  rule: ", rule, 4);
 
@@ -31,12 +37,20 @@ pub(super) fn write_explanation(explanation: &Explanation, text: &mut TextBuilde
 }
 
 fn write_steps(steps: &[Step], text: &mut TextBuilder) {
-    let time_width = steps.iter().map(|step| format_seconds(step.t_ns).len()).max().unwrap_or(0);
+    let time_width = steps
+        .iter()
+        .map(|step| format_seconds(step.t_ns).len())
+        .max()
+        .unwrap_or(0);
     let actor_width = steps.iter().map(|step| step.actor.len()).max().unwrap_or(0);
 
     for step in steps {
         let mark = if step.is_evidence { '>' } else { ' ' };
-        let prefix = format!("{mark} {:>time_width$} {:actor_width$} ", format_seconds(step.t_ns), step.actor);
+        let prefix = format!(
+            "{mark} {:>time_width$} {:actor_width$} ",
+            format_seconds(step.t_ns),
+            step.actor
+        );
         let highlight = step.is_evidence.then_some(Highlight::Bad);
         text.prefixed_paragraph(highlight, &prefix, escape_control_chars(&step.text), prefix.len() + 2);
     }

@@ -8,9 +8,14 @@ impl Report for FaultCatalogueEntry {
     const KIND: &str = "fault_kind";
 
     fn write_text(&self, text: &mut TextBuilder) {
-        let FaultDescriptor { name, summary, fields, .. } = self.descriptor;
+        let FaultDescriptor {
+            name, summary, fields, ..
+        } = self.descriptor;
         let column = FaultKind::NAMES.iter().map(|name| name.len()).max().unwrap_or(0) + 2;
-        let fields: Vec<String> = fields.iter().map(|field| format!("{}: {}", field.name, field.description)).collect();
+        let fields: Vec<String> = fields
+            .iter()
+            .map(|field| format!("{}: {}", field.name, field.description))
+            .collect();
         text.row(column, name, format!("{summary}. Fields: {}.", fields.join("; ")));
     }
 }
@@ -26,13 +31,22 @@ mod tests {
     const END_MARKER: &str = "<!-- END GENERATED -->\n";
 
     fn table_row(descriptor: &FaultDescriptor) -> String {
-        let fields: Vec<String> = descriptor.fields.iter().map(|field| format!("`{}`", field.name)).collect();
+        let fields: Vec<String> = descriptor
+            .fields
+            .iter()
+            .map(|field| format!("`{}`", field.name))
+            .collect();
         let nemesis = match descriptor.nemesis_policy {
             NemesisPolicy::ByDefault => "by default".to_owned(),
             NemesisPolicy::IfNamed => "if named".to_owned(),
             NemesisPolicy::Never(reason) => format!("never: {reason}"),
         };
-        format!("| `{}` | {} | {} | {nemesis} |\n", descriptor.name, fields.join(", "), descriptor.summary)
+        format!(
+            "| `{}` | {} | {} | {nemesis} |\n",
+            descriptor.name,
+            fields.join(", "),
+            descriptor.summary
+        )
     }
 
     fn render_table() -> String {

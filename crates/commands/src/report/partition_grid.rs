@@ -42,7 +42,11 @@ impl PartitionRow {
     /// Creates a row from the groups of positions.
     pub(crate) fn new(seed: u64, groups: &[Vec<usize>], cells: Vec<PartitionCell>) -> PartitionRow {
         let names = |group: &Vec<usize>| group.iter().map(|position| format!("n{}", position + 1)).collect();
-        PartitionRow { seed, groups: groups.iter().map(names).collect(), cells }
+        PartitionRow {
+            seed,
+            groups: groups.iter().map(names).collect(),
+            cells,
+        }
     }
 }
 
@@ -51,8 +55,12 @@ impl PartitionCell {
     pub(crate) fn new(run: &CompletedRun, replay: String) -> PartitionCell {
         let (outcome, phase) = (&run.outcome, &run.plan.spec.patterns);
         let sites = Vec::from_iter(run.spec.settings.sites.iter().map(|site| Target(site.name.clone())));
-        let mut writes =
-            Vec::from_iter(run.history.operations.iter().filter(|operation| operation.is_acknowledged_write()));
+        let mut writes = Vec::from_iter(
+            run.history
+                .operations
+                .iter()
+                .filter(|operation| operation.is_acknowledged_write()),
+        );
         writes.retain(|write| write.start_ns > phase.start_ms * 1_000_000 && write.end_ns < phase.until_ms * 1_000_000);
         let is_served = |site: &Target| writes.iter().any(|write| sites[write.client as usize] == *site);
         let groups = match run.plan.faults().first().map(|fault| &fault.kind) {
@@ -65,15 +73,29 @@ impl PartitionCell {
             None if outcome.verdict == Verdict::Pass => "",
             None => outcome.verdict.name(),
         };
-        let serves = groups.iter().map(|group| group.iter().map(is_served).collect()).collect();
-        PartitionCell { system: outcome.system.clone(), serves, problem, replay }
+        let serves = groups
+            .iter()
+            .map(|group| group.iter().map(is_served).collect())
+            .collect();
+        PartitionCell {
+            system: outcome.system.clone(),
+            serves,
+            problem,
+            replay,
+        }
     }
 
     fn to_text(&self) -> TextCell {
         let marks = |group: &Vec<bool>| String::from_iter(group.iter().map(|serves| if *serves { '#' } else { '.' }));
-        let (marks, nodes) = (Vec::from_iter(self.serves.iter().map(marks)).join("|"), self.serves.concat().len());
+        let (marks, nodes) = (
+            Vec::from_iter(self.serves.iter().map(marks)).join("|"),
+            self.serves.concat().len(),
+        );
         let line = format!("{marks:width$}{}", self.problem, width = 2 * nodes);
-        TextCell { lines: vec![line], highlight: (!self.problem.is_empty()).then_some(Highlight::Bad) }
+        TextCell {
+            lines: vec![line],
+            highlight: (!self.problem.is_empty()).then_some(Highlight::Bad),
+        }
     }
 
     fn to_html(&self, groups: &[Vec<String>]) -> String {
@@ -84,9 +106,14 @@ impl PartitionCell {
         let group = |(names, serves): (&Vec<_>, _)| {
             format!("<span>{}</span>", String::from_iter(names.iter().zip(serves).map(node)))
         };
-        let (groups, replay) =
-            (String::from_iter(groups.iter().zip(&self.serves).map(group)), escape_html(&self.replay));
-        format!("<td><details><summary>{groups}<em>{}</em></summary><code>{replay}</code></details></td>", self.problem)
+        let (groups, replay) = (
+            String::from_iter(groups.iter().zip(&self.serves).map(group)),
+            escape_html(&self.replay),
+        );
+        format!(
+            "<td><details><summary>{groups}<em>{}</em></summary><code>{replay}</code></details></td>",
+            self.problem
+        )
     }
 }
 
@@ -97,8 +124,17 @@ impl PartitionGrid {
 
     /// Returns the name of each system, and the number of partitions under which it has a split-brain.
     fn totals(&self) -> impl Iterator<Item = (&str, usize)> {
-        let count = |column: usize| self.rows.iter().filter(|row| row.cells[column].problem == SPLIT_BRAIN).count();
-        self.rows[0].cells.iter().enumerate().map(move |(column, cell)| (cell.system.as_str(), count(column)))
+        let count = |column: usize| {
+            self.rows
+                .iter()
+                .filter(|row| row.cells[column].problem == SPLIT_BRAIN)
+                .count()
+        };
+        self.rows[0]
+            .cells
+            .iter()
+            .enumerate()
+            .map(move |(column, cell)| (cell.system.as_str(), count(column)))
     }
 
     /// Renders a page in which a click on a cell shows its command.
@@ -106,10 +142,15 @@ impl PartitionGrid {
         let heading =
             |(system, count)| format!("<th>{} <small>split-brain in {count}</small></th>", escape_html(system));
         let row = |row: &PartitionRow| {
-            format!("<tr>{}</tr>\n", String::from_iter(row.cells.iter().map(|cell| cell.to_html(&row.groups))))
+            format!(
+                "<tr>{}</tr>\n",
+                String::from_iter(row.cells.iter().map(|cell| cell.to_html(&row.groups)))
+            )
         };
-        let (headings, rows) =
-            (String::from_iter(self.totals().map(heading)), String::from_iter(self.rows.iter().map(row)));
+        let (headings, rows) = (
+            String::from_iter(self.totals().map(heading)),
+            String::from_iter(self.rows.iter().map(row)),
+        );
         render_partitions(&self.title(), &format!("<tr>{headings}</tr>\n{rows}"))
     }
 }
@@ -118,20 +159,39 @@ impl Report for PartitionGrid {
     const KIND: &str = "partitions";
 
     fn write_text(&self, text: &mut TextBuilder) {
-        text.paragraph(None, format!("{}. n1 is the leader, and each node has one client.", self.title()));
-        let headings = ["seed", "partition"].into_iter().chain(self.totals().map(|(system, _)| system));
-        let mut table = vec![Vec::from_iter(headings.map(|heading| TextCell::from(heading.to_owned())))];
+        text.paragraph(
+            None,
+            format!("{}. n1 is the leader, and each node has one client.", self.title()),
+        );
+        let headings = ["seed", "partition"]
+            .into_iter()
+            .chain(self.totals().map(|(system, _)| system));
+        let mut table = vec![Vec::from_iter(
+            headings.map(|heading| TextCell::from(heading.to_owned())),
+        )];
         for PartitionRow { seed, groups, cells } in &self.rows {
-            let labels = [seed.to_string(), Vec::from_iter(groups.iter().map(|group| group.join(" "))).join(" | ")];
-            table
-                .push(labels.map(TextCell::from).into_iter().chain(cells.iter().map(PartitionCell::to_text)).collect());
+            let labels = [
+                seed.to_string(),
+                Vec::from_iter(groups.iter().map(|group| group.join(" "))).join(" | "),
+            ];
+            table.push(
+                labels
+                    .map(TextCell::from)
+                    .into_iter()
+                    .chain(cells.iter().map(PartitionCell::to_text))
+                    .collect(),
+            );
         }
-        format_rows(&[Column::Right, Column::Left], table, text.style).into_iter().for_each(|line| text.line(line));
+        format_rows(&[Column::Right, Column::Left], table, text.style)
+            .into_iter()
+            .for_each(|line| text.line(line));
         text.line("# the client's writes are acknowledged   . the client waits");
         let totals = Vec::from_iter(self.totals().map(|(system, count)| format!("{count} under {system}")));
         text.paragraph(None, format!("partitions with split-brain: {}", totals.join(", ")));
         let cells = || self.rows.iter().flat_map(|row| &row.cells);
-        let example = cells().find(|cell| !cell.problem.is_empty()).unwrap_or(&self.rows[0].cells[0]);
+        let example = cells()
+            .find(|cell| !cell.problem.is_empty())
+            .unwrap_or(&self.rows[0].cells[0]);
         text.line("replay any cell with its system and seed, as in:");
         text.line(format!("  {}", example.replay));
     }

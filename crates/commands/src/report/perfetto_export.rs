@@ -45,7 +45,12 @@ pub fn to_perfetto(run: &CompletedRun) -> String {
     for trace_event in &trace.events {
         slices.extend(event_slices(run, trace_event, &delivered, &mut handled));
     }
-    slices.extend(run.history.operations.iter().filter_map(|operation| operation_slice(run, operation)));
+    slices.extend(
+        run.history
+            .operations
+            .iter()
+            .filter_map(|operation| operation_slice(run, operation)),
+    );
     json!({ "displayTimeUnit": "ms", "traceEvents": slices }).to_string() + "\n"
 }
 
@@ -86,7 +91,10 @@ fn role_slices(run: &CompletedRun) -> Vec<Value> {
                     KeyScope::All => String::new(),
                     KeyScope::Shard(shard) => format!(" of shard {shard}"),
                 };
-                open.insert((event.host, scope), (event.t_ns, format!("{name}{suffix}, term {term}")));
+                open.insert(
+                    (event.host, scope),
+                    (event.t_ns, format!("{name}{suffix}, term {term}")),
+                );
             }
             EventKind::Crash => {
                 let ended: Vec<_> = open.keys().filter(|(host, _)| *host == event.host).copied().collect();
@@ -122,11 +130,15 @@ fn event_slices(
     match trace_event.kind {
         EventKind::Send { to, message, class, .. } => {
             let sent = message_slice(format!("{class} {message} to {}", run.trace.name(to)));
-            std::iter::once(sent).chain(delivered.contains(&message).then(|| flow("s", message))).collect()
+            std::iter::once(sent)
+                .chain(delivered.contains(&message).then(|| flow("s", message)))
+                .collect()
         }
         EventKind::Deliver { from, message, class } => {
             let received = message_slice(format!("{class} {message} from {}", run.trace.name(from)));
-            std::iter::once(received).chain(handled.insert(message).then(|| flow("f", message))).collect()
+            std::iter::once(received)
+                .chain(handled.insert(message).then(|| flow("f", message)))
+                .collect()
         }
         EventKind::Role { .. }
         | EventKind::Invoke { .. }
@@ -152,14 +164,28 @@ fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
         OperationStatus::Ok { outcome, by } => {
             let by = by.map_or(String::new(), |by| format!(" at {}", run.trace.name(by.node)));
             let response = run.responses.get(&operation.id).map_or("ok", String::as_str);
-            if request.is_some() { format!("{response}{by}") } else { format!("{outcome}{by}") }
+            if request.is_some() {
+                format!("{response}{by}")
+            } else {
+                format!("{outcome}{by}")
+            }
         }
         OperationStatus::Fail => "failed".into(),
         OperationStatus::Info => "unknown".into(),
     };
-    let name = format!("#{} {}: {end}", operation.id, request.cloned().unwrap_or_else(|| operation.op.to_string()));
+    let name = format!(
+        "#{} {}: {end}",
+        operation.id,
+        request.cloned().unwrap_or_else(|| operation.op.to_string())
+    );
     let dur_us = ns_to_us(operation.end_ns - operation.start_ns);
-    Some(slice(name, host, FIRST_CLIENT_TID + operation.client, operation.start_ns, dur_us))
+    Some(slice(
+        name,
+        host,
+        FIRST_CLIENT_TID + operation.client,
+        operation.start_ns,
+        dur_us,
+    ))
 }
 
 #[cfg(test)]
@@ -169,29 +195,64 @@ mod tests {
     #[test]
     fn every_operation_is_a_slice_and_every_flow_has_both_ends() {
         let mut run = crate::test_fixtures::failing_run();
-        run.trace.events.retain(|event| !matches!(event.kind, EventKind::Send { .. } | EventKind::Deliver { .. }));
-        let message = MessageId { host: HostId(1), number: 1 };
+        run.trace
+            .events
+            .retain(|event| !matches!(event.kind, EventKind::Send { .. } | EventKind::Deliver { .. }));
+        let message = MessageId {
+            host: HostId(1),
+            number: 1,
+        };
         let class = schism_core::trace::MessageKind::Replicate;
-        let sent = EventKind::Send { to: HostId(2), message, class, cause: None, payload: 0 };
-        let delivered = EventKind::Deliver { from: HostId(1), message, class };
+        let sent = EventKind::Send {
+            to: HostId(2),
+            message,
+            class,
+            cause: None,
+            payload: 0,
+        };
+        let delivered = EventKind::Deliver {
+            from: HostId(1),
+            message,
+            class,
+        };
         for (t_ns, host, kind) in [(5, 1, sent), (6, 2, delivered), (7, 2, delivered)] {
-            run.trace.events.push(Event { t_ns, host: HostId(host), seq: 0, kind });
+            run.trace.events.push(Event {
+                t_ns,
+                host: HostId(host),
+                seq: 0,
+                kind,
+            });
         }
         run.trace.sort();
         let read: Value = serde_json::from_str(&to_perfetto(&run)).unwrap();
         let with_phase = |phase: &str| {
             let slices = read["traceEvents"].as_array().unwrap();
-            slices.iter().filter(|slice| slice["ph"] == phase).cloned().collect::<Vec<_>>()
+            slices
+                .iter()
+                .filter(|slice| slice["ph"] == phase)
+                .cloned()
+                .collect::<Vec<_>>()
         };
-        let operations =
-            with_phase("X").iter().filter(|slice| slice["name"].as_str().unwrap().starts_with('#')).count();
+        let operations = with_phase("X")
+            .iter()
+            .filter(|slice| slice["name"].as_str().unwrap().starts_with('#'))
+            .count();
         assert_eq!(operations, run.history.operations.len());
-        assert_eq!((with_phase("s").len(), with_phase("f").len()), (1, 1), "a duplicated message should be one flow");
+        assert_eq!(
+            (with_phase("s").len(), with_phase("f").len()),
+            (1, 1),
+            "a duplicated message should be one flow"
+        );
         assert_eq!(with_phase("s")[0]["id"], with_phase("f")[0]["id"]);
-        let leaders =
-            with_phase("X").iter().filter(|slice| slice["name"].as_str().unwrap().starts_with("leader")).count();
-        let promotions =
-            run.trace.events.iter().filter(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }));
+        let leaders = with_phase("X")
+            .iter()
+            .filter(|slice| slice["name"].as_str().unwrap().starts_with("leader"))
+            .count();
+        let promotions = run
+            .trace
+            .events
+            .iter()
+            .filter(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }));
         assert!(leaders >= 2 && leaders == promotions.count(), "{leaders}");
     }
 }

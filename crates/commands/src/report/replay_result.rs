@@ -49,7 +49,11 @@ impl ReplayStatus {
 
 /// Returns the names of a recording's failed checks or, if there are none, its verdict.
 pub(crate) fn summarize_verdict(recorded: &RecordedVerdict) -> String {
-    if recorded.checks.is_empty() { recorded.verdict.name().to_owned() } else { CheckName::join(&recorded.checks) }
+    if recorded.checks.is_empty() {
+        recorded.verdict.name().to_owned()
+    } else {
+        CheckName::join(&recorded.checks)
+    }
 }
 
 /// The difference between a recording and a replay that is not identical.
@@ -93,7 +97,12 @@ impl ReplayEntry {
             Some(digest) if digest == replayed.digest => Divergence::Checks,
             Some(_) => Divergence::Events,
         };
-        ReplayEntry { file: file.into(), result, divergence, ..ReplayEntry::default() }
+        ReplayEntry {
+            file: file.into(),
+            result,
+            divergence,
+            ..ReplayEntry::default()
+        }
     }
 
     /// Returns what is known about the cause of a divergence, and the results of other schedules.
@@ -111,7 +120,12 @@ impl ReplayEntry {
             (Some(true), _) if notes.is_empty() => Some("no recorded input differs, and two replays agree"),
             _ => None,
         };
-        notes.extend(conclusion.map(str::to_owned).into_iter().chain(self.first_diverging_event.clone()));
+        notes.extend(
+            conclusion
+                .map(str::to_owned)
+                .into_iter()
+                .chain(self.first_diverging_event.clone()),
+        );
         notes.extend(self.other_schedules.map(|schedules| schedules.to_string()));
         notes
     }
@@ -128,7 +142,11 @@ impl Report for ReplayEntry {
             _ => (Highlight::Bad, "changed"),
         };
         let updated = if self.updated { " (updated)" } else { "" };
-        text.line(format!("{} {}{updated}", text.style.paint(highlight, &format!("{label:<10}")), self.file));
+        text.line(format!(
+            "{} {}{updated}",
+            text.style.paint(highlight, &format!("{label:<10}")),
+            self.file
+        ));
         for note in self.reason.iter().chain(&self.notes()) {
             text.row(11, "", note);
         }
@@ -156,7 +174,10 @@ impl Report for ReplayVerdict {
         text.line(match entry.result {
             ReplayStatus::Identical => "identical: all events and verdicts match the recording".into(),
             ReplayStatus::Diverged => {
-                format!("diverged: the verdict is as recorded ({recorded}), but {}", entry.divergence)
+                format!(
+                    "diverged: the verdict is as recorded ({recorded}), but {}",
+                    entry.divergence
+                )
             }
             ReplayStatus::DifferentViolation => format!("different violation (recorded: {recorded})"),
             ReplayStatus::Passes => format!("now passes (recorded: {recorded})"),
@@ -199,8 +220,19 @@ impl Report for ReplayTotals {
     const KIND: &str = "replays";
 
     fn write_text(&self, text: &mut TextBuilder) {
-        let ReplayTotals { files, identical, diverged, changed, unreadable, updated } = *self;
-        let updated = if updated > 0 { format!(", {updated} updated") } else { String::new() };
+        let ReplayTotals {
+            files,
+            identical,
+            diverged,
+            changed,
+            unreadable,
+            updated,
+        } = *self;
+        let updated = if updated > 0 {
+            format!(", {updated} updated")
+        } else {
+            String::new()
+        };
         let counts = format!("{identical} identical, {diverged} diverged, {changed} changed, {unreadable} unreadable");
         text.paragraph(None, format!("{}: {counts}{updated}", pluralize(files, "file")));
     }

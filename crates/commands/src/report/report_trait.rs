@@ -17,7 +17,10 @@ pub trait Report: Serialize + Sized {
 
     /// Renders the report as text. Every line ends with a line break.
     fn to_text(&self, style: TerminalStyle) -> String {
-        let mut text = TextBuilder { style, output: String::new() };
+        let mut text = TextBuilder {
+            style,
+            output: String::new(),
+        };
         self.write_text(&mut text);
         text.output
     }
@@ -55,7 +58,10 @@ impl TextBuilder {
         let prefix = self.style.replace_unsupported_chars(prefix);
         let wrapped = wrap_with_prefix(&prefix, &self.style.replace_unsupported_chars(body.as_ref()), indent);
         match highlight.into() {
-            Some(highlight) => self.line(format!("{prefix}{}", self.style.paint(highlight, &wrapped[prefix.len()..]))),
+            Some(highlight) => self.line(format!(
+                "{prefix}{}",
+                self.style.paint(highlight, &wrapped[prefix.len()..])
+            )),
             None => self.line(wrapped),
         }
     }
@@ -101,5 +107,8 @@ pub(super) fn simulator_suffix(simulator: Option<SimulatorKind>) -> String {
 pub(super) fn split_certificate(explanation: &str) -> (&str, impl Iterator<Item = String>) {
     let mut lines = explanation.lines();
     let sentence = lines.next().unwrap_or_default();
-    (sentence, lines.map(|line| format!("  | {}", escape_control_chars(&line.replace('\t', "    ")))))
+    (
+        sentence,
+        lines.map(|line| format!("  | {}", escape_control_chars(&line.replace('\t', "    ")))),
+    )
 }

@@ -64,7 +64,11 @@ impl Report for FailureReport<'_> {
         let outcome = &self.0.outcome;
         write_verdict(self.0, text);
 
-        let others: Vec<_> = outcome.violations_by_check().skip(1).map(|found| found[0].check.name()).collect();
+        let others: Vec<_> = outcome
+            .violations_by_check()
+            .skip(1)
+            .map(|found| found[0].check.name())
+            .collect();
         if !others.is_empty() {
             write_metric(text, "also violated", others.join(", "));
         }
@@ -77,7 +81,14 @@ impl Report for FailureReport<'_> {
 
 /// Appends the verdict, and the explanation of a violation.
 fn write_verdict(run: &CompletedRun, text: &mut TextBuilder) {
-    let RunOutcome { scenario, system, seed, sim, verdict, .. } = &run.outcome;
+    let RunOutcome {
+        scenario,
+        system,
+        seed,
+        sim,
+        verdict,
+        ..
+    } = &run.outcome;
     let highlight = match verdict {
         Verdict::Pass => Highlight::Good,
         Verdict::Violation => Highlight::Bad,
@@ -117,22 +128,41 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     let period = main_period(run);
     metric("availability", describe_period(run, period));
     for entry in availability::sites(run, period) {
-        metric("", format!("{}: {}", describe_site(run, &entry.site), format_served(entry.served)));
+        metric(
+            "",
+            format!("{}: {}", describe_site(run, &entry.site), format_served(entry.served)),
+        );
     }
     metric("", availability::definition(run));
 
     metric("requests", describe_requests(run));
-    let nodes: Vec<String> = outcome.acks_by_node.iter().map(|(node, acks)| format!("{acks} by {node}")).collect();
+    let nodes: Vec<String> = outcome
+        .acks_by_node
+        .iter()
+        .map(|(node, acks)| format!("{acks} by {node}"))
+        .collect();
     metric("served", nodes.join(", "));
     if outcome.properties.0.contains_key(&CheckName::LostWrite) {
-        let RunOutcome { lost_acked_writes: lost, conflicting_acks: conflicting, .. } = outcome;
-        metric("writes", format!("{lost} acknowledged but lost, {conflicting} conflicting"));
+        let RunOutcome {
+            lost_acked_writes: lost,
+            conflicting_acks: conflicting,
+            ..
+        } = outcome;
+        metric(
+            "writes",
+            format!("{lost} acknowledged but lost, {conflicting} conflicting"),
+        );
     }
     for outage in longest_outages(&outcome.outages) {
         metric("write stall", describe_outage(outage));
     }
 
-    if run.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. })) {
+    if run
+        .trace
+        .events
+        .iter()
+        .any(|event| matches!(event.kind, EventKind::Role { .. }))
+    {
         metric("leaders", describe_leaders(run));
     }
     metric("messages", format_message_counters(&outcome.counters));
@@ -158,7 +188,10 @@ fn summarize_exit(exit: &NodeExit) -> String {
 fn write_simulator_limits(outcome: &RunOutcome, text: &mut TextBuilder) {
     if outcome.verdict != Verdict::Pass && !outcome.refused_calls.is_empty() {
         let calls: Vec<&str> = outcome.refused_calls.iter().map(String::as_str).collect();
-        let limit = format!("refused these system calls, which it does not implement: {}", calls.join(", "));
+        let limit = format!(
+            "refused these system calls, which it does not implement: {}",
+            calls.join(", ")
+        );
         write_metric(text, "simulator", limit);
     }
     if outcome.hardware_randomness {
@@ -180,15 +213,33 @@ fn longest_outages(outages: &[WriteOutage]) -> Vec<&WriteOutage> {
 
 /// Describes how long writes were unavailable during and after a fault.
 fn describe_outage(outage: &WriteOutage) -> String {
-    let WriteOutage { fault, from_ms, during_ms, after_ms } = outage;
+    let WriteOutage {
+        fault,
+        from_ms,
+        during_ms,
+        after_ms,
+    } = outage;
     let [during, after] = [during_ms, after_ms].map(|ms| format_seconds(ms * 1_000_000));
-    format!("{during} during {fault} at {}, {after} after it ended", format_short_seconds(*from_ms))
+    format!(
+        "{during} during {fault} at {}, {after} after it ended",
+        format_short_seconds(*from_ms)
+    )
 }
 
 fn describe_requests(run: &CompletedRun) -> String {
-    let OperationCounts { offered, served_in_time, late, unserved } = run.outcome.operation_counts("run");
+    let OperationCounts {
+        offered,
+        served_in_time,
+        late,
+        unserved,
+    } = run.outcome.operation_counts("run");
     if offered == 0 {
-        let probes = run.history.operations.iter().filter(|operation| run.plan.is_probe(operation)).count();
+        let probes = run
+            .history
+            .operations
+            .iter()
+            .filter(|operation| run.plan.is_probe(operation))
+            .count();
         return format!("none from the script, and {}", pluralize(probes as u64, "probe"));
     }
 
@@ -199,7 +250,10 @@ fn describe_requests(run: &CompletedRun) -> String {
 fn describe_leaders(run: &CompletedRun) -> String {
     let mut text = pluralize(run.outcome.leader_changes, "change");
     if run.outcome.leader_overlap_s > 0.0 {
-        text += &format!("; two nodes claimed to lead {}", describe_occurrence(run.outcome.leader_overlap_s));
+        text += &format!(
+            "; two nodes claimed to lead {}",
+            describe_occurrence(run.outcome.leader_overlap_s)
+        );
         text += &match describe_two_writers(run) {
             Some(occurrence) => format!(", and both served writes {occurrence}"),
             None => ", but only one at a time served writes".into(),
@@ -211,7 +265,10 @@ fn describe_leaders(run: &CompletedRun) -> String {
 /// Formats the message counters of a run or sweep.
 pub(super) fn format_message_counters(counters: &RunCounters) -> String {
     if counters.segments_sent == counters.messages_sent && counters.messages_sent > 0 {
-        return format!("{} TCP segments, which faults delay until they are retransmitted", counters.segments_sent);
+        return format!(
+            "{} TCP segments, which faults delay until they are retransmitted",
+            counters.segments_sent
+        );
     }
     format!(
         "{} sent, {} dropped, {} reordered, {} duplicated",
@@ -240,7 +297,10 @@ mod tests {
     fn violation_is_reported_with_evidence() {
         let run = crate::test_fixtures::failing_run();
         let text = RunReport(&run).to_text(TerminalStyle::PLAIN);
-        assert!(text.contains(&run.outcome.digest.to_string()) && text.lines().all(|line| line.len() <= 80), "{text}");
+        assert!(
+            text.contains(&run.outcome.digest.to_string()) && text.lines().all(|line| line.len() <= 80),
+            "{text}"
+        );
         snapbox::assert_data_eq!(text, snapbox::file!["snapshots/outcome.txt"]);
     }
 }

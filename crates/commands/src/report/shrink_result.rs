@@ -51,7 +51,15 @@ impl ShrinkReport<'_> {
 
 impl Serialize for ShrinkReport<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let ShrinkResult { recording, before, after, explanation, necessity, trials, finished } = self.shrunk;
+        let ShrinkResult {
+            recording,
+            before,
+            after,
+            explanation,
+            necessity,
+            trials,
+            finished,
+        } = self.shrunk;
         let mut line = json!({
             "scenario": recording.spec.settings.name, "system": recording.system, "seed": recording.spec.seed, "check": self.check,
             "duration_before_ms": before.duration_ms, "duration_after_ms": after.duration_ms,
@@ -102,7 +110,9 @@ impl Report for ShrinkReport<'_> {
         write_list(
             text,
             "message faults",
-            message_faults.map(|fault| format::format_message_fault(fault, &topology)).collect(),
+            message_faults
+                .map(|fault| format::format_message_fault(fault, &topology))
+                .collect(),
         );
         write_list(text, "operations", describe_script(&shrunk.recording, self.history));
         if spec.script.is_empty() {
@@ -115,8 +125,17 @@ impl Report for ShrinkReport<'_> {
         if !shrunk.necessity.is_empty() {
             text.line("result of removing each fault:");
         }
-        for FaultNecessity { description, verdict_without, needed } in &shrunk.necessity {
-            let (highlight, note) = if *needed { (Highlight::Good, "") } else { (Highlight::Warn, " (not needed)") };
+        for FaultNecessity {
+            description,
+            verdict_without,
+            needed,
+        } in &shrunk.necessity
+        {
+            let (highlight, note) = if *needed {
+                (Highlight::Good, "")
+            } else {
+                (Highlight::Warn, " (not needed)")
+            };
             text.list_item(highlight, format!("{description}: {verdict_without}{note}"));
         }
         text.line(format!("reproduce: {}", format_replay_command(self.file, system)));
@@ -127,7 +146,10 @@ fn write_list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
     if !items.is_empty() {
         text.line(format!("{name}:"));
     }
-    items.iter().take(MAX_LISTED_ITEMS).for_each(|item| text.list_item(None, item));
+    items
+        .iter()
+        .take(MAX_LISTED_ITEMS)
+        .for_each(|item| text.list_item(None, item));
     if items.len() > MAX_LISTED_ITEMS {
         text.list_item(None, format!("and {} more", items.len() - MAX_LISTED_ITEMS));
     }
@@ -136,25 +158,42 @@ fn write_list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
 /// Describes each scripted operation in the terms of the system's workload.
 fn describe_script(recording: &Recording, history: Option<&History>) -> Vec<String> {
     let RunSpec { settings, script, .. } = &recording.spec;
-    let target = System::from_trusted_name(&recording.system).ok().map(|system| system.instantiate(settings));
+    let target = System::from_trusted_name(&recording.system)
+        .ok()
+        .map(|system| system.instantiate(settings));
     let request = |op: &ScriptedOp| Some(target.as_ref()?.cluster.describe_operation(op.id, op.op, None)?.request);
     // A system that lacks an operation, such as delete, receives one of another kind.
     let as_sent = |op: &ScriptedOp| {
         let sent = history.and_then(|history| history.operations.iter().find(|sent| sent.id == op.id));
-        let replacement = sent.map(|sent| sent.op).filter(|sent| discriminant(sent) != discriminant(&op.op));
-        ScriptedOp { op: replacement.unwrap_or(op.op), ..*op }
+        let replacement = sent
+            .map(|sent| sent.op)
+            .filter(|sent| discriminant(sent) != discriminant(&op.op));
+        ScriptedOp {
+            op: replacement.unwrap_or(op.op),
+            ..*op
+        }
     };
-    script.iter().map(as_sent).map(|op| describe_operation(&op, request(&op), settings)).collect()
+    script
+        .iter()
+        .map(as_sent)
+        .map(|op| describe_operation(&op, request(&op), settings))
+        .collect()
 }
 
 fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSettings) -> String {
-    let site = settings.client_sites().get(op.client as usize).map_or("?", |site| &settings.sites[*site].name);
+    let site = settings
+        .client_sites()
+        .get(op.client as usize)
+        .map_or("?", |site| &settings.sites[*site].name);
     let (s, ms) = (op.at_us / 1_000_000, op.at_us / 1000 % 1000);
     let description = request.unwrap_or_else(|| match op.op {
         Op::Cas { key, new, .. } if !op.fixed_expectation => format!("cas {key} from the last value seen to {new}"),
         op => op.to_string(),
     });
-    format!("#{} of client {} ({site}): {description}, at {s}.{ms:03} s", op.id, op.client)
+    format!(
+        "#{} of client {} ({site}): {description}, at {s}.{ms:03} s",
+        op.id, op.client
+    )
 }
 
 #[cfg(test)]
@@ -165,9 +204,18 @@ mod tests {
     #[test]
     fn replaced_operation_is_listed_as_sent() {
         let spec = schism_core::scenario::load("chaos").unwrap().generate(0).unwrap();
-        let write = spec.script.iter().position(|op| matches!(op.op, Op::Put { .. })).unwrap();
+        let write = spec
+            .script
+            .iter()
+            .position(|op| matches!(op.op, Op::Put { .. }))
+            .unwrap();
         let ScriptedOp { id, op, .. } = spec.script[write];
-        let operations = vec![Operation::new(id, Op::Get { key: op.key() }, 0..1, OperationStatus::Fail)];
+        let operations = vec![Operation::new(
+            id,
+            Op::Get { key: op.key() },
+            0..1,
+            OperationStatus::Fail,
+        )];
 
         let recording = Recording::without_result(spec, "raft");
         assert!(describe_script(&recording, Some(&History { operations }))[write].contains(": get "));

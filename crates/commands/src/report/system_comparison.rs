@@ -25,10 +25,24 @@ pub struct ComparisonReport<'a> {
 
 impl Serialize for ComparisonReport<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let SystemComparison { runs, as_expected, unexpected, inconclusive, .. } = self.comparison;
-        let RunOutcome { scenario, seed, schedule_digest, script_digest, .. } = &runs[0].outcome;
-        let targets: BTreeMap<_, _> =
-            runs.iter().map(|run| (&run.outcome.system, resolved_role_targets(run))).collect();
+        let SystemComparison {
+            runs,
+            as_expected,
+            unexpected,
+            inconclusive,
+            ..
+        } = self.comparison;
+        let RunOutcome {
+            scenario,
+            seed,
+            schedule_digest,
+            script_digest,
+            ..
+        } = &runs[0].outcome;
+        let targets: BTreeMap<_, _> = runs
+            .iter()
+            .map(|run| (&run.outcome.system, resolved_role_targets(run)))
+            .collect();
         let line = json!({
             "scenario": scenario, "seed": seed, "schedule_digest": schedule_digest, "script_digest": script_digest,
             "as_expected": as_expected, "unexpected": unexpected, "inconclusive": inconclusive, "targets": targets,
@@ -44,16 +58,26 @@ impl Report for ComparisonReport<'_> {
 
     fn write_text(&self, text: &mut TextBuilder) {
         let (runs, style) = (&self.comparison.runs, text.style);
-        let RunOutcome { scenario, seed, sim, .. } = &runs[0].outcome;
+        let RunOutcome {
+            scenario, seed, sim, ..
+        } = &runs[0].outcome;
         let sim = sim.filter(|_| runs.iter().all(|run| run.outcome.sim == *sim));
         text.paragraph(
             Highlight::Strong,
-            format!("{scenario}, seed {seed}{}: {}", simulator_suffix(sim), runs[0].spec.settings.title),
+            format!(
+                "{scenario}, seed {seed}{}: {}",
+                simulator_suffix(sim),
+                runs[0].spec.settings.title
+            ),
         );
         let sections = [
             render_table(runs, self.verbose, style),
             evidence_lines(self.comparison, self.verbose, style),
-            if self.verbose { describe_faults(runs) } else { Vec::new() },
+            if self.verbose {
+                describe_faults(runs)
+            } else {
+                Vec::new()
+            },
         ];
         for section in sections.iter().filter(|section| !section.is_empty()) {
             text.line(style.replace_unsupported_chars(&section.join("\n")) + "\n");
@@ -78,7 +102,11 @@ fn stale_leader_note(runs: &[CompletedRun]) -> Option<String> {
             && outcome.linearizable == Some(true)
             && outcome.safety_violations().next().is_none()
     };
-    let systems: Vec<&str> = runs.iter().filter(has_stale_leader).map(|run| run.outcome.system.as_str()).collect();
+    let systems: Vec<&str> = runs
+        .iter()
+        .filter(has_stale_leader)
+        .map(|run| run.outcome.system.as_str())
+        .collect();
     (!systems.is_empty()).then(|| {
         format!(
             "{}: two nodes considered themselves leader, but only one at a time acknowledged writes. That is a stale \
@@ -111,7 +139,11 @@ fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalS
         let certificate = unmet.certificate.as_ref().map(ToString::to_string);
         let is_shown =
             certificate.is_some_and(|certificate| certificates.iter().any(|text| text.ends_with(&certificate)));
-        let reason = if is_shown { unmet.description.clone() } else { unmet.to_string() };
+        let reason = if is_shown {
+            unmet.description.clone()
+        } else {
+            unmet.to_string()
+        };
         lines.push(style.paint(Highlight::Bad, &wrap(&format!("Not as expected: {reason}"))));
     }
     for reason in &comparison.inconclusive {
@@ -126,11 +158,16 @@ fn describe_differences(comparison: &SystemComparison) -> Vec<String> {
     let line = |kind: &str, difference: &OperationDifference| {
         format!("First {kind} difference: {}", describe_system_difference(difference))
     };
-    match (&comparison.first_availability_difference, &comparison.first_safety_difference) {
+    match (
+        &comparison.first_availability_difference,
+        &comparison.first_safety_difference,
+    ) {
         (Some(availability), Some(safety)) if availability == safety => vec![line("availability and safety", safety)],
         (availability, safety) => {
             let availability = availability.iter().map(|difference| line("availability", difference));
-            availability.chain(safety.iter().map(|difference| line("safety", difference))).collect()
+            availability
+                .chain(safety.iter().map(|difference| line("safety", difference)))
+                .collect()
         }
     }
 }
@@ -139,9 +176,14 @@ fn describe_differences(comparison: &SystemComparison) -> Vec<String> {
 /// each system's run.
 fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
     let schedule = runs[0].plan.faults();
-    let targets: Vec<_> = runs.iter().map(|run| (run.outcome.system.as_str(), resolved_role_targets(run))).collect();
+    let targets: Vec<_> = runs
+        .iter()
+        .map(|run| (run.outcome.system.as_str(), resolved_role_targets(run)))
+        .collect();
     let describe = |(index, fault): (usize, &Fault)| {
-        let until = fault.end_ms().map_or("the end".into(), |ms| format_seconds(ms * 1_000_000));
+        let until = fault
+            .end_ms()
+            .map_or("the end".into(), |ms| format_seconds(ms * 1_000_000));
         let mut line = format!(
             "fault {index}: {} from {} to {until}",
             fault.kind.descriptor().title,
@@ -171,7 +213,10 @@ mod tests {
     fn text(comparison: &SystemComparison, verbose: bool) -> String {
         let text = ComparisonReport { comparison, verbose }.to_text(TerminalStyle::PLAIN);
         for line in text.lines() {
-            assert!(line.len() <= LINE_WIDTH && line.is_ascii() && line == line.trim_end(), "`{line}`");
+            assert!(
+                line.len() <= LINE_WIDTH && line.is_ascii() && line == line.trim_end(),
+                "`{line}`"
+            );
         }
         text
     }
@@ -180,7 +225,10 @@ mod tests {
     fn compact_and_verbose_output_match_snapshots() {
         let compact = text(&SPLIT_BRAIN, false);
         let (table, timeline) = compact.split_once("\n\ntime").unwrap();
-        assert!(table.lines().count() <= 22 && timeline.lines().count() <= 20, "{compact}");
+        assert!(
+            table.lines().count() <= 22 && timeline.lines().count() <= 20,
+            "{compact}"
+        );
         assert_data_eq!(compact, file!["snapshots/comparison.txt"]);
         assert_data_eq!(text(&SPLIT_BRAIN, true), file!["snapshots/comparison-verbose.txt"]);
     }
@@ -196,18 +244,27 @@ mod tests {
     #[test]
     fn several_faults_and_systems_match_snapshot() {
         let systems = [RAFT, QUORUM, LEASE, PRIMARY_BACKUP_SYNC, DUAL_PRIMARY];
-        assert_data_eq!(small_text(&systems, |_| {}), file!["snapshots/comparison-five-systems.txt"]);
+        assert_data_eq!(
+            small_text(&systems, |_| {}),
+            file!["snapshots/comparison-five-systems.txt"]
+        );
     }
 
     #[test]
     fn availability_names_its_period_and_site() {
         let pause = small_text(&[RAFT], |scenario| drop(scenario.faults.remove(0)));
-        assert!(pause.contains("availability during the fault (1.5 s to 2 s)\n  east (2 of 3 nodes) "), "{pause}");
+        assert!(
+            pause.contains("availability during the fault (1.5 s to 2 s)\n  east (2 of 3 nodes) "),
+            "{pause}"
+        );
         let quiet = small_text(&[RAFT], |scenario| {
             scenario.faults.clear();
             scenario.settings.sites.truncate(1);
         });
-        assert!(quiet.contains("availability in the whole run\n  east (2 nodes) "), "{quiet}");
+        assert!(
+            quiet.contains("availability in the whole run\n  east (2 nodes) "),
+            "{quiet}"
+        );
         assert!(quiet.contains("served within 0.9 s.\n"), "{quiet}");
     }
 
@@ -240,7 +297,10 @@ mod tests {
         let comparison = compare_runs(vec![run]);
         assert!(!comparison.as_expected);
         let text = text(&comparison, false);
-        assert!(text.contains("Not as expected: raft was expected to show a certified split-brain"), "{text}");
+        assert!(
+            text.contains("Not as expected: raft was expected to show a certified split-brain"),
+            "{text}"
+        );
         assert!(text.contains("pass, not as expected"), "{text}");
     }
 }

@@ -17,7 +17,13 @@ const AXIS_WIDTH: usize = LINE_WIDTH - LABEL_WIDTH;
 /// Lines are at most 80 columns wide. Each column shows the highest-priority state in its time interval: crashed,
 /// paused, leader of all keys, leader of some keys, candidate, follower.
 pub fn render_timeline(runs: &[CompletedRun], style: TerminalStyle) -> String {
-    let end_ns = runs.iter().flat_map(|run| run.trace.events.last()).map(|event| event.t_ns).max().unwrap_or(0).max(1);
+    let end_ns = runs
+        .iter()
+        .flat_map(|run| run.trace.events.last())
+        .map(|event| event.t_ns)
+        .max()
+        .unwrap_or(0)
+        .max(1);
     let scale = TimeScale { end_ns };
     let mut lines = vec![scale.axis(style)];
     if let Some(run) = runs.first() {
@@ -26,7 +32,11 @@ pub fn render_timeline(runs: &[CompletedRun], style: TerminalStyle) -> String {
     for run in runs {
         let (rows, legend) = node_rows(run, scale, style);
         let name = format!("{:<1$}", run.outcome.system, LABEL_WIDTH - 1);
-        let separator = if name.len() + 1 + legend.len() > LINE_WIDTH { "\n" } else { " " };
+        let separator = if name.len() + 1 + legend.len() > LINE_WIDTH {
+            "\n"
+        } else {
+            " "
+        };
         lines.push(format!(
             "{}{separator}{}",
             style.paint(Highlight::Strong, &name),
@@ -42,7 +52,12 @@ pub fn render_timeline(runs: &[CompletedRun], style: TerminalStyle) -> String {
 fn describe_cell(run: &CompletedRun, cell: char) -> (char, &'static str) {
     // The roles follow the system's own name. Raft and most other systems call them leader and follower.
     let has_primary = run.outcome.system.contains("primary");
-    let has_roles = || run.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
+    let has_roles = || {
+        run.trace
+            .events
+            .iter()
+            .any(|event| matches!(event.kind, EventKind::Role { .. }))
+    };
     match cell {
         'P' if has_primary => ('P', "primary"),
         'p' if has_primary => ('p', "primary of some keys"),
@@ -70,7 +85,9 @@ impl TimeScale {
     /// Renders the time axis. Each label starts at the column of its time.
     fn axis(self, style: TerminalStyle) -> String {
         let end_s = self.end_ns.div_ceil(1_000_000_000);
-        let step = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600].into_iter().find(|step| end_s / step <= 7);
+        let step = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600]
+            .into_iter()
+            .find(|step| end_s / step <= 7);
         let step = step.unwrap_or(end_s.max(8) / 8);
         let mut axis = String::new();
         for second in (0..=end_s).step_by(step as usize) {
@@ -122,7 +139,11 @@ fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec
     let tenures = tenures(&run.trace);
     let shards: BTreeSet<KeyScope> = tenures.iter().map(|tenure| tenure.scope).collect();
     let (mut rows, mut used) = (Vec::new(), BTreeSet::new());
-    let last_column = scale.column(run.outcome.ended_early_ms().map_or(scale.end_ns, |end_ms| end_ms * 1_000_000));
+    let last_column = scale.column(
+        run.outcome
+            .ended_early_ms()
+            .map_or(scale.end_ns, |end_ms| end_ms * 1_000_000),
+    );
     for node in run.trace.node_ids() {
         let cells = &node_cells(run, node, &tenures, &shards, scale)[..=last_column];
         used.extend(cells.iter().copied());
@@ -139,7 +160,10 @@ fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec
         }
         rows.push(row);
     }
-    let marks = "Ppc.x~".chars().filter(|cell| used.contains(cell)).map(|cell| describe_cell(run, cell));
+    let marks = "Ppc.x~"
+        .chars()
+        .filter(|cell| used.contains(cell))
+        .map(|cell| describe_cell(run, cell));
     let legend: Vec<String> = marks.map(|(mark, meaning)| format!("{mark} {meaning}")).collect();
     (rows, format!("({})", legend.join("  ")))
 }
@@ -165,8 +189,11 @@ fn node_cells(
             }
         }
     };
-    let node_tenures =
-        |scope: KeyScope| tenures.iter().filter(move |tenure| tenure.node == node && tenure.scope == scope);
+    let node_tenures = |scope: KeyScope| {
+        tenures
+            .iter()
+            .filter(move |tenure| tenure.node == node && tenure.scope == scope)
+    };
     for tenure in tenures.iter().filter(|tenure| tenure.node == node) {
         let has_all_keys = tenure.scope == KeyScope::All || shards.len() == 1;
         fill(tenure.from_ns, tenure.until_ns, if has_all_keys { 'P' } else { 'p' });
@@ -189,7 +216,9 @@ fn node_cells(
     for event in run.trace.events.iter().filter(|event| event.host == node) {
         let t_ns = event.t_ns;
         match event.kind {
-            EventKind::Role { role: Role::Candidate, .. } => candidate = candidate.or(Some(t_ns)),
+            EventKind::Role {
+                role: Role::Candidate, ..
+            } => candidate = candidate.or(Some(t_ns)),
             EventKind::Role { .. } => close_interval(&mut candidate, t_ns, 'c', &mut fill),
             EventKind::Crash => {
                 close_interval(&mut candidate, t_ns, 'c', &mut fill);
@@ -230,10 +259,20 @@ fn mark_priority(mark: char) -> u8 {
 /// availability violation is marked over the period in which the system should have been available.
 fn violation_row(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Option<String> {
     let has_instant = |check: CheckName| check.is_safety() || check == CheckName::Reconfiguration;
-    let violations = || run.outcome.violations.iter().filter(|violation| has_instant(violation.check));
-    let ids: BTreeSet<u32> =
-        violations().flat_map(|violation| violation.certificate.operations.iter().copied()).collect();
-    let operations = run.history.operations.iter().filter(|operation| ids.contains(&operation.id));
+    let violations = || {
+        run.outcome
+            .violations
+            .iter()
+            .filter(|violation| has_instant(violation.check))
+    };
+    let ids: BTreeSet<u32> = violations()
+        .flat_map(|violation| violation.certificate.operations.iter().copied())
+        .collect();
+    let operations = run
+        .history
+        .operations
+        .iter()
+        .filter(|operation| ids.contains(&operation.id));
     let times = operations
         .map(|operation| operation.end_ns)
         .chain(violations().flat_map(|violation| violation.certificate.at_ns));
@@ -258,21 +297,38 @@ mod tests {
     #[test]
     fn timeline_shows_roles_crashes_pauses_and_violations() {
         let mut raft = test_fixtures::passing_run();
-        for (t_s, host, kind) in
-            [(2, 2, EventKind::Crash), (4, 2, EventKind::Start), (21, 5, EventKind::Pause), (22, 5, EventKind::Resume)]
-        {
-            raft.trace.events.push(Event { t_ns: t_s * 1_000_000_000, host: HostId(host), seq: 0, kind });
+        for (t_s, host, kind) in [
+            (2, 2, EventKind::Crash),
+            (4, 2, EventKind::Start),
+            (21, 5, EventKind::Pause),
+            (22, 5, EventKind::Resume),
+        ] {
+            raft.trace.events.push(Event {
+                t_ns: t_s * 1_000_000_000,
+                host: HostId(host),
+                seq: 0,
+                kind,
+            });
         }
         raft.trace.sort();
         let text = render_timeline(&[raft, test_fixtures::failing_run()], TerminalStyle::PLAIN);
-        assert!(text.lines().all(|line| line.len() <= LINE_WIDTH && line.is_ascii()), "{text}");
+        assert!(
+            text.lines().all(|line| line.len() <= LINE_WIDTH && line.is_ascii()),
+            "{text}"
+        );
         snapbox::assert_data_eq!(text, snapbox::file!["snapshots/timeline.txt"]);
     }
 
     #[test]
     fn colour_and_unicode_do_not_change_layout() {
         let run = test_fixtures::passing_run();
-        let rich = render_timeline(std::slice::from_ref(&run), TerminalStyle { colour: true, unicode: true });
+        let rich = render_timeline(
+            std::slice::from_ref(&run),
+            TerminalStyle {
+                colour: true,
+                unicode: true,
+            },
+        );
         let mut bare = String::new();
         let mut rest = rich.as_str();
         while let Some((before, after)) = rest.split_once('\x1b') {

@@ -217,12 +217,33 @@ impl LogLine {
                     })
             }
             LogLine::Outcome(outcome) => {
-                let RunOutcome { acked, failed, unknown, lost_acked_writes, conflicting_acks, leader_changes, .. } =
-                    **outcome;
-                let counts = [acked, failed, unknown, lost_acked_writes, conflicting_acks, leader_changes];
+                let RunOutcome {
+                    acked,
+                    failed,
+                    unknown,
+                    lost_acked_writes,
+                    conflicting_acks,
+                    leader_changes,
+                    ..
+                } = **outcome;
+                let counts = [
+                    acked,
+                    failed,
+                    unknown,
+                    lost_acked_writes,
+                    conflicting_acks,
+                    leader_changes,
+                ];
                 let counters = serde_json::json!(outcome.counters);
-                let counters = counters.as_object().into_iter().flatten().filter_map(|(_, count)| count.as_u64());
-                counters.chain(counts).chain([outcome.simulated_s as u64]).all(|count| count <= MAX_COUNT)
+                let counters = counters
+                    .as_object()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|(_, count)| count.as_u64());
+                counters
+                    .chain(counts)
+                    .chain([outcome.simulated_s as u64])
+                    .all(|count| count <= MAX_COUNT)
             }
             LogLine::NoOutcome(_) | LogLine::Inputs { .. } => true,
         }
@@ -251,7 +272,11 @@ impl ParsedLog {
             bytes.clear();
             let length = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
             if length == 0 {
-                return if line_number == 0 { Err(LogError::NoHeader) } else { Ok(()) };
+                return if line_number == 0 {
+                    Err(LogError::NoHeader)
+                } else {
+                    Ok(())
+                };
             }
             line_number += 1;
             if length == MAX_LINE_BYTES {
@@ -289,7 +314,11 @@ impl ParsedLog {
                     if programs.iter().any(differs) {
                         return Err(LogError::DifferentSweep { line: line_number });
                     }
-                    self.inputs.merge(RecordedInputs { programs, files, ..RecordedInputs::default() });
+                    self.inputs.merge(RecordedInputs {
+                        programs,
+                        files,
+                        ..RecordedInputs::default()
+                    });
                 }
                 Err(_) if bytes.ends_with(b"\n") => self.unparsable_lines += u64::from(bytes != b"\n"),
                 Err(_) => self.is_truncated = true,
@@ -302,11 +331,17 @@ impl ParsedLog {
     fn ensure_covered(&self, first_header: usize, seed: u64, line: u64) -> Result<(), LogError> {
         let replaced = seed.wrapping_sub(REPLACEMENT_OFFSET);
         let is_covered = self.headers[first_header..].iter().any(|header| {
-            let is_measurement =
-                header.profile.as_ref().is_some_and(|profile| profile.failed_measurements.contains(&seed));
+            let is_measurement = header
+                .profile
+                .as_ref()
+                .is_some_and(|profile| profile.failed_measurements.contains(&seed));
             header.contains(seed) || header.contains(replaced) || is_measurement
         });
-        if is_covered { Ok(()) } else { Err(LogError::SeedWithoutHeader { line, seed }) }
+        if is_covered {
+            Ok(())
+        } else {
+            Err(LogError::SeedWithoutHeader { line, seed })
+        }
     }
 
     fn add(&mut self, seed: u64, entry: SeedEntry) {
@@ -328,9 +363,17 @@ impl ParsedLog {
     /// Returns the sorted ranges of seeds that the headers cover but that have no entry.
     pub(crate) fn gaps(&self) -> Vec<Range<u64>> {
         let covered = self.headers.iter().map(|header| {
-            let last =
-                |first| self.entries.range(first..header.end_seed()).next_back().map_or(first, |(seed, _)| seed + 1);
-            let end = if header.is_unbounded { last(header.first_seed) } else { header.end_seed() };
+            let last = |first| {
+                self.entries
+                    .range(first..header.end_seed())
+                    .next_back()
+                    .map_or(first, |(seed, _)| seed + 1)
+            };
+            let end = if header.is_unbounded {
+                last(header.first_seed)
+            } else {
+                header.end_seed()
+            };
             (header.first_seed, end)
         });
         let mut covered: Vec<(u64, u64)> = covered.collect();
@@ -398,7 +441,9 @@ mod tests {
     use schism_core::trace::digest;
 
     fn log(header: &LogHeader, seeds: &[u64]) -> String {
-        let lines = seeds.iter().map(|seed| json_lines::outcome_to_json_line(&passing_outcome(*seed)) + "\n");
+        let lines = seeds
+            .iter()
+            .map(|seed| json_lines::outcome_to_json_line(&passing_outcome(*seed)) + "\n");
         json_lines::to_json_line("log", header) + "\n" + &lines.collect::<String>()
     }
 
@@ -414,12 +459,26 @@ mod tests {
         let complete = read(&[&text]).unwrap();
         assert_eq!(complete.entries.keys().copied().collect::<Vec<_>>(), [0, 2, 3]);
         assert_eq!(complete.entries[&2], SeedEntry::Outcome(Box::new(passing_outcome(2))));
-        assert_eq!((complete.missing_seed_count(), complete.is_truncated, complete.unparsable_lines), (1, false, 0));
+        assert_eq!(
+            (
+                complete.missing_seed_count(),
+                complete.is_truncated,
+                complete.unparsable_lines
+            ),
+            (1, false, 0)
+        );
         // Truncate at various offsets in the last line.
         let last = text.trim_end().rfind('\n').unwrap() + 1;
         for end in [last + 1, last + 100, text.len() - 2] {
             let truncated = read(&[&text[..end]]).unwrap();
-            assert_eq!((truncated.entries.len(), truncated.missing_seed_count(), truncated.is_truncated), (2, 2, true));
+            assert_eq!(
+                (
+                    truncated.entries.len(),
+                    truncated.missing_seed_count(),
+                    truncated.is_truncated
+                ),
+                (2, 2, true)
+            );
         }
         // A line that lacks only its line break is complete.
         let truncated = read(&[text.trim_end()]).unwrap();
@@ -433,7 +492,10 @@ mod tests {
             + &json_lines::outcome_to_json_line(&passing_outcome(1))
             + "\n";
         let read = read(&[&text]).unwrap();
-        assert_eq!((read.entries.len(), read.unparsable_lines, read.missing_seed_count()), (2, 1, 0));
+        assert_eq!(
+            (read.entries.len(), read.unparsable_lines, read.missing_seed_count()),
+            (2, 1, 0)
+        );
     }
 
     #[test]
@@ -442,9 +504,21 @@ mod tests {
         let both = read(&[&first, &second]).unwrap();
         assert_eq!((both.entries.len(), both.missing_seed_count()), (4, 1));
         assert_eq!(read(&[&(first.clone() + &second)]).unwrap(), both);
-        let other = log(&LogHeader { build: "build 2".into(), ..test_header(5, 1) }, &[5]);
-        assert!(matches!(read(&[&(first.clone() + &other)]), Err(LogError::DifferentSweep { line: 4 })));
-        assert!(matches!(read(&[&json_lines::outcome_to_json_line(&passing_outcome(1))]), Err(LogError::NoHeader)));
+        let other = log(
+            &LogHeader {
+                build: "build 2".into(),
+                ..test_header(5, 1)
+            },
+            &[5],
+        );
+        assert!(matches!(
+            read(&[&(first.clone() + &other)]),
+            Err(LogError::DifferentSweep { line: 4 })
+        ));
+        assert!(matches!(
+            read(&[&json_lines::outcome_to_json_line(&passing_outcome(1))]),
+            Err(LogError::NoHeader)
+        ));
         assert!(matches!(read(&[""]), Err(LogError::NoHeader)));
         let endless = first + &" ".repeat(MAX_LINE_BYTES as usize);
         assert!(matches!(read(&[&endless]), Err(LogError::LongLine { line: 4 })));
@@ -453,13 +527,21 @@ mod tests {
     #[test]
     fn gaps_list_missing_seeds_and_ignore_tail_of_unbounded_sweep() {
         let gaps = |headers: &[LogHeader], seeds: &[u64]| {
-            let texts: Vec<String> =
-                headers.iter().map(|header| log(header, &[])).chain([log(&headers[0], seeds)]).collect();
-            read(&texts.iter().map(String::as_str).collect::<Vec<_>>()).unwrap().gaps()
+            let texts: Vec<String> = headers
+                .iter()
+                .map(|header| log(header, &[]))
+                .chain([log(&headers[0], seeds)])
+                .collect();
+            read(&texts.iter().map(String::as_str).collect::<Vec<_>>())
+                .unwrap()
+                .gaps()
         };
         assert_eq!(gaps(&[test_header(0, 9)], &[0, 1, 4, 8]), [2..4, 5..8]);
         assert_eq!(gaps(&[test_header(5, 3), test_header(0, 6)], &[6]), [0..6, 7..8]);
-        let unbounded = LogHeader { is_unbounded: true, ..test_header(3, u64::MAX) };
+        let unbounded = LogHeader {
+            is_unbounded: true,
+            ..test_header(3, u64::MAX)
+        };
         assert_eq!(gaps(std::slice::from_ref(&unbounded), &[3, 4, 7]), vec![5..7; 1]);
         assert_eq!(gaps(&[unbounded], &[]), []);
     }
@@ -468,13 +550,22 @@ mod tests {
     fn differing_outcomes_of_one_seed_are_nondeterministic() {
         let mut text = log(&test_header(0, 2), &[0, 1, 0]);
         assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, Vec::<u64>::new());
-        text += &(json_lines::outcome_to_json_line(&RunOutcome { digest: digest::compute(&2), ..passing_outcome(1) })
-            + "\n");
+        text += &(json_lines::outcome_to_json_line(&RunOutcome {
+            digest: digest::compute(&2),
+            ..passing_outcome(1)
+        }) + "\n");
         assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, [1]);
         text += &(json_lines::to_json_line(
             "no_outcome",
-            AbortedSeed { seed: 0, cause: ErrorClass::TimedOut, reason: "hung".into() },
+            AbortedSeed {
+                seed: 0,
+                cause: ErrorClass::TimedOut,
+                reason: "hung".into(),
+            },
         ) + "\n");
-        assert_eq!(read(&[&text]).unwrap().entries[&0], SeedEntry::Outcome(Box::new(passing_outcome(0))));
+        assert_eq!(
+            read(&[&text]).unwrap().entries[&0],
+            SeedEntry::Outcome(Box::new(passing_outcome(0)))
+        );
     }
 }

@@ -36,11 +36,18 @@ impl LogMerger {
         let argument = self.log.headers.iter().map(|header| &header.argument).min();
         let mut headers = self.log.headers.clone();
         for header in &mut headers {
-            header.argument.clone_from(argument.expect("there should be at least one header"));
+            header
+                .argument
+                .clone_from(argument.expect("there should be at least one header"));
         }
         headers.extend(complete_sweep_headers(&headers));
         headers.sort_by_key(|header| {
-            (header.is_unbounded, header.first_seed, std::cmp::Reverse(header.seeds), header.shard_info)
+            (
+                header.is_unbounded,
+                header.first_seed,
+                std::cmp::Reverse(header.seeds),
+                header.shard_info,
+            )
         });
         headers.dedup();
         let mut merged: Vec<LogHeader> = Vec::new();
@@ -56,14 +63,25 @@ impl LogMerger {
     pub(crate) fn missing_shards(&self) -> Vec<(SeedShard, Range<u64>)> {
         let headers = self.headers();
         let given: BTreeSet<ShardInfo> = headers.iter().filter_map(|header| header.shard_info).collect();
-        let sweeps: BTreeSet<(u64, u64, u64)> =
-            given.iter().map(|part| (part.shard.of, part.first_seed, part.seeds)).collect();
+        let sweeps: BTreeSet<(u64, u64, u64)> = given
+            .iter()
+            .map(|part| (part.shard.of, part.first_seed, part.seeds))
+            .collect();
         let shards = sweeps.into_iter().flat_map(|(of, first_seed, seeds)| {
-            (1..=of).map(move |index| ShardInfo { shard: SeedShard { index, of }, first_seed, seeds })
+            (1..=of).map(move |index| ShardInfo {
+                shard: SeedShard { index, of },
+                first_seed,
+                seeds,
+            })
         });
-        let is_merged = |seed| headers.iter().any(|header| header.shard_info.is_none() && header.contains(seed));
-        let missing =
-            shards.filter(|part| !given.contains(part)).filter_map(|part| Some((part.shard, part.seed_range()?)));
+        let is_merged = |seed| {
+            headers
+                .iter()
+                .any(|header| header.shard_info.is_none() && header.contains(seed))
+        };
+        let missing = shards
+            .filter(|part| !given.contains(part))
+            .filter_map(|part| Some((part.shard, part.seed_range()?)));
         missing.filter(|(_, seeds)| !is_merged(seeds.start)).collect()
     }
 
@@ -83,19 +101,37 @@ impl LogMerger {
 fn complete_sweep_headers(headers: &[LogHeader]) -> Vec<LogHeader> {
     let mut shards: BTreeMap<(u64, u64, u64, bool), BTreeSet<u64>> = BTreeMap::new();
     for header in headers {
-        let Some(ShardInfo { shard, first_seed, seeds }) = header.shard_info else { continue };
-        shards.entry((shard.of, first_seed, seeds, header.is_unbounded)).or_default().insert(shard.index);
+        let Some(ShardInfo {
+            shard,
+            first_seed,
+            seeds,
+        }) = header.shard_info
+        else {
+            continue;
+        };
+        shards
+            .entry((shard.of, first_seed, seeds, header.is_unbounded))
+            .or_default()
+            .insert(shard.index);
     }
     let complete = shards.into_iter().filter(|((of, first_seed, seeds, is_open), given)| {
         let is_present = |index: u64| {
-            let part = ShardInfo { shard: SeedShard { index, of: *of }, first_seed: *first_seed, seeds: *seeds };
+            let part = ShardInfo {
+                shard: SeedShard { index, of: *of },
+                first_seed: *first_seed,
+                seeds: *seeds,
+            };
             given.contains(&index) || part.seed_range().is_none()
         };
         // In an unbounded sweep, each shard stops at its own last seed, so the per-shard headers must be kept.
         !is_open && (1..=*of).all(is_present)
     });
-    let header =
-        |((_, first_seed, seeds, _), _)| LogHeader { first_seed, seeds, shard_info: None, ..headers[0].clone() };
+    let header = |((_, first_seed, seeds, _), _)| LogHeader {
+        first_seed,
+        seeds,
+        shard_info: None,
+        ..headers[0].clone()
+    };
     complete.map(header).collect()
 }
 
@@ -118,26 +154,46 @@ mod tests {
     use schism_core::trace::digest;
 
     fn shard(index: u64, of: u64, total: u64) -> LogHeader {
-        let part = ShardInfo { shard: SeedShard { index, of }, first_seed: 0, seeds: total };
+        let part = ShardInfo {
+            shard: SeedShard { index, of },
+            first_seed: 0,
+            seeds: total,
+        };
         let seeds = part.seed_range().unwrap();
-        LogHeader { shard_info: Some(part), ..test_header(seeds.start, seeds.end - seeds.start) }
+        LogHeader {
+            shard_info: Some(part),
+            ..test_header(seeds.start, seeds.end - seeds.start)
+        }
     }
 
     fn log(header: &LogHeader, lines: &[String]) -> String {
-        lines.iter().fold(json_lines::to_json_line("log", header) + "\n", |text, line| text + line + "\n")
+        lines
+            .iter()
+            .fold(json_lines::to_json_line("log", header) + "\n", |text, line| {
+                text + line + "\n"
+            })
     }
 
     fn outcomes(header: &LogHeader) -> String {
         let seeds = header.first_seed..header.end_seed();
-        log(header, &seeds.map(|seed| json_lines::outcome_to_json_line(&passing_outcome(seed))).collect::<Vec<_>>())
+        log(
+            header,
+            &seeds
+                .map(|seed| json_lines::outcome_to_json_line(&passing_outcome(seed)))
+                .collect::<Vec<_>>(),
+        )
     }
 
     fn merged(texts: &[&str]) -> (LogMerger, String) {
         let mut merge = LogMerger::default();
         texts.iter().for_each(|text| merge.read(text.as_bytes()).unwrap());
         let headers = merge.headers();
-        let headers = headers.iter().map(|header| json_lines::to_json_line("log", header) + "\n");
-        let text = headers.chain(merge.lines().map(|line| line.to_string() + "\n")).collect();
+        let headers = headers
+            .iter()
+            .map(|header| json_lines::to_json_line("log", header) + "\n");
+        let text = headers
+            .chain(merge.lines().map(|line| line.to_string() + "\n"))
+            .collect();
         (merge, text)
     }
 
@@ -166,24 +222,40 @@ mod tests {
         let aborted = |reason: &str| {
             json_lines::to_json_line(
                 "no_outcome",
-                AbortedSeed { seed: 0, cause: ErrorClass::TimedOut, reason: reason.into() },
+                AbortedSeed {
+                    seed: 0,
+                    cause: ErrorClass::TimedOut,
+                    reason: reason.into(),
+                },
             )
         };
-        let first = log(&header, &[aborted("b"), json_lines::outcome_to_json_line(&passing_outcome(1))]);
+        let first = log(
+            &header,
+            &[aborted("b"), json_lines::outcome_to_json_line(&passing_outcome(1))],
+        );
         let second = log(&header, &[aborted("a")]);
         assert_eq!(
             merged(&[&first, &second]).1,
-            log(&header, &[aborted("a"), json_lines::outcome_to_json_line(&passing_outcome(1))])
+            log(
+                &header,
+                &[aborted("a"), json_lines::outcome_to_json_line(&passing_outcome(1))]
+            )
         );
         assert_eq!(merged(&[&second, &first]).1, merged(&[&first, &second]).1);
         let completed = log(&header, &[json_lines::outcome_to_json_line(&passing_outcome(0))]);
         assert_eq!(merged(&[&completed, &first]).1, outcomes(&header));
         let other = log(
             &header,
-            &[json_lines::outcome_to_json_line(&RunOutcome { digest: digest::compute(&2), ..passing_outcome(0) })],
+            &[json_lines::outcome_to_json_line(&RunOutcome {
+                digest: digest::compute(&2),
+                ..passing_outcome(0)
+            })],
         );
         let (merge, text) = merged(&[&other, &completed]);
-        assert_eq!((merge.log.nondeterministic_seeds.as_slice(), text.lines().count()), ([0].as_slice(), 3));
+        assert_eq!(
+            (merge.log.nondeterministic_seeds.as_slice(), text.lines().count()),
+            ([0].as_slice(), 3)
+        );
         assert_eq!(merged(&[&text]).0.log.nondeterministic_seeds, [0]);
     }
 }

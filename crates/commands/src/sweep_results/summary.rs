@@ -149,15 +149,30 @@ pub(crate) struct EnumerationProgress {
 impl SweepSummary {
     /// Creates an empty summary for the sweep that `header` describes.
     pub(crate) fn new(header: &LogHeader, expects_violation: bool) -> SweepSummary {
-        let LogHeader { scenario, system, sim, tolerate, is_generated, enumerate, known_failures, profile, .. } =
-            header.clone();
+        let LogHeader {
+            scenario,
+            system,
+            sim,
+            tolerate,
+            is_generated,
+            enumerate,
+            known_failures,
+            profile,
+            ..
+        } = header.clone();
         let enumeration = enumerate.map(|bound| EnumerationProgress {
             schedules: bound.count(),
             bound,
             covered: 0,
             numbers: BTreeSet::new(),
         });
-        let tally = SeedTally::new(TallyRule { is_generated, expects_violation, tolerate, known_failures, profile });
+        let tally = SeedTally::new(TallyRule {
+            is_generated,
+            expects_violation,
+            tolerate,
+            known_failures,
+            profile,
+        });
         SweepSummary {
             scenario,
             system,
@@ -178,7 +193,12 @@ impl SweepSummary {
         self.safety_violations += u64::from(outcome.safety_violations().next().is_some());
         self.liveness_failures += u64::from(outcome.liveness_violations().next().is_some());
         for (check, status) in &outcome.properties.0 {
-            *self.properties.entry(*check).or_default().entry(status.name()).or_default() += 1;
+            *self
+                .properties
+                .entry(*check)
+                .or_default()
+                .entry(status.name())
+                .or_default() += 1;
         }
         self.unavailable += u64::from(outcome.violates(CheckName::ConnectedMajority));
         let failed: BTreeSet<CheckName> = outcome.violations.iter().map(|violation| violation.check).collect();
@@ -188,7 +208,10 @@ impl SweepSummary {
         for (point, count) in &outcome.coverage {
             *self.coverage.entry(*point).or_default() += u64::from(*count > 0);
         }
-        for (totals, counts) in [(&mut self.sometimes, &outcome.sometimes), (&mut self.commands, &outcome.commands)] {
+        for (totals, counts) in [
+            (&mut self.sometimes, &outcome.sometimes),
+            (&mut self.commands, &outcome.commands),
+        ] {
             for (name, count) in counts {
                 let total = totals.entry(name.clone()).or_default();
                 *total = total.saturating_add(*count);
@@ -243,8 +266,11 @@ impl SweepSummary {
         self.differing.sort_unstable();
         self.simulated_s = self.simulated_ns as f64 / 1e9;
         self.wall_s = wall.as_secs_f64();
-        self.seeds_per_minute =
-            if wall.is_zero() { 0.0 } else { (self.tally.seeds - self.resumed) as f64 * 60.0 / self.wall_s };
+        self.seeds_per_minute = if wall.is_zero() {
+            0.0
+        } else {
+            (self.tally.seeds - self.resumed) as f64 * 60.0 / self.wall_s
+        };
         self.fault_pairs_not_covered = uncovered_pairs(&self.fault_kind_sets);
         self.settings_not_covered = self.tally.settings.uncovered();
     }
@@ -253,7 +279,9 @@ impl SweepSummary {
 /// Returns the pairs of fault kinds that never occur in the same set.
 fn uncovered_pairs(sets: &BTreeSet<BTreeSet<FaultKindId>>) -> Vec<[FaultKindId; 2]> {
     let kinds: BTreeSet<&FaultKindId> = sets.iter().flatten().collect();
-    let pairs = kinds.iter().flat_map(|a| kinds.range::<&FaultKindId, _>(a..).skip(1).map(move |b| (*a, *b)));
+    let pairs = kinds
+        .iter()
+        .flat_map(|a| kinds.range::<&FaultKindId, _>(a..).skip(1).map(move |b| (*a, *b)));
     let uncovered = pairs.filter(|(a, b)| !sets.iter().any(|set| set.contains(*a) && set.contains(*b)));
     uncovered.map(|(a, b)| [*a, *b]).collect()
 }
@@ -266,28 +294,55 @@ mod tests {
     use schism_core::check::Violation;
 
     fn aborted(cause: ErrorClass) -> AbortedSeed {
-        AbortedSeed { seed: 0, cause, reason: String::new() }
+        AbortedSeed {
+            seed: 0,
+            cause,
+            reason: String::new(),
+        }
     }
 
     #[test]
     fn summary_counts_seeds_by_result() {
         let mut summary = SweepSummary::new(&test_header(0, 9), false);
-        let mut failing = RunOutcome { leader_changes: 0, ..test_fixtures::failing_run().outcome };
-        failing.violations.retain(|violation| violation.check == CheckName::SplitBrain);
+        let mut failing = RunOutcome {
+            leader_changes: 0,
+            ..test_fixtures::failing_run().outcome
+        };
+        failing
+            .violations
+            .retain(|violation| violation.check == CheckName::SplitBrain);
         (0..3).for_each(|_| drop(summary.add(&failing)));
-        let mut passing = RunOutcome { leader_changes: 1, ..test_fixtures::passing_outcome(3) };
-        passing.violations.push(Violation { check: CheckName::Liveness, certificate: Default::default() });
+        let mut passing = RunOutcome {
+            leader_changes: 1,
+            ..test_fixtures::passing_outcome(3)
+        };
+        passing.violations.push(Violation {
+            check: CheckName::Liveness,
+            certificate: Default::default(),
+        });
         summary.add(&passing);
         summary.add_aborted(&aborted(ErrorClass::Panicked));
         summary.add_aborted(&aborted(ErrorClass::TimedOut));
         summary.add_aborted(&aborted(ErrorClass::Crashed));
         summary.differing.push(1);
         summary.finish(Duration::from_secs(2), 2);
-        assert_eq!((summary.worker_crashes, summary.harness_errors(), summary.not_run), (1, 4, 2));
-        assert_eq!((summary.tally.seeds, summary.violations, summary.panics, summary.hangs), (7, 3, 1, 1));
+        assert_eq!(
+            (summary.worker_crashes, summary.harness_errors(), summary.not_run),
+            (1, 4, 2)
+        );
+        assert_eq!(
+            (summary.tally.seeds, summary.violations, summary.panics, summary.hangs),
+            (7, 3, 1, 1)
+        );
         assert_eq!(summary.liveness_failures, 1);
-        assert_eq!(summary.checks, BTreeMap::from([(CheckName::SplitBrain, 3), (CheckName::Liveness, 1)]));
-        assert_eq!(summary.properties[&CheckName::SplitBrain], BTreeMap::from([("held", 1), ("violated", 3)]));
+        assert_eq!(
+            summary.checks,
+            BTreeMap::from([(CheckName::SplitBrain, 3), (CheckName::Liveness, 1)])
+        );
+        assert_eq!(
+            summary.properties[&CheckName::SplitBrain],
+            BTreeMap::from([("held", 1), ("violated", 3)])
+        );
         let operations = |outcome: &RunOutcome| outcome.acked + outcome.failed + outcome.unknown;
         assert_eq!(summary.operations, 3 * operations(&failing) + operations(&passing));
         assert_eq!(summary.seeds_per_minute, 210.0);
@@ -302,7 +357,10 @@ mod tests {
         summary.mark_resumed();
         summary.add(&outcome);
         summary.finish(Duration::from_secs(1), 0);
-        assert_eq!((summary.tally.seeds, summary.resumed, summary.seeds_per_minute), (3, 2, 60.0));
+        assert_eq!(
+            (summary.tally.seeds, summary.resumed, summary.seeds_per_minute),
+            (3, 2, 60.0)
+        );
         assert_eq!(summary.simulated_since_resume_s() * 2.0, summary.simulated_s);
     }
 
@@ -316,8 +374,12 @@ mod tests {
         ]);
         assert_eq!(uncovered_pairs(&sets), [[FaultKindId::Clock, FaultKindId::Pause]]);
         assert!(
-            uncovered_pairs(&BTreeSet::from([set(&[FaultKindId::Clock, FaultKindId::Crash, FaultKindId::Pause])]))
-                .is_empty()
+            uncovered_pairs(&BTreeSet::from([set(&[
+                FaultKindId::Clock,
+                FaultKindId::Crash,
+                FaultKindId::Pause
+            ])]))
+            .is_empty()
         );
     }
 }

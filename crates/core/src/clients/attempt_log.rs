@@ -42,10 +42,22 @@ pub struct AttemptLog(RefCell<Vec<AttemptRecord>>);
 impl AttemptLog {
     /// Makes an attempt and records it.
     pub async fn attempt(&self, cluster: &dyn Cluster, attempt: OperationAttempt<'_>) -> AttemptResult {
-        let OperationAttempt { client, node, operation, timeout, .. } = attempt;
+        let OperationAttempt {
+            client,
+            node,
+            operation,
+            timeout,
+            ..
+        } = attempt;
         let (index, start_ns) = (self.0.borrow().len(), client.scenario_ns());
         let deadline_ns = start_ns + timeout.as_nanos() as u64;
-        self.0.borrow_mut().push(AttemptRecord { operation, node, start_ns, deadline_ns, reply: None });
+        self.0.borrow_mut().push(AttemptRecord {
+            operation,
+            node,
+            start_ns,
+            deadline_ns,
+            reply: None,
+        });
         let result = cluster.attempt(attempt).await;
         self.0.borrow_mut()[index].reply = Some((result.reply, client.scenario_ns()));
         result
@@ -53,7 +65,12 @@ impl AttemptLog {
 
     /// Returns `true` if `predicate` holds for an attempt that started at `from_ns` or later.
     pub(super) fn any_since(&self, from_ns: u64, predicate: impl Fn(&AttemptRecord) -> bool) -> bool {
-        self.0.borrow().iter().rev().take_while(|attempt| attempt.start_ns >= from_ns).any(predicate)
+        self.0
+            .borrow()
+            .iter()
+            .rev()
+            .take_while(|attempt| attempt.start_ns >= from_ns)
+            .any(predicate)
     }
 
     /// Takes the records. Call this after the run.

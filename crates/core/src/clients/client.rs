@@ -66,8 +66,16 @@ struct OperationResult {
 impl OperationResult {
     /// Returns the result of an operation that was not acknowledged. If `is_definite`, none of its attempts took effect.
     fn unacknowledged(is_definite: bool, attempts: u32) -> OperationResult {
-        let status = if is_definite { OperationStatus::Fail } else { OperationStatus::Info };
-        OperationResult { status, hash: 0, attempts }
+        let status = if is_definite {
+            OperationStatus::Fail
+        } else {
+            OperationStatus::Info
+        };
+        OperationResult {
+            status,
+            hash: 0,
+            attempts,
+        }
     }
 }
 
@@ -82,7 +90,10 @@ impl Client {
         nodes: Vec<HostId>,
         final_read_nodes: Vec<HostId>,
     ) -> Client {
-        let request_id = RequestId { session: u64::from(id) + 1, sequence: 1 };
+        let request_id = RequestId {
+            session: u64::from(id) + 1,
+            sequence: 1,
+        };
         Client {
             id,
             host,
@@ -110,9 +121,11 @@ impl Client {
                 break;
             }
             let op = match scripted.op {
-                Op::Cas { key, new, .. } if !scripted.fixed_expectation => {
-                    Op::Cas { key, expected: self.last_seen(key), new }
-                }
+                Op::Cas { key, new, .. } if !scripted.fixed_expectation => Op::Cas {
+                    key,
+                    expected: self.last_seen(key),
+                    new,
+                },
                 op => op,
             };
             scripted.node.into_iter().for_each(|node| self.prefer(node));
@@ -153,17 +166,39 @@ impl Client {
         let op = self.shared.cluster.adapt_operation(op);
         let (request_id, start_ns) = (self.request_id, self.host.scenario_ns());
         let (end_ns, status, attempts) = (u64::MAX, OperationStatus::Info, 0);
-        let invoked = Operation { id, client: self.id, request_id, op, planned_ns, start_ns, end_ns, status, attempts };
+        let invoked = Operation {
+            id,
+            client: self.id,
+            request_id,
+            op,
+            planned_ns,
+            start_ns,
+            end_ns,
+            status,
+            attempts,
+        };
         let entry = self.shared.record_invocation(invoked);
-        self.host.record(EventKind::Invoke { operation: id, client: self.id, request_id });
+        self.host.record(EventKind::Invoke {
+            operation: id,
+            client: self.id,
+            request_id,
+        });
         self.request_id.sequence += 1;
         let OperationResult { status, hash, attempts } = self.send_with_retries(id, Command { request_id, op }).await;
-        let completed = Operation { status, attempts, end_ns: self.host.scenario_ns(), ..invoked };
+        let completed = Operation {
+            status,
+            attempts,
+            end_ns: self.host.scenario_ns(),
+            ..invoked
+        };
         self.shared.record_completion(entry, completed);
         match status {
             OperationStatus::Ok { outcome, .. } => {
                 self.update_seen(&op, outcome);
-                self.host.record(EventKind::Ok { operation: id, outcome: hash });
+                self.host.record(EventKind::Ok {
+                    operation: id,
+                    outcome: hash,
+                });
             }
             OperationStatus::Fail => self.host.record(EventKind::Fail { operation: id }),
             OperationStatus::Info => {
@@ -178,7 +213,10 @@ impl Client {
     fn open_session_after(&mut self, session: u64) {
         while self.request_id.session <= session {
             let next = self.request_id.session + u64::from(self.shared.clients);
-            self.request_id = RequestId { session: next, sequence: 1 };
+            self.request_id = RequestId {
+                session: next,
+                sequence: 1,
+            };
         }
     }
 
@@ -228,10 +266,21 @@ impl Client {
             is_definite &= !(is_refusal && attempt.is_duplicated_write());
             let is_late = !is_quiet && self.host.scenario_ns() - sent_ns > self.shared.late_refusal_ns;
             let hint = match reply {
-                ClientReply::Ok { outcome, acknowledged_by, term } => {
+                ClientReply::Ok {
+                    outcome,
+                    acknowledged_by,
+                    term,
+                } => {
                     self.record_ack(node, &command, acknowledged_by);
-                    let by = Some(Acknowledger { node: acknowledged_by, term });
-                    return OperationResult { status: OperationStatus::Ok { outcome, by }, hash, attempts };
+                    let by = Some(Acknowledger {
+                        node: acknowledged_by,
+                        term,
+                    });
+                    return OperationResult {
+                        status: OperationStatus::Ok { outcome, by },
+                        hash,
+                        attempts,
+                    };
                 }
                 // If the write takes effect nonetheless, a successful retry would account for its value.
                 ClientReply::Refused { .. } if is_late && is_definite && command.op.is_write() => {
@@ -282,6 +331,8 @@ impl Client {
 
     /// Returns whether this client follows hints that name `node`.
     fn is_responsive(&self, node: HostId) -> bool {
-        self.unanswered.get(&node).is_none_or(|count| *count < MAX_UNANSWERED_ATTEMPTS)
+        self.unanswered
+            .get(&node)
+            .is_none_or(|count| *count < MAX_UNANSWERED_ATTEMPTS)
     }
 }

@@ -24,7 +24,11 @@ impl Client {
     /// Waits until every node is ready, and a read and a write have succeeded.
     pub(super) async fn warm_up(&mut self) {
         let shared = self.shared.clone();
-        while self.nodes.iter().any(|node| shared.cluster.describe_unready(&node.to_string()).is_some()) {
+        while self
+            .nodes
+            .iter()
+            .any(|node| shared.cluster.describe_unready(&node.to_string()).is_some())
+        {
             self.host.sleep(RETRY_DELAY).await;
         }
         let key = self.probe_key();
@@ -49,8 +53,19 @@ impl Client {
                 is_serving = self.try_on(node, Op::Get { key }).await;
             }
             let (value, new) = (self.next_warm_up_value(), self.next_warm_up_value());
-            let (delete, cas) = (Op::Delete { key }, Op::Cas { key, expected: Some(value), new });
-            for write in [has_delete.then_some(delete), Some(Op::Put { key, value }), has_cas.then_some(cas)] {
+            let (delete, cas) = (
+                Op::Delete { key },
+                Op::Cas {
+                    key,
+                    expected: Some(value),
+                    new,
+                },
+            );
+            for write in [
+                has_delete.then_some(delete),
+                Some(Op::Put { key, value }),
+                has_cas.then_some(cas),
+            ] {
                 // A node that does not respond would take a timeout for each operation.
                 if let Some(write) = write.filter(|_| is_serving) {
                     self.try_on(node, write).await;
@@ -117,7 +132,11 @@ impl Client {
     async fn repeat_earlier_writes(&mut self) {
         let shared = self.shared.clone();
         for node in self.final_read_nodes.clone() {
-            for EarlierWrite { example, do_all_nodes_acknowledge } in shared.recovery.earlier_writes() {
+            for EarlierWrite {
+                example,
+                do_all_nodes_acknowledge,
+            } in shared.recovery.earlier_writes()
+            {
                 shared.record_progress(self.host.scenario_ns());
                 let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
                 loop {
@@ -130,7 +149,9 @@ impl Client {
                     }
                     if is_last_attempt {
                         let name = shared.cluster.operation_name(&write);
-                        return shared.recovery.record_failure(node, format!("no {name} that is sent to it succeeds"));
+                        return shared
+                            .recovery
+                            .record_failure(node, format!("no {name} that is sent to it succeeds"));
                     }
                     self.back_off().await;
                 }
@@ -144,7 +165,11 @@ impl Client {
         let value = self.next_value();
         let op = match example {
             Op::Delete { .. } => Op::Delete { key },
-            Op::Cas { .. } => Op::Cas { key, expected: self.last_seen(key), new: value },
+            Op::Cas { .. } => Op::Cas {
+                key,
+                expected: self.last_seen(key),
+                new: value,
+            },
             _ => Op::Put { key, value },
         };
 
@@ -166,7 +191,9 @@ impl Client {
 
         let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
         loop {
-            let Some(problem) = recovery.describe_lost_role(node, &shared.history(), &shared.attempts) else { return };
+            let Some(problem) = recovery.describe_lost_role(node, &shared.history(), &shared.attempts) else {
+                return;
+            };
             if self.host.scenario_ns() >= deadline_ns {
                 return recovery.record_failure(node, problem);
             }
@@ -198,7 +225,11 @@ impl Client {
 
     /// Returns the key of the client's liveness probes. In a sale, it is an extra key so that no seat is overwritten.
     fn probe_key(&self) -> Key {
-        Key(if self.shared.sale.is_some() { self.shared.keys } else { self.id % self.shared.keys.max(1) })
+        Key(if self.shared.sale.is_some() {
+            self.shared.keys
+        } else {
+            self.id % self.shared.keys.max(1)
+        })
     }
 
     /// Repeats a get and then a put until each has succeeded, or until `deadline_ns`.
@@ -232,7 +263,9 @@ impl Client {
             shared.record_progress(deadline_ns);
             let is_last_pass = self.host.scenario_ns() >= deadline_ns;
             let unread = self.read_every_key(node, deadline_ns).await;
-            let problem = shared.recovery.describe_unserving(node, &self.host, &*shared.cluster, &shared.attempts);
+            let problem = shared
+                .recovery
+                .describe_unserving(node, &self.host, &*shared.cluster, &shared.attempts);
             // The earlier keys may have used up the time, so a key that was not read gets more.
             if unread.is_some()
                 && problem.is_none()
@@ -244,7 +277,9 @@ impl Client {
                 if let Some(Operation { id, op, .. }) = self.read_every_key(node, deadline_ns).await {
                     let text = shared.cluster.describe_operation(id, op, None);
                     let read = text.map_or_else(|| format!("read of {}", op.key()), |text| text.request);
-                    shared.recovery.record_failure(node, format!("no {read} that is sent to it succeeds"));
+                    shared
+                        .recovery
+                        .record_failure(node, format!("no {read} that is sent to it succeeds"));
                 }
                 return shared.record_progress(self.host.scenario_ns());
             }
@@ -267,7 +302,11 @@ impl Client {
         'keys: for key in (0..self.shared.keys).map(Key) {
             self.prefer(node);
             // A queue that returns more items than were ever written is broken, and may never become empty.
-            let max_items = if self.shared.properties.reads_consume { self.shared.max_writes } else { 0 };
+            let max_items = if self.shared.properties.reads_consume {
+                self.shared.max_writes
+            } else {
+                0
+            };
             for _ in 0..=max_items {
                 let read = self.read(key, replica, deadline_ns).await;
                 let Some(response) = read.outcome() else {
@@ -297,7 +336,9 @@ impl Client {
     /// Performs an unscripted operation once. `replica` is the node whose converged state it reads, if any.
     async fn probe(&mut self, op: Op, replica: Option<HostId>) -> Operation {
         let id = self.shared.allocate_id(self.id);
-        replica.into_iter().for_each(|node| self.shared.cluster.record_final_read(id, node));
+        replica
+            .into_iter()
+            .for_each(|node| self.shared.cluster.record_final_read(id, node));
         let operation = self.perform(id, self.host.scenario_ns(), op).await;
         if operation.outcome().is_none() {
             self.back_off().await;

@@ -68,11 +68,16 @@ fn request_timeout(shared: &SharedClientState) -> Duration {
 
 /// Runs the admin client on `host` until the run ends. Initially, all nodes are voters.
 pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
-    let all = host.sim_state().with_active_faults(|active| active.topology().all_nodes());
+    let all = host
+        .sim_state()
+        .with_active_faults(|active| active.topology().all_nodes());
     let timeout = request_timeout(&shared);
     // The current members, if they are known.
     let mut confirmed = Some(Members::from_voters(all));
-    let mut targets = TargetRotation { nodes: all.iter().collect(), hint: None };
+    let mut targets = TargetRotation {
+        nodes: all.iter().collect(),
+        hint: None,
+    };
 
     loop {
         let members = host.sim_state().with_active_faults(|active| active.members());
@@ -86,7 +91,12 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         }
 
         let change = MembershipChange { members, replaced };
-        let request = ReconfigureRequest { client: &host, node: targets.current(), change, timeout };
+        let request = ReconfigureRequest {
+            client: &host,
+            node: targets.current(),
+            change,
+            timeout,
+        };
         let Some(response) = shared.cluster.reconfigure(request) else {
             // In a system with fixed members, a node with a new disk has to recover by itself.
             shared.replaced_nodes.set(HostSet::EMPTY);
@@ -108,7 +118,9 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
                 end_absences(&shared, members.nodes(), host.scenario_ns());
                 // A node whose time to recover has passed while it was absent is not tested again.
                 let failed = shared.recovery.failed_nodes();
-                shared.absent_nodes.update(|absent| removed.union(absent.intersection(failed)));
+                shared
+                    .absent_nodes
+                    .update(|absent| removed.union(absent.intersection(failed)));
                 continue;
             }
             ReconfigureResult::Refused { hint } => targets.advance(hint),
@@ -125,9 +137,15 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
 fn begin_absences(shared: &SharedClientState, nodes: HostSet, now_ns: u64) {
     let mut absences = shared.absences.borrow_mut();
     for node in nodes.iter() {
-        let is_absent = absences.iter().any(|absence| absence.node == node && absence.until_ns > now_ns);
+        let is_absent = absences
+            .iter()
+            .any(|absence| absence.node == node && absence.until_ns > now_ns);
         if !is_absent {
-            absences.push(MemberAbsence { node, from_ns: now_ns, until_ns: u64::MAX });
+            absences.push(MemberAbsence {
+                node,
+                from_ns: now_ns,
+                until_ns: u64::MAX,
+            });
         }
     }
 }
@@ -148,7 +166,8 @@ fn report_unsupported(host: &Host, members: Members) {
     } else {
         "membership faults with `learners` have no effect: this system has no way to add a learner"
     };
-    host.sim_state().report_ineffective_fault(FaultSubject::Reconfigurations, reason);
+    host.sim_state()
+        .report_ineffective_fault(FaultSubject::Reconfigurations, reason);
 }
 
 #[cfg(test)]
@@ -157,7 +176,10 @@ mod tests {
 
     #[test]
     fn every_node_is_tried_although_all_name_a_deposed_leader() {
-        let mut targets = TargetRotation { nodes: [1, 2, 3].map(HostId).into(), hint: None };
+        let mut targets = TargetRotation {
+            nodes: [1, 2, 3].map(HostId).into(),
+            hint: None,
+        };
         let mut tried = Vec::new();
         for _ in 0..5 {
             tried.push(targets.current().0);

@@ -138,7 +138,12 @@ impl ClusterSimulation {
     ) -> ClusterSimulation {
         let mut kinds = spec.schedule.faults.iter().map(|fault| &fault.kind);
         let changes_members = kinds.any(|kind| matches!(kind, FaultKind::Membership(_) | FaultKind::Wipe(_)));
-        let administrator = spec.topology.client_hosts().next().map(|(_, host)| host).filter(|_| changes_members);
+        let administrator = spec
+            .topology
+            .client_hosts()
+            .next()
+            .map(|(_, host)| host)
+            .filter(|_| changes_members);
         let shared = Rc::new(SharedClientState::new(load, cluster, spec, customers));
         ClusterSimulation {
             topology: spec.topology.clone(),
@@ -160,12 +165,18 @@ impl ClusterSimulation {
     fn create_site_clients(&self, site: usize, host: &Host) -> Vec<Client> {
         let sites = &self.topology.sites;
         let site_nodes = &sites[site].nodes;
-        let others = || sites.iter().filter(|other| other.name != sites[site].name).flat_map(|other| &other.nodes);
+        let others = || {
+            sites
+                .iter()
+                .filter(|other| other.name != sites[site].name)
+                .flat_map(|other| &other.nodes)
+        };
         // The first site with clients performs the final reads for sites without clients.
         let has_clients = |index: usize| sites[index].client_host.is_some() && self.load.clients[index] > 0;
         let is_first = (0..sites.len()).find(|index| has_clients(*index)) == Some(site);
-        let clientless_nodes =
-            (0..sites.len()).filter(|index| is_first && !has_clients(*index)).flat_map(|index| &sites[index].nodes);
+        let clientless_nodes = (0..sites.len())
+            .filter(|index| is_first && !has_clients(*index))
+            .flat_map(|index| &sites[index].nodes);
         let final_read_nodes: Vec<HostId> = site_nodes.iter().chain(clientless_nodes).copied().collect();
         let client = |local: u32| {
             let id = self.load.first_client_id(site) + local;
@@ -181,7 +192,11 @@ impl ClusterSimulation {
                     OperationSource::Planned(self.load.script.iter().filter(|op| op.client == id).copied().collect())
                 }
             };
-            let final_read_nodes = if local == 0 { final_read_nodes.clone() } else { Vec::new() };
+            let final_read_nodes = if local == 0 {
+                final_read_nodes.clone()
+            } else {
+                Vec::new()
+            };
             Client::new(id, host.clone(), self.shared.clone(), script, nodes, final_read_nodes)
         };
         (0..u32::from(self.load.clients[site])).map(client).collect()
@@ -189,7 +204,10 @@ impl ClusterSimulation {
 
     /// Returns the host that performs the warm-up.
     pub fn warm_up_host(&self) -> Option<HostId> {
-        self.topology.client_hosts().find(|(site, _)| self.load.clients[*site] > 0).map(|(_, host)| host)
+        self.topology
+            .client_hosts()
+            .find(|(site, _)| self.load.clients[*site] > 0)
+            .map(|(_, host)| host)
     }
 
     /// Returns the task of [`ClusterSimulation::warm_up_host`] that waits until the cluster serves requests.
@@ -199,13 +217,18 @@ impl ClusterSimulation {
     pub fn warm_up(&self, host: &Host, timeout: Duration) -> impl Future<Output = Result<(), String>> + use<> {
         let (shared, is_warmed_up, sim_state) =
             (self.shared.clone(), self.is_warmed_up.clone(), host.sim_state().clone());
-        let (script, nodes) = (OperationSource::Planned(Default::default()), Vec::from_iter(self.topology.node_ids()));
+        let (script, nodes) = (
+            OperationSource::Planned(Default::default()),
+            Vec::from_iter(self.topology.node_ids()),
+        );
         let mut client = Client::new(0, host.clone(), shared.clone(), script, nodes.clone(), Vec::new());
         client.request_id.session = WARM_UP_SESSION;
         // A system need not support the kinds of write that the scenario does not use.
         let uses = |is_kind: fn(&Op) -> bool| self.load.script.iter().any(|scripted| is_kind(&scripted.op));
-        let (has_delete, has_cas) =
-            (uses(|op| matches!(op, Op::Delete { .. })), uses(|op| matches!(op, Op::Cas { .. })));
+        let (has_delete, has_cas) = (
+            uses(|op| matches!(op, Op::Delete { .. })),
+            uses(|op| matches!(op, Op::Cas { .. })),
+        );
         async move {
             let started = tokio::time::Instant::now();
             let (result, cluster) = (tokio::time::timeout(timeout, client.warm_up()).await, &shared.cluster);
@@ -213,7 +236,10 @@ impl ClusterSimulation {
             if result.is_ok() {
                 duration = started.elapsed();
                 // On the wall clock, no operation times out before the run's clock has started.
-                if tokio::time::timeout(timeout, client.try_operations(has_delete, has_cas)).await.is_ok() {
+                if tokio::time::timeout(timeout, client.try_operations(has_delete, has_cas))
+                    .await
+                    .is_ok()
+                {
                     duration = started.elapsed();
                 }
             }
@@ -227,8 +253,9 @@ impl ClusterSimulation {
                 is_warmed_up.set(true);
                 return Ok(());
             }
-            let unready =
-                nodes.iter().find_map(|node| Some(format!("{node}: {}", cluster.describe_unready(&node.to_string())?)));
+            let unready = nodes
+                .iter()
+                .find_map(|node| Some(format!("{node}: {}", cluster.describe_unready(&node.to_string())?)));
             let problem = unready.unwrap_or_else(|| "no write and read succeeded".to_owned());
             let seconds = timeout.as_secs();
             let diagnosis = cluster.describe_unserved().map(|text| text + "\n").unwrap_or_default();
@@ -242,8 +269,10 @@ impl ClusterSimulation {
 
     /// Takes what the clients have observed apart from the history. Call this after the run.
     pub fn take_report(&self) -> ClientReport {
-        let (unserving_nodes, invalid_response) =
-            (self.shared.recovery.take_failures(), self.shared.cluster.invalid_response());
+        let (unserving_nodes, invalid_response) = (
+            self.shared.recovery.take_failures(),
+            self.shared.cluster.invalid_response(),
+        );
         ClientReport {
             unserving_nodes,
             absent_nodes: self.shared.absent_nodes.get(),
@@ -259,7 +288,11 @@ impl ClusterSimulation {
 
     /// Takes the purchases that were made in a ticket sale. Returns an empty list for other workloads.
     pub fn take_sale_script(&self) -> Vec<ScriptedOp> {
-        self.shared.sale.as_ref().map(SaleDispatcher::take_script).unwrap_or_default()
+        self.shared
+            .sale
+            .as_ref()
+            .map(SaleDispatcher::take_script)
+            .unwrap_or_default()
     }
 
     /// Takes the attempts of all clients. Call this after the run.
@@ -285,7 +318,9 @@ impl ClusterSimulation {
     /// Returns the key-value map of each node that exposes its state.
     fn node_states(&self) -> BTreeMap<HostId, BTreeMap<Key, Value>> {
         let nodes = self.topology.node_ids();
-        nodes.filter_map(|node| Some((node, self.shared.cluster.node_state(node)?))).collect()
+        nodes
+            .filter_map(|node| Some((node, self.shared.cluster.node_state(node)?)))
+            .collect()
     }
 }
 
@@ -311,7 +346,12 @@ impl SimWorkload for ClusterSimulation {
         };
         let (keys, until_ns) = (self.load.keys, self.shared.quiet_from_ns);
         Box::pin(async move {
-            host.spawn(stale_read_probe::run(host.clone(), keys, Duration::from_millis(interval_ms), until_ns));
+            host.spawn(stale_read_probe::run(
+                host.clone(),
+                keys,
+                Duration::from_millis(interval_ms),
+                until_ns,
+            ));
             process.await;
         })
     }
@@ -321,12 +361,18 @@ impl SimWorkload for ClusterSimulation {
     }
 
     fn client_process(&self, host: Host) -> ProcessFuture {
-        let site = self.topology.site_index(host.id()).expect("a client host should belong to a site");
+        let site = self
+            .topology
+            .site_index(host.id())
+            .expect("a client host should belong to a site");
         let clients = self.create_site_clients(site, &host);
         let administrator = (self.administrator == Some(host.id()))
             .then(|| membership_admin::run_admin(host.clone(), self.shared.clone()));
         let warms_up = !self.is_warmed_up() && self.warm_up_host() == Some(host.id());
-        let slowest = self.shared.attempt_timeout.max(self.shared.properties.election_timeout.unwrap_or_default());
+        let slowest = self
+            .shared
+            .attempt_timeout
+            .max(self.shared.properties.election_timeout.unwrap_or_default());
         let warm_up = warms_up.then(|| self.warm_up(&host, MIN_WARM_UP_TIMEOUT.max(slowest * WARM_UP_TIMEOUT_FACTOR)));
         let run = |mut client: Client| async move {
             client.run_script().await;
@@ -335,7 +381,9 @@ impl SimWorkload for ClusterSimulation {
         };
         Box::pin(async move {
             if let Some(warm_up) = warm_up {
-                warm_up.await.unwrap_or_else(|reason| host.sim_state().abort_start(reason));
+                warm_up
+                    .await
+                    .unwrap_or_else(|reason| host.sim_state().abort_start(reason));
             }
             administrator.map(|administrator| host.spawn(administrator));
             let running: Vec<_> = clients.into_iter().map(|client| host.spawn(run(client))).collect();
@@ -364,17 +412,27 @@ impl SimWorkload for ClusterSimulation {
         if now_ns >= self.shared.quiet_from_ns + self.drain_timeout().as_nanos() as u64 {
             self.shared.cluster.check_final_state(now_ns);
         }
-        let sale =
-            self.shared.sale.as_ref().and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
-        let evaluation = self.end_condition.as_ref().map(|_| Duration::from_nanos(next_instant_ns(now_ns)));
-        sale.into_iter().chain(evaluation).chain(self.check_breakpoint(now, sim_state)).min()
+        let sale = self
+            .shared
+            .sale
+            .as_ref()
+            .and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
+        let evaluation = self
+            .end_condition
+            .as_ref()
+            .map(|_| Duration::from_nanos(next_instant_ns(now_ns)));
+        sale.into_iter()
+            .chain(evaluation)
+            .chain(self.check_breakpoint(now, sim_state))
+            .min()
     }
 
     fn is_done(&self, now_ns: u64) -> bool {
         if now_ns < self.next_poll_ns.get() || !self.shared.all_finished() {
             return false;
         }
-        self.next_poll_ns.set(now_ns + CONVERGENCE_POLL_INTERVAL.as_nanos() as u64);
+        self.next_poll_ns
+            .set(now_ns + CONVERGENCE_POLL_INTERVAL.as_nanos() as u64);
         let states = self.node_states();
         let mut states = states.values();
         let first = states.next();
@@ -383,16 +441,27 @@ impl SimWorkload for ClusterSimulation {
 
     fn ends_early(&self, progress: &SimProgress<'_>) -> bool {
         let now_ns = progress.now_ns;
-        let Some(condition) = self.end_condition.as_ref().filter(|_| now_ns >= self.next_instant_ns.get()) else {
+        let Some(condition) = self
+            .end_condition
+            .as_ref()
+            .filter(|_| now_ns >= self.next_instant_ns.get())
+        else {
             return false;
         };
         self.next_instant_ns.set(next_instant_ns(now_ns));
         let (count, (step, step_ns)) = (progress.sim_state.recorder().event_count(), END_CONDITION_STEP);
-        if self.next_evaluation.get().is_some_and(|(next, next_ns)| count >= next || now_ns >= next_ns) {
+        if self
+            .next_evaluation
+            .get()
+            .is_some_and(|(next, next_ns)| count >= next || now_ns >= next_ns)
+        {
             // Each evaluation reads the whole run, so growing intervals keep the total time linear.
             let next = (count + step.max(count / 4), now_ns + step_ns.max(now_ns / 8));
             let absences = self.shared.absences.borrow().clone();
-            let clients = InterimReport { recovery_ns: self.shared.recovery_ns.get(), absences };
+            let clients = InterimReport {
+                recovery_ns: self.shared.recovery_ns.get(),
+                absences,
+            };
             let is_met = condition(progress, &self.shared.history(), clients);
             self.next_evaluation.set((!is_met).then_some(next));
         }
@@ -400,8 +469,14 @@ impl SimWorkload for ClusterSimulation {
     }
 
     fn drain_timeout(&self) -> Duration {
-        let SharedClientState { properties, quiet_from_ns, recovery_ns, progress_ns, operation_timeout, .. } =
-            &*self.shared;
+        let SharedClientState {
+            properties,
+            quiet_from_ns,
+            recovery_ns,
+            progress_ns,
+            operation_timeout,
+            ..
+        } = &*self.shared;
         let recovery_ns = recovery_ns.get();
         if properties.exposes_state {
             return Duration::from_nanos(recovery_ns);
@@ -416,7 +491,12 @@ impl SimWorkload for ClusterSimulation {
 
     fn finish(&self, recorder: &EventRecorder) -> History {
         for (node, state) in self.node_states() {
-            recorder.record(node, EventKind::Final { state: digest::compute(&state).0 as u64 });
+            recorder.record(
+                node,
+                EventKind::Final {
+                    state: digest::compute(&state).0 as u64,
+                },
+            );
         }
         self.shared.take_history()
     }

@@ -55,41 +55,68 @@ impl NodeRecovery {
         self.baseline.get_or_init(|| {
             let sim_state = host.sim_state();
             let first_fault_ns = sim_state.recorder().with_events_since(0, |events| {
-                let first = events.iter().find(|event| matches!(event.kind, EventKind::FaultStart { .. }));
+                let first = events
+                    .iter()
+                    .find(|event| matches!(event.kind, EventKind::FaultStart { .. }));
                 first.map_or(u64::MAX, |event| event.t_ns)
             });
-            let early = history.operations.iter().filter(|operation| operation.end_ns <= first_fault_ns);
+            let early = history
+                .operations
+                .iter()
+                .filter(|operation| operation.end_ns <= first_fault_ns);
             let nodes = (1..).map(HostId).take_while(|node| sim_state.is_node(*node));
             let traffic: Vec<ClientTraffic> = nodes.map(|node| sim_state.network().client_traffic(node)).collect();
-            let early: Vec<(Op, HostId)> =
-                early.filter_map(|operation| Some((operation.op, operation.acknowledger()?.node))).collect();
+            let early: Vec<(Op, HostId)> = early
+                .filter_map(|operation| Some((operation.op, operation.acknowledger()?.node)))
+                .collect();
             let do_all_acknowledge = |is_selected: &dyn Fn(&Op) -> bool| {
                 let selected = early.iter().filter(|(op, _)| is_selected(op));
                 selected.map(|(_, node)| *node).collect::<HostSet>().len() == traffic.len()
             };
             // If each key has its own node, the others need not acknowledge the one key that a client writes at the end.
             let mut owners = BTreeMap::new();
-            let is_sharded = early.iter().all(|(op, node)| *owners.entry(op.key()).or_insert(node) == node);
+            let is_sharded = early
+                .iter()
+                .all(|(op, node)| *owners.entry(op.key()).or_insert(node) == node);
             let mut writes: Vec<EarlierWrite> = Vec::new();
             for (example, _) in early.iter().copied().filter(|(op, _)| op.is_write()) {
                 let is_same_kind = |op: &Op| discriminant(op) == discriminant(&example);
                 if !writes.iter().any(|known| is_same_kind(&known.example)) {
                     let do_all_nodes_acknowledge = !is_sharded && do_all_acknowledge(&is_same_kind);
-                    writes.push(EarlierWrite { example, do_all_nodes_acknowledge });
+                    writes.push(EarlierWrite {
+                        example,
+                        do_all_nodes_acknowledge,
+                    });
                 }
             }
             // An operator may have moved all keys away from a node.
             let is_command = |event: &Event| event.kind == EventKind::CommandStart;
-            let may_be_empty =
-                is_sharded && sim_state.recorder().with_events_since(0, |events| events.iter().any(is_command));
+            let may_be_empty = is_sharded
+                && sim_state
+                    .recorder()
+                    .with_events_since(0, |events| events.iter().any(is_command));
             let do_all_nodes_serve = !may_be_empty && do_all_acknowledge(&|_| true);
             let do_all_nodes_read = do_all_nodes_serve && do_all_acknowledge(&|op| !op.is_write());
 
-            let readers = early.iter().filter(|(op, _)| !op.is_write()).map(|(_, node)| *node).collect();
-            let writers = early.iter().filter(|(op, _)| op.is_write()).map(|(_, node)| *node).collect();
+            let readers = early
+                .iter()
+                .filter(|(op, _)| !op.is_write())
+                .map(|(_, node)| *node)
+                .collect();
+            let writers = early
+                .iter()
+                .filter(|(op, _)| op.is_write())
+                .map(|(_, node)| *node)
+                .collect();
             let roles = (do_all_nodes_serve && !do_all_nodes_read).then_some(Roles { readers, writers });
 
-            Baseline { until_ns: host.scenario_ns(), do_all_nodes_read, roles, traffic, writes }
+            Baseline {
+                until_ns: host.scenario_ns(),
+                do_all_nodes_read,
+                roles,
+                traffic,
+                writes,
+            }
         });
     }
 
@@ -101,7 +128,12 @@ impl NodeRecovery {
         cluster: &dyn Cluster,
         attempts: &AttemptLog,
     ) -> Option<String> {
-        let Baseline { until_ns, do_all_nodes_read, traffic, .. } = self.baseline.get()?;
+        let Baseline {
+            until_ns,
+            do_all_nodes_read,
+            traffic,
+            ..
+        } = self.baseline.get()?;
         // A client library may send a request to another node than the one that it was given.
         let has_succeeded = attempts.any_since(*until_ns, |attempt| match attempt.reply {
             Some((ClientReply::Ok { acknowledged_by, .. }, _)) => {
@@ -109,15 +141,20 @@ impl NodeRecovery {
             }
             _ => false,
         });
-        let (earlier, now) = (traffic[node.index() - 1], client.sim_state().network().client_traffic(node));
+        let (earlier, now) = (
+            traffic[node.index() - 1],
+            client.sim_state().network().client_traffic(node),
+        );
         let is_silent = earlier.responses > 0 && now.responses == earlier.responses && now.contacts > earlier.contacts;
-        cluster.describe_unready(&node.to_string()).or_else(|| match (has_succeeded, is_silent, do_all_nodes_read) {
-            (false, true, _) => Some("it no longer responds to clients".to_owned()),
-            (false, _, true) => {
-                Some("it acknowledges no read, although every node acknowledged reads before".to_owned())
-            }
-            _ => None,
-        })
+        cluster
+            .describe_unready(&node.to_string())
+            .or_else(|| match (has_succeeded, is_silent, do_all_nodes_read) {
+                (false, true, _) => Some("it no longer responds to clients".to_owned()),
+                (false, _, true) => {
+                    Some("it acknowledges no read, although every node acknowledged reads before".to_owned())
+                }
+                _ => None,
+            })
     }
 
     /// Explains why `node` has not resumed its role yet. Returns `None` if it has, or if the nodes had no roles.
@@ -127,7 +164,11 @@ impl NodeRecovery {
         let was_reader = readers.contains(node);
         let had_both_roles = was_reader && writers.contains(node);
 
-        for operation in history.operations.iter().filter(|operation| operation.start_ns >= baseline.until_ns) {
+        for operation in history
+            .operations
+            .iter()
+            .filter(|operation| operation.start_ns >= baseline.until_ns)
+        {
             let is_acknowledger = operation.acknowledger().is_some_and(|by| by.node == node);
             let is_read = !operation.op.is_write();
             let has_role = if is_read == was_reader {
@@ -141,13 +182,17 @@ impl NodeRecovery {
         }
 
         let kind = if was_reader { "reads" } else { "writes" };
-        Some(format!("it acknowledged {kind} before, but now neither does so nor redirects them to a node that does"))
+        Some(format!(
+            "it acknowledged {kind} before, but now neither does so nor redirects them to a node that does"
+        ))
     }
 
     /// Returns `true` if any node has acknowledged a final read.
     pub(super) fn has_served(&self, attempts: &AttemptLog) -> bool {
         let until_ns = self.baseline.get().map_or(0, |baseline| baseline.until_ns);
-        attempts.any_since(until_ns, |attempt| matches!(attempt.reply, Some((ClientReply::Ok { .. }, _))))
+        attempts.any_since(until_ns, |attempt| {
+            matches!(attempt.reply, Some((ClientReply::Ok { .. }, _)))
+        })
     }
 
     pub(super) fn earlier_writes(&self) -> &[EarlierWrite] {
@@ -170,7 +215,9 @@ impl NodeRecovery {
 
 /// Returns whether `node` has referred the client to the node that acknowledged `operation`.
 fn has_redirected(node: HostId, operation: &Operation, attempts: &AttemptLog) -> bool {
-    let Some(acknowledger) = operation.acknowledger() else { return false };
+    let Some(acknowledger) = operation.acknowledger() else {
+        return false;
+    };
 
     attempts.any_since(operation.start_ns, |attempt| {
         let target = match attempt.reply {

@@ -89,7 +89,10 @@ impl SharedClientState {
             PromisedConsistency::Eventual { .. } | PromisedConsistency::Linearizable => None,
         };
         let final_reads_from_ns = quiet_from_ns + convergence_ns.unwrap_or(0);
-        let failover = load.failover_ms.map(Duration::from_millis).or(properties.election_timeout);
+        let failover = load
+            .failover_ms
+            .map(Duration::from_millis)
+            .or(properties.election_timeout);
         let first_id = |client: u32| Cell::new(load.first_free_id() + client * IDS_PER_CLIENT);
         SharedClientState {
             cluster,
@@ -116,7 +119,9 @@ impl SharedClientState {
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
             operation_timeout: Duration::from_millis(load.operation_timeout_ms),
             late_refusal_ns: load.late_refusal_ms.map_or(u64::MAX, |ms| ms * 1_000_000),
-            sale: load.is_ticket_sale.then(|| SaleDispatcher::new(&load.script, customers)),
+            sale: load
+                .is_ticket_sale
+                .then(|| SaleDispatcher::new(&load.script, customers)),
             history: RefCell::default(),
             ready: Cell::new(0),
             finished: Cell::new(0),
@@ -135,7 +140,8 @@ impl SharedClientState {
     /// Records the duration of the warm-up, and gives a system that starts slowly more time to recover.
     pub(crate) fn record_warm_up(&self, duration_ns: u64) {
         self.warm_up_ns.set(duration_ns);
-        self.recovery_ns.set(self.recovery_ns.get().max(RECOVERY_WARM_UPS * duration_ns));
+        self.recovery_ns
+            .set(self.recovery_ns.get().max(RECOVERY_WARM_UPS * duration_ns));
         self.record_progress(self.final_reads_from_ns + self.recovery_ns.get());
     }
 

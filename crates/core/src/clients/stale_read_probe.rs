@@ -33,7 +33,12 @@ pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until_ns:
         sequence += 1;
         let (request_id, key) = (RequestId { session, sequence }, Key(sequence as u32 % keys.max(1)));
         host.record(EventKind::LocalRead { request_id, key });
-        let request = ClientRequest { command: Command { request_id, op: Op::Get { key } } };
+        let request = ClientRequest {
+            command: Command {
+                request_id,
+                op: Op::Get { key },
+            },
+        };
         let payload = encode(&request);
         // The response is ignored, because the trace records what the node acknowledges.
         let transport = host.transport();

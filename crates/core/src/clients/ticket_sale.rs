@@ -46,7 +46,11 @@ pub(super) struct SaleDispatcher {
 impl SaleDispatcher {
     /// Creates a dispatcher that takes purchases from `customers` if given, and otherwise from the script.
     pub(crate) fn new(script: &[ScriptedOp], customers: Option<Rc<dyn InteractiveCustomers>>) -> SaleDispatcher {
-        let planned = if customers.is_some() { VecDeque::new() } else { script.iter().copied().collect() };
+        let planned = if customers.is_some() {
+            VecDeque::new()
+        } else {
+            script.iter().copied().collect()
+        };
         SaleDispatcher {
             customers,
             last_poll: Cell::default(),
@@ -69,7 +73,9 @@ impl SaleDispatcher {
         // call, because a replay dispatches all of an instant's purchases on that call.
         let is_first = self.last_poll.replace(Some(now)) != Some(now);
         let customers = self.customers.as_ref().filter(|_| is_first);
-        let purchases = customers.map(|customers| customers.poll_purchases(now, sim_state)).unwrap_or_default();
+        let purchases = customers
+            .map(|customers| customers.poll_purchases(now, sim_state))
+            .unwrap_or_default();
         if now.as_nanos() as u64 >= quiet_from_ns {
             self.senders.borrow_mut().clear();
             return None;
@@ -83,13 +89,19 @@ impl SaleDispatcher {
             self.dispatch(op);
         }
         let planned = self.planned.borrow().front().map(|op| Duration::from_micros(op.at_us));
-        if self.customers.is_some() { Some(now + POLL_INTERVAL) } else { planned }
+        if self.customers.is_some() {
+            Some(now + POLL_INTERVAL)
+        } else {
+            planned
+        }
     }
 
     /// Notifies the interactive customers if `operation` is one of their purchases.
     pub(crate) fn on_completed(&self, operation: &Operation) {
-        if let Some(customers) =
-            self.customers.as_ref().filter(|_| self.dispatched.borrow().len() >= operation.id as usize)
+        if let Some(customers) = self
+            .customers
+            .as_ref()
+            .filter(|_| self.dispatched.borrow().len() >= operation.id as usize)
         {
             customers.on_purchase_completed(operation);
         }

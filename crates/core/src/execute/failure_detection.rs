@@ -45,8 +45,14 @@ fn has_failed_process(
     if output.panics.is_empty() && output.exits.is_empty() {
         return output.assertions.failure.is_some();
     }
-    let spec = SimulationSpec { schedule: output.schedule.clone(), ..spec.clone() };
-    let output = SimOutput { trace: progress.trace(), ..output };
+    let spec = SimulationSpec {
+        schedule: output.schedule.clone(),
+        ..spec.clone()
+    };
+    let output = SimOutput {
+        trace: progress.trace(),
+        ..output
+    };
     let causes = ExitCauses {
         output: &output,
         spec: &spec,
@@ -61,7 +67,10 @@ fn has_failed_process(
 }
 
 fn is_linearizable(history: &History) -> bool {
-    let budget = SearchBudget { steps: MAX_STEPS, ..SearchBudget::default() };
+    let budget = SearchBudget {
+        steps: MAX_STEPS,
+        ..SearchBudget::default()
+    };
     linearizability::check(history, budget).is_linearizable() != Some(false)
 }
 
@@ -69,6 +78,13 @@ fn is_linearizable(history: &History) -> bool {
 /// only if the read is from before `settled_ns`, and nothing since has contradicted that explanation.
 fn may_have_lost_write(history: &History, settled_ns: u64) -> bool {
     let candidates = lost_write::check(history, OperationNames::PutGet);
-    let is_recent = candidates.iter().filter_map(|lost| lost.certificate.at_ns).min().is_some_and(|ns| ns > settled_ns);
-    is_recent || candidates.iter().any(|lost| !lost_write::may_be_stale_read(lost, history))
+    let is_recent = candidates
+        .iter()
+        .filter_map(|lost| lost.certificate.at_ns)
+        .min()
+        .is_some_and(|ns| ns > settled_ns);
+    is_recent
+        || candidates
+            .iter()
+            .any(|lost| !lost_write::may_be_stale_read(lost, history))
 }

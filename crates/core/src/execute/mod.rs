@@ -49,7 +49,9 @@ pub fn execute_with_hooks(
 
     // The files of a simulated process are known exactly.
     if !run.inputs.has_processes() {
-        run.inputs.programs.extend(system.program().iter().flat_map(|program| program.inputs.clone()));
+        run.inputs
+            .programs
+            .extend(system.program().iter().flat_map(|program| program.inputs.clone()));
     }
     Ok(run)
 }
@@ -67,7 +69,12 @@ fn simulate_and_check(
     spec: &RunSpec,
     target: &RunTarget,
     options: &RunOptions,
-    RunHooks { should_continue, end_condition, customers, breakpoint }: RunHooks<'_>,
+    RunHooks {
+        should_continue,
+        end_condition,
+        customers,
+        breakpoint,
+    }: RunHooks<'_>,
 ) -> Result<CompletedRun, RunError> {
     let cluster = &target.cluster;
     let properties = cluster.properties();
@@ -82,8 +89,10 @@ fn simulate_and_check(
     let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster.clone(), customers);
     clients.describes_messages = options.describes_messages;
     clients.breakpoint = breakpoint.into();
-    clients.end_condition =
-        end_condition.or_else(|| spec.ends_on_failure.then(|| failure_detection::has_failed(&plan, target)));
+    clients.end_condition = end_condition.or_else(|| {
+        spec.ends_on_failure
+            .then(|| failure_detection::has_failed(&plan, target))
+    });
     let clients = Rc::new(clients);
 
     let keep_running = || should_continue.is_none_or(|hook| hook()) && cluster.external_failure().is_none();

@@ -33,13 +33,18 @@ pub(crate) fn count_coverage_points(
 ) -> BTreeMap<CoveragePoint, u64> {
     let mut tracker = CoverageTracker {
         world: spec,
-        active: spec.initial_fault_state().expect("the schedule was validated before the run"),
+        active: spec
+            .initial_fault_state()
+            .expect("the schedule was validated before the run"),
         spans: fault_spans(trace),
         nodes: vec![NodeState::default(); trace.nodes + 1],
         candidates: BTreeMap::new(),
         counts: CoveragePoint::ALL.iter().map(|point| (*point, 0)).collect(),
     };
-    let has_roles = trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
+    let has_roles = trace
+        .events
+        .iter()
+        .any(|event| matches!(event.kind, EventKind::Role { .. }));
     let mut client_coverage = ClientCoverage::new(trace.nodes, history);
     for event in &trace.events {
         // A crash ends the leadership that it counts for.
@@ -47,7 +52,9 @@ pub(crate) fn count_coverage_points(
         client_coverage.observe(event);
         if !has_roles {
             let leader = client_coverage.leader().or(crashed_leader);
-            (1u16..).zip(&mut tracker.nodes[1..]).for_each(|(id, node)| node.is_leader = leader == Some(HostId(id)));
+            (1u16..)
+                .zip(&mut tracker.nodes[1..])
+                .for_each(|(id, node)| node.is_leader = leader == Some(HostId(id)));
         }
         tracker.observe(event);
     }
@@ -95,11 +102,15 @@ impl CoverageTracker<'_> {
     }
 
     fn has_partition(&self) -> bool {
-        self.active.active_indices().any(|fault| self.world.schedule.faults[fault as usize].kind.is_partition())
+        self.active
+            .active_indices()
+            .any(|fault| self.world.schedule.faults[fault as usize].kind.is_partition())
     }
 
     fn is_joint(&self) -> bool {
-        self.nodes.iter().any(|node| node.members.is_some_and(|(_, joint)| !joint.is_empty()))
+        self.nodes
+            .iter()
+            .any(|node| node.members.is_some_and(|(_, joint)| !joint.is_empty()))
     }
 
     /// Returns `true` if `host` is partitioned from a majority in at least one direction.
@@ -140,7 +151,9 @@ impl CoverageTracker<'_> {
         }
         if matches!(kind, FaultKind::Clock { .. }) {
             let is_skewed = |host: HostId| self.active.clock_state(host) != Default::default();
-            let occurred = self.node_ids().any(|host| self.nodes[host.index()].is_leader && is_skewed(host));
+            let occurred = self
+                .node_ids()
+                .any(|host| self.nodes[host.index()].is_leader && is_skewed(host));
             self.hit_if(occurred, CoveragePoint::ClockWrongOnLeader);
         }
     }
@@ -152,7 +165,10 @@ impl CoverageTracker<'_> {
         node.is_powered_off = node.has_used_disk;
         let off = self.nodes.iter().filter(|node| node.is_powered_off).count();
         let majority = self.node_ids().count() / 2 + 1;
-        self.hit_if(self.nodes[index].is_powered_off && off == majority, CoveragePoint::PowerLostOnMajority);
+        self.hit_if(
+            self.nodes[index].is_powered_off && off == majority,
+            CoveragePoint::PowerLostOnMajority,
+        );
     }
 
     fn observe_node(&mut self, event: &Event) {
@@ -179,13 +195,18 @@ impl CoverageTracker<'_> {
                 self.nodes[index].last_index = from.saturating_sub(1);
                 self.hit(CoveragePoint::EntriesTruncated);
             }
-            EventKind::Deliver { class: MessageKind::InstallSnapshot, .. } => {
-                self.nodes[index].is_receiving_snapshot = true
-            }
+            EventKind::Deliver {
+                class: MessageKind::InstallSnapshot,
+                ..
+            } => self.nodes[index].is_receiving_snapshot = true,
             EventKind::SnapshotInstalled { .. } => {
                 self.nodes[index].is_receiving_snapshot = false;
                 self.hit(CoveragePoint::SnapshotInstalled);
-                let newest = self.nodes.iter().filter(|node| node.is_leader).find_map(|node| node.members);
+                let newest = self
+                    .nodes
+                    .iter()
+                    .filter(|node| node.is_leader)
+                    .find_map(|node| node.members);
                 let is_learner = newest.is_some_and(|(voters, joint)| !voters.union(joint).contains(event.host));
                 self.hit_if(is_learner, CoveragePoint::LearnerBySnapshot);
             }
@@ -201,7 +222,10 @@ impl CoverageTracker<'_> {
                 let before = self.nodes[index].members.replace((voters, joint));
                 let changed = before.is_some_and(|before| before != (voters, joint));
                 self.hit_if(changed && self.nodes[index].is_leader, CoveragePoint::MembersChanged);
-                self.hit_if(!joint.is_empty() && self.has_partition(), CoveragePoint::JointConfigDuringPartition);
+                self.hit_if(
+                    !joint.is_empty() && self.has_partition(),
+                    CoveragePoint::JointConfigDuringPartition,
+                );
             }
             _ => {}
         }

@@ -21,14 +21,22 @@ pub(crate) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
             EventKind::FaultStart { fault, resolved } => {
                 spans.insert(
                     fault as usize,
-                    FaultSpan { from_ns: event.t_ns, until_ns: u64::MAX, role_holders: resolved.into() },
+                    FaultSpan {
+                        from_ns: event.t_ns,
+                        until_ns: u64::MAX,
+                        role_holders: resolved.into(),
+                    },
                 );
             }
             EventKind::FollowerResolved { fault, follower } => {
-                _ = spans.entry(fault as usize).and_modify(|span| span.role_holders.follower = Some(follower))
+                _ = spans
+                    .entry(fault as usize)
+                    .and_modify(|span| span.role_holders.follower = Some(follower))
             }
             EventKind::FaultEnd { fault } => {
-                _ = spans.entry(fault as usize).and_modify(|span| span.until_ns = event.t_ns)
+                _ = spans
+                    .entry(fault as usize)
+                    .and_modify(|span| span.until_ns = event.t_ns)
             }
             _ => {}
         }

@@ -31,7 +31,10 @@ pub(crate) struct ClientCoverage {
 
 impl ClientCoverage {
     pub(crate) fn new(nodes: usize, history: &History) -> ClientCoverage {
-        let writes = history.operations.iter().filter(|operation| operation.is_acknowledged_write());
+        let writes = history
+            .operations
+            .iter()
+            .filter(|operation| operation.is_acknowledged_write());
         let writes = writes.filter_map(|write| Some((write.end_ns, write.acknowledger()?.node)));
         let mut writes: Vec<(u64, HostId)> = writes.collect();
         writes.sort_unstable_by(|left, right| right.cmp(left));
@@ -61,8 +64,10 @@ impl ClientCoverage {
     pub(crate) fn into_counts(mut self) -> BTreeMap<CoveragePoint, u64> {
         // A response in several segments counts once.
         let unread: BTreeSet<(u64, HostId, HostId)> = self.in_flight.values().copied().collect();
-        self.counts.insert(CoveragePoint::ResponseAfterTimeout, unread.len() as u64);
-        self.counts.insert(CoveragePoint::RequestToDeposedLeader, self.stale_requests.len() as u64);
+        self.counts
+            .insert(CoveragePoint::ResponseAfterTimeout, unread.len() as u64);
+        self.counts
+            .insert(CoveragePoint::RequestToDeposedLeader, self.stale_requests.len() as u64);
         self.counts
     }
 
@@ -95,7 +100,9 @@ impl ClientCoverage {
                     self.stale_requests.insert((event.t_ns, host, from));
                 }
             }
-            EventKind::Send { to, message, payload, .. } if self.is_node(host) && !self.is_node(to) => {
+            EventKind::Send {
+                to, message, payload, ..
+            } if self.is_node(host) && !self.is_node(to) => {
                 self.pending.remove(&(host, to));
                 // The end of a stream is not a response.
                 if payload != rng::hash_bytes(0, &[]) {
@@ -139,22 +146,48 @@ mod tests {
     const CLIENT: HostId = HostId(3);
 
     fn write(end_ms: u64, node: u16) -> Operation {
-        let by = Some(Acknowledger { node: HostId(node), term: 0 });
-        let (op, status) =
-            (Op::Put { key: Key(0), value: end_ms }, OperationStatus::Ok { outcome: Response::Done, by });
-        Operation { id: end_ms as u32, ..Operation::new(0, op, 0..end_ms * 1_000_000, status) }
+        let by = Some(Acknowledger {
+            node: HostId(node),
+            term: 0,
+        });
+        let (op, status) = (
+            Op::Put {
+                key: Key(0),
+                value: end_ms,
+            },
+            OperationStatus::Ok {
+                outcome: Response::Done,
+                by,
+            },
+        );
+        Operation {
+            id: end_ms as u32,
+            ..Operation::new(0, op, 0..end_ms * 1_000_000, status)
+        }
     }
 
     fn counts(writes: &[(u64, u16)], events: &[(u64, HostId, EventKind)]) -> Vec<u64> {
         let operations = writes.iter().map(|(end_ms, node)| write(*end_ms, *node)).collect();
         let mut tracker = ClientCoverage::new(2, &History { operations });
         for (seq, (ms, host, kind)) in (0..).zip(events) {
-            tracker.observe(&Event { t_ns: ms * 1_000_000, host: *host, seq, kind: *kind });
+            tracker.observe(&Event {
+                t_ns: ms * 1_000_000,
+                host: *host,
+                seq,
+                kind: *kind,
+            });
         }
         let counts = tracker.into_counts();
         let count = |point| counts.get(&point).copied().unwrap_or(0);
         use CoveragePoint::{CrashWithRequestInFlight, LeaderReplaced, RequestToDeposedLeader, ResponseAfterTimeout};
-        [LeaderReplaced, RequestToDeposedLeader, CrashWithRequestInFlight, ResponseAfterTimeout].map(count).to_vec()
+        [
+            LeaderReplaced,
+            RequestToDeposedLeader,
+            CrashWithRequestInFlight,
+            ResponseAfterTimeout,
+        ]
+        .map(count)
+        .to_vec()
     }
 
     fn message(host: HostId, number: u32) -> MessageId {
@@ -162,17 +195,31 @@ mod tests {
     }
 
     fn delivery(from: HostId) -> EventKind {
-        EventKind::Deliver { from, message: message(from, 1), class: MessageKind::Segment }
+        EventKind::Deliver {
+            from,
+            message: message(from, 1),
+            class: MessageKind::Segment,
+        }
     }
 
     fn send(to: HostId, from: HostId) -> EventKind {
-        EventKind::Send { to, message: message(from, 1), class: MessageKind::Segment, cause: None, payload: 5 }
+        EventKind::Send {
+            to,
+            message: message(from, 1),
+            class: MessageKind::Segment,
+            cause: None,
+            payload: 5,
+        }
     }
 
     #[test]
     fn deposed_leader_is_stale_until_it_hears_from_another_node() {
         let [n1, n2] = [HostId(1), HostId(2)];
-        let events = [(600, n1, delivery(CLIENT)), (700, n1, delivery(n2)), (800, n1, delivery(CLIENT))];
+        let events = [
+            (600, n1, delivery(CLIENT)),
+            (700, n1, delivery(n2)),
+            (800, n1, delivery(CLIENT)),
+        ];
         assert_eq!(counts(&[(100, 1), (500, 2)], &events), [1, 1, 0, 0]);
         assert_eq!(
             counts(&[(100, 1), (200, 2), (300, 1), (500, 2)], &events),
@@ -183,8 +230,17 @@ mod tests {
 
     #[test]
     fn reported_roles_take_precedence_over_acknowledgements() {
-        let claims =
-            |ms, node| (ms, HostId(node), EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: ms });
+        let claims = |ms, node| {
+            (
+                ms,
+                HostId(node),
+                EventKind::Role {
+                    role: Role::Leader,
+                    scope: KeyScope::All,
+                    term: ms,
+                },
+            )
+        };
         let forwarded = [(100, 1), (500, 2), (900, 1), (1300, 2)];
         assert_eq!(
             counts(&forwarded, &[claims(1, 1), claims(1400, 1)]),
@@ -197,10 +253,16 @@ mod tests {
     #[test]
     fn requests_are_pending_until_response_and_responses_in_flight_until_read() {
         let node = HostId(1);
-        let (request, response, delivered) =
-            ((1, node, delivery(CLIENT)), (2, node, send(CLIENT, node)), (3, CLIENT, delivery(node)));
+        let (request, response, delivered) = (
+            (1, node, delivery(CLIENT)),
+            (2, node, send(CLIENT, node)),
+            (3, CLIENT, delivery(node)),
+        );
         assert_eq!(counts(&[], &[request, (2, node, EventKind::Crash)]), [0, 0, 1, 0]);
-        assert_eq!(counts(&[], &[request, response, delivered, (4, node, EventKind::Crash)]), [0, 0, 0, 0]);
+        assert_eq!(
+            counts(&[], &[request, response, delivered, (4, node, EventKind::Crash)]),
+            [0, 0, 0, 0]
+        );
         assert_eq!(counts(&[], &[request, response]), [0, 0, 0, 1]);
     }
 }

@@ -90,7 +90,11 @@ pub(crate) fn availability(
     if let Some(first_ns) = timeline.first_start_ns() {
         let until_ns = timeline.last_end_ns().unwrap_or(end_ns);
         periods.push(("faults", first_ns, Some(until_ns)));
-        periods.push(("settled", first_ns + 3 * settings.timing.election_max_ms * 1_000_000, Some(until_ns)));
+        periods.push((
+            "settled",
+            first_ns + 3 * settings.timing.election_max_ms * 1_000_000,
+            Some(until_ns),
+        ));
     }
     let sites = settings.client_sites();
     let acked_ns: BTreeMap<u32, u64> = history
@@ -142,12 +146,28 @@ mod tests {
         let scenario = crate::scenario::load("split-brain").unwrap();
         let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
         let ended_ms = 8000;
-        let rows = availability(&scenario.settings, &plan, &History::default(), Some(ended_ms * 1_000_000));
-        let expired =
-            plan.load.script.iter().filter(|op| op.at_us <= (ended_ms - plan.load.operation_timeout_ms) * 1000);
-        let offered: u64 = rows.iter().filter(|row| row.during == "run").map(|row| row.served.offered).sum();
+        let rows = availability(
+            &scenario.settings,
+            &plan,
+            &History::default(),
+            Some(ended_ms * 1_000_000),
+        );
+        let expired = plan
+            .load
+            .script
+            .iter()
+            .filter(|op| op.at_us <= (ended_ms - plan.load.operation_timeout_ms) * 1000);
+        let offered: u64 = rows
+            .iter()
+            .filter(|row| row.during == "run")
+            .map(|row| row.served.offered)
+            .sum();
         assert!(offered > 0 && offered == expired.count() as u64, "{offered}");
-        assert!(rows.iter().all(|row| row.from_ms <= row.until_ms && row.until_ms == ended_ms), "{rows:?}");
+        assert!(
+            rows.iter()
+                .all(|row| row.from_ms <= row.until_ms && row.until_ms == ended_ms),
+            "{rows:?}"
+        );
     }
 
     #[test]
@@ -162,17 +182,23 @@ mod tests {
             let planned_ns = op.at_us * 1000;
             let status = match op.id % 4 {
                 2 => OperationStatus::Info,
-                _ => OperationStatus::Ok { outcome: Response::Done, by: None },
+                _ => OperationStatus::Ok {
+                    outcome: Response::Done,
+                    by: None,
+                },
             };
             let end_ns = planned_ns + deadline_ns + u64::from(op.id % 4);
-            history
-                .operations
-                .push(Operation { client: op.client, ..Operation::new(op.id, op.op, planned_ns..end_ns, status) });
+            history.operations.push(Operation {
+                client: op.client,
+                ..Operation::new(op.id, op.op, planned_ns..end_ns, status)
+            });
         }
         let rows = availability(&scenario.settings, &plan, &history, None);
         let sum = |during: &str| {
             let mut all = OperationCounts::default();
-            rows.iter().filter(|row| row.during == during).for_each(|row| all += row.served);
+            rows.iter()
+                .filter(|row| row.during == during)
+                .for_each(|row| all += row.served);
             all
         };
         let count_with_remainder = |rest: u32| script.iter().filter(|op| op.id % 4 == rest).count() as u64;
@@ -183,10 +209,18 @@ mod tests {
         );
         assert_eq!(run.unserved, count_with_remainder(2) + count_with_remainder(3));
         for during in ["faults", "settled"] {
-            let OperationCounts { offered, served_in_time, late, unserved } = sum(during);
+            let OperationCounts {
+                offered,
+                served_in_time,
+                late,
+                unserved,
+            } = sum(during);
             assert_eq!(offered, served_in_time + late + unserved, "{during}");
             // An operation acknowledged only after the partition does not count as served during it.
-            assert!(late > served_in_time / 2 && served_in_time > 0 && late > offered / 4, "{during}: {late}");
+            assert!(
+                late > served_in_time / 2 && served_in_time > 0 && late > offered / 4,
+                "{during}: {late}"
+            );
         }
         assert_eq!((rows[1].from_ms, rows[1].until_ms), (6000, 18_000));
     }

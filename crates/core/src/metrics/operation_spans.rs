@@ -32,7 +32,12 @@ impl TraceIndex {
         let mut index = TraceIndex::default();
         for Event { t_ns, host, kind, .. } in events {
             match kind {
-                EventKind::Send { message, class: MessageKind::Request | MessageKind::RequestReply, cause, .. } => {
+                EventKind::Send {
+                    message,
+                    class: MessageKind::Request | MessageKind::RequestReply,
+                    cause,
+                    ..
+                } => {
                     index.sent.insert(*message, (*t_ns, *host, *cause));
                 }
                 EventKind::Deliver { message, class, .. } => {
@@ -41,7 +46,10 @@ impl TraceIndex {
                         index.responses.entry((*host, *t_ns)).or_default().push(*message);
                     }
                 }
-                EventKind::Append { command: Some(request_id), .. } => {
+                EventKind::Append {
+                    command: Some(request_id),
+                    ..
+                } => {
                     index.appended.entry((*host, *request_id)).or_insert(*t_ns);
                 }
                 EventKind::Apply { request_id, .. } => {
@@ -107,27 +115,46 @@ fn build_timeline(
     let ended_ns = (operation.end_ns < u64::MAX).then_some(operation.end_ns);
     let until_ns = ended_ns.unwrap_or(operation.start_ns);
     let farthest_ns = run.plan.spec.latency_ns.iter().copied().max().unwrap_or_default();
-    let mut builder = SpanBuilder { at_ns: operation.planned_ns, longest_ns: 4 * farthest_ns, spans: Vec::new() };
-    builder.push(operation.start_ns, SpanKind::Queueing, "queued behind the client's previous operation".into());
+    let mut builder = SpanBuilder {
+        at_ns: operation.planned_ns,
+        longest_ns: 4 * farthest_ns,
+        spans: Vec::new(),
+    };
+    builder.push(
+        operation.start_ns,
+        SpanKind::Queueing,
+        "queued behind the client's previous operation".into(),
+    );
     let node = operation.acknowledger().map(|by| by.node);
     if let Some((client, node)) = client.zip(node)
         && let Some((by, [sent_ns, arrived_ns, responded_ns])) = index.find_exchange(operation, client, node)
     {
         let name = run.trace.name(by);
-        builder.push(sent_ns, SpanKind::Lost, "earlier attempts that were refused or timed out".into());
+        builder.push(
+            sent_ns,
+            SpanKind::Lost,
+            "earlier attempts that were refused or timed out".into(),
+        );
         builder.push(arrived_ns, SpanKind::Distance, format!("request to {name}"));
         if by != node {
             builder.push_exchange(responded_ns, format!("{name} forwards to {}", run.trace.name(node)));
         }
         let time_in = |times: &BTreeMap<(HostId, RequestId), u64>| {
-            times.get(&(node, operation.request_id)).copied().filter(|t_ns| (arrived_ns..=responded_ns).contains(t_ns))
+            times
+                .get(&(node, operation.request_id))
+                .copied()
+                .filter(|t_ns| (arrived_ns..=responded_ns).contains(t_ns))
         };
         if let Some(appended_ns) = time_in(&index.appended) {
             builder.push(appended_ns, SpanKind::Processing, format!("{name} appends to its log"));
         }
         if let Some(applied_ns) = time_in(&index.applied) {
             builder.push_exchange(applied_ns, format!("{name} waits for replication"));
-            builder.push(responded_ns, SpanKind::Processing, format!("{name} processes the request"));
+            builder.push(
+                responded_ns,
+                SpanKind::Processing,
+                format!("{name} processes the request"),
+            );
         }
         builder.push_exchange(responded_ns, format!("{name} waits for confirmation from other nodes"));
         builder.push(until_ns, SpanKind::Distance, format!("response from {name}"));
@@ -135,7 +162,11 @@ fn build_timeline(
     if is_served {
         builder.push_exchange(until_ns, "attempts and responses".into());
     }
-    builder.push(until_ns, SpanKind::Lost, "attempts that were refused or timed out".into());
+    builder.push(
+        until_ns,
+        SpanKind::Lost,
+        "attempts that were refused or timed out".into(),
+    );
     RequestTimeline::new(operation.planned_ns, ended_ns, is_served, builder.spans)
 }
 
@@ -161,7 +192,12 @@ impl SpanBuilder {
     /// Adds a span that ends at `until_ns`, unless it would be empty.
     fn push(&mut self, until_ns: u64, kind: SpanKind, label: String) {
         if until_ns > self.at_ns {
-            self.spans.push(RequestSpan { kind, label: label.into(), from_ns: self.at_ns, until_ns });
+            self.spans.push(RequestSpan {
+                kind,
+                label: label.into(),
+                from_ns: self.at_ns,
+                until_ns,
+            });
             self.at_ns = until_ns;
         }
     }

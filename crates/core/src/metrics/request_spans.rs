@@ -52,7 +52,12 @@ pub struct RequestTimeline {
 impl RequestTimeline {
     /// Creates a timeline from spans that the caller has computed.
     pub fn new(at_ns: u64, ended_ns: Option<u64>, served: bool, spans: Vec<RequestSpan>) -> RequestTimeline {
-        RequestTimeline { at_ns, ended_ns, served: Some(served), spans }
+        RequestTimeline {
+            at_ns,
+            ended_ns,
+            served: Some(served),
+            spans,
+        }
     }
 
     /// Returns the latency in nanoseconds. An unfinished request is measured up to the end of its last span.

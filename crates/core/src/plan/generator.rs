@@ -53,8 +53,10 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
 
     let declare = |system: &System| declared_system(&*system.instantiate(input.settings()).cluster);
     let declarations: Vec<DeclaredSystem> = systems.iter().map(declare).collect();
-    let excluded: Vec<_> =
-        declarations.iter().flat_map(|declared| declared.assumptions.excluded_faults.clone()).collect();
+    let excluded: Vec<_> = declarations
+        .iter()
+        .flat_map(|declared| declared.assumptions.excluded_faults.clone())
+        .collect();
 
     let mut candidates = BTreeMap::new();
     for (system, mut declared) in systems.iter().zip(declarations) {
@@ -63,7 +65,10 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
 
         // Small differences do not count, so that the usual systems get the run of the default one.
         let usual_ms = USUAL_FAILOVER_ELECTIONS * input.settings().timing.election_max_ms;
-        let failover_ms = generator.profile().and_then(|profile| profile.failover_ms).filter(|ms| *ms > usual_ms);
+        let failover_ms = generator
+            .profile()
+            .and_then(|profile| profile.failover_ms)
+            .filter(|ms| *ms > usual_ms);
         let registration = System::all().iter().position(|registered| registered == system);
 
         let precedence = (failover_ms, Reverse(registration), system);
@@ -75,9 +80,18 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
 
 /// Executes a measurement. A panic or a hang counts as a violation, in a run that has served no request.
 fn measure(runner: &dyn Runner, spec: &RunSpec) -> Result<Measurement, RunError> {
-    match runner.run(spec, Capture { measurement: true, ..Capture::default() }) {
+    match runner.run(
+        spec,
+        Capture {
+            measurement: true,
+            ..Capture::default()
+        },
+    ) {
         Ok(run) => Ok(run.measurement.expect("the measurement was requested")),
-        Err(error) => Ok(Measurement { violation: Some(error.into_failure()?.explanation), ..Measurement::default() }),
+        Err(error) => Ok(Measurement {
+            violation: Some(error.into_failure()?.explanation),
+            ..Measurement::default()
+        }),
     }
 }
 
@@ -96,7 +110,17 @@ fn measure_once(system: System, spec: &RunSpec) -> Result<Measurement, RunError>
         return entry.result.clone();
     }
 
-    let result = measure(&InProcessRunner { system, options: RunOptions::default() }, spec);
-    cache.push(Entry { system, spec: spec.clone(), result: result.clone() });
+    let result = measure(
+        &InProcessRunner {
+            system,
+            options: RunOptions::default(),
+        },
+        spec,
+    );
+    cache.push(Entry {
+        system,
+        spec: spec.clone(),
+        result: result.clone(),
+    });
     result
 }

@@ -9,7 +9,12 @@ use crate::verdict::outcome::CompletedRun;
 
 impl From<&CompletedRun> for Measurement {
     fn from(run: &CompletedRun) -> Measurement {
-        let served = || run.history.operations.iter().filter(|operation| operation.outcome().is_some());
+        let served = || {
+            run.history
+                .operations
+                .iter()
+                .filter(|operation| operation.outcome().is_some())
+        };
         let has_event = |is_wanted: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| is_wanted(&event.kind));
         let to_ms = |ns: u64| ns.div_ceil(1_000_000);
         let median_ms = |is_write: bool| {
@@ -38,29 +43,57 @@ impl From<&CompletedRun> for Measurement {
         // The leaders of other shards keep acknowledging writes, so only a promotion shows a failover.
         let tenures = leader_tenures::tenures(&run.trace);
         let has_led = |node| {
-            tenures.iter().any(|tenure| tenure.node == node && (tenure.from_ns..tenure.until_ns).contains(&isolated_ns))
+            tenures
+                .iter()
+                .any(|tenure| tenure.node == node && (tenure.from_ns..tenure.until_ns).contains(&isolated_ns))
         };
-        let is_in_shard = |event: &Event| matches!(event.kind, EventKind::Role { scope: KeyScope::Shard(_), .. });
-        let promotions = elections.clone().filter(|event| is_in_shard(event) && !has_led(event.host));
+        let is_in_shard = |event: &Event| {
+            matches!(
+                event.kind,
+                EventKind::Role {
+                    scope: KeyScope::Shard(_),
+                    ..
+                }
+            )
+        };
+        let promotions = elections
+            .clone()
+            .filter(|event| is_in_shard(event) && !has_led(event.host));
         let elapsed_ms = |event: &Event| to_ms(event.t_ns - isolated_ns);
         let (promotion_ms, election_ms) = (promotions.map(elapsed_ms).min(), elections.map(elapsed_ms).min());
         let failover_ms = promotion_ms.or(other_writes.map(since_isolation).min()).or(election_ms);
         let own_reads = during().filter(is_by_isolated).filter(|read| !read.op.is_write());
-        let restart = run.plan.faults().last().filter(|fault| matches!(fault.kind, FaultKind::Crash(_)));
+        let restart = run
+            .plan
+            .faults()
+            .last()
+            .filter(|fault| matches!(fault.kind, FaultKind::Crash(_)));
         let restart_ns = restart.and_then(|fault| fault.end_ms()).map(|ms| ms * 1_000_000);
         let profile = SystemProfile {
             latency_ms: median_ms(true).max(median_ms(false)),
             failover_ms,
             lease_ms: failover_ms.and(own_reads.map(since_isolation).max()),
-            restart_ms: served().filter_map(|operation| operation.end_ns.checked_sub(restart_ns?)).min().map(to_ms),
+            restart_ms: served()
+                .filter_map(|operation| operation.end_ns.checked_sub(restart_ns?))
+                .min()
+                .map(to_ms),
             syncs: has_event(|kind| matches!(kind, EventKind::Sync { .. })),
             records_log: has_event(|kind| matches!(kind, EventKind::ApplyEntry { .. })),
             commands: run.outcome.commands.keys().cloned().collect(),
             has_named_processes: run.has_named_processes,
             ..SystemProfile::default()
         };
-        let violation = run.outcome.violations.first().map(|violation| violation.certificate.to_string());
+        let violation = run
+            .outcome
+            .violations
+            .first()
+            .map(|violation| violation.certificate.to_string());
         let is_unsafe = run.outcome.safety_violations().next().is_some();
-        Measurement { profile, has_served: served().any(|operation| operation.op.is_write()), violation, is_unsafe }
+        Measurement {
+            profile,
+            has_served: served().any(|operation| operation.op.is_write()),
+            violation,
+            is_unsafe,
+        }
     }
 }

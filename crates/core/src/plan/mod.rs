@@ -30,7 +30,10 @@ pub struct RunPlan {
 impl RunPlan {
     /// Creates the plan of a valid run.
     pub fn new(spec: &RunSpec) -> RunPlan {
-        RunPlan { spec: simulation_spec(spec), load: client_load(spec) }
+        RunPlan {
+            spec: simulation_spec(spec),
+            load: client_load(spec),
+        }
     }
 
     /// Returns the faults, ordered by start time.
@@ -64,7 +67,9 @@ fn simulation_spec(spec: &RunSpec) -> SimulationSpec {
         }),
         baseline: settings.messages,
         crash_model: settings.crash_model.unwrap_or_default(),
-        schedule: FaultSchedule { faults: spec.faults.clone() },
+        schedule: FaultSchedule {
+            faults: spec.faults.clone(),
+        },
         patterns: spec.reactions.clone(),
         message_faults: spec.message_faults.clone(),
         topology,
@@ -76,7 +81,9 @@ fn client_load(spec: &RunSpec) -> ClientLoadConfig {
     let election_ms = timing.election_max_ms.max(timing.failover_ms.unwrap_or(0));
 
     // Clients that wait for longer than a failover need a few attempts to find the new leader.
-    let attempts_ms = timing.failover_ms.map_or(0, |_| RECOVERY_ATTEMPTS * timing.attempt_timeout_ms);
+    let attempts_ms = timing
+        .failover_ms
+        .map_or(0, |_| RECOVERY_ATTEMPTS * timing.attempt_timeout_ms);
 
     ClientLoadConfig {
         clients: spec.settings.sites.iter().map(|site| site.clients).collect(),

@@ -21,7 +21,10 @@ pub fn write_atomic(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
     let existing = std::fs::metadata(path).ok();
     // `/dev/stdout` is also a symbolic link, and points to a regular file if output is redirected.
     let is_device = path.starts_with("/dev") || path.starts_with("/proc");
-    if existing.as_ref().is_some_and(|existing| is_device || !existing.is_file()) {
+    if existing
+        .as_ref()
+        .is_some_and(|existing| is_device || !existing.is_file())
+    {
         return std::fs::write(path, content).map_err(with_path);
     }
     if path.is_symlink() {
@@ -68,7 +71,10 @@ fn create_temp_file(path: &Path) -> (PathBuf, io::Result<File>) {
     };
     let is_taken =
         |opened: &io::Result<File>| matches!(opened, Err(error) if error.kind() == io::ErrorKind::AlreadyExists);
-    (0..99).map(try_create).find(|(_, opened)| !is_taken(opened)).unwrap_or_else(|| try_create(99))
+    (0..99)
+        .map(try_create)
+        .find(|(_, opened)| !is_taken(opened))
+        .unwrap_or_else(|| try_create(99))
 }
 
 #[cfg(test)]

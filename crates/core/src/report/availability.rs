@@ -6,17 +6,26 @@ use schism_viewer::terminal_style::pluralize;
 
 /// Returns the period that a summary shows: the faults, or the whole run if they overlap no request.
 pub fn main_period(run: &CompletedRun) -> &'static str {
-    if run.outcome.operation_counts("faults").offered > 0 { "faults" } else { "run" }
+    if run.outcome.operation_counts("faults").offered > 0 {
+        "faults"
+    } else {
+        "run"
+    }
 }
 
 /// Returns the availability of each site that has clients, in scenario order.
 pub fn sites<'a>(run: &'a CompletedRun, period: &'a str) -> impl Iterator<Item = &'a SiteAvailability> {
-    run.outcome.availability.iter().filter(move |entry| entry.during == period)
+    run.outcome
+        .availability
+        .iter()
+        .filter(move |entry| entry.during == period)
 }
 
 /// Describes a period, as in `during the partition (6 s to 18 s)`.
 pub fn describe_period(run: &CompletedRun, period: &str) -> String {
-    let Some(window) = sites(run, period).next().filter(|_| period != "run") else { return "in the whole run".into() };
+    let Some(window) = sites(run, period).next().filter(|_| period != "run") else {
+        return "in the whole run".into();
+    };
     let name = match (period, run.plan.faults()) {
         ("settled", _) => "after the first 3 election timeouts",
         (_, [only]) if only.kind.is_partition() => "during the partition",
@@ -24,13 +33,21 @@ pub fn describe_period(run: &CompletedRun, period: &str) -> String {
         // The period includes any gaps between the faults.
         _ => "from the first fault to the last",
     };
-    format!("{name} ({} to {})", format_short_seconds(window.from_ms), format_short_seconds(window.until_ms))
+    format!(
+        "{name} ({} to {})",
+        format_short_seconds(window.from_ms),
+        format_short_seconds(window.until_ms)
+    )
 }
 
 /// Returns the sentence that defines availability. The condition on the end of the period explains why a request can
 /// count in the whole run but not during the faults.
 pub fn definition(run: &CompletedRun) -> String {
-    let end = if main_period(run) == "run" { "" } else { " and before the period ends" };
+    let end = if main_period(run) == "run" {
+        ""
+    } else {
+        " and before the period ends"
+    };
     format!("Availability counts requests served within {}{end}.", deadline(run))
 }
 
@@ -42,15 +59,28 @@ pub fn deadline(run: &CompletedRun) -> String {
 /// Describes a site with its share of the nodes, which shows whether the site has a majority.
 pub fn describe_site(run: &CompletedRun, name: &str) -> String {
     let sites = &run.spec.settings.sites;
-    let nodes = sites.iter().find(|site| site.name == name).map_or(0, |site| u64::from(site.nodes));
+    let nodes = sites
+        .iter()
+        .find(|site| site.name == name)
+        .map_or(0, |site| u64::from(site.nodes));
     let total = sites.iter().map(|site| u64::from(site.nodes)).sum();
-    let share = if nodes == total { String::new() } else { format!("{nodes} of ") };
+    let share = if nodes == total {
+        String::new()
+    } else {
+        format!("{nodes} of ")
+    };
     format!("{name} ({share}{})", pluralize(total, "node"))
 }
 
 /// Formats the share of requests that were served in time. The percentage is rounded down, so 100 % means every
 /// request. A line break marks where the text may wrap.
-pub fn format_served(OperationCounts { offered, served_in_time, .. }: OperationCounts) -> String {
+pub fn format_served(
+    OperationCounts {
+        offered,
+        served_in_time,
+        ..
+    }: OperationCounts,
+) -> String {
     match (served_in_time * 100).checked_div(offered) {
         Some(percent) => format!("{percent} %\n({served_in_time} of {offered})"),
         None => "no requests".into(),

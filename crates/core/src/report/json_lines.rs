@@ -21,8 +21,12 @@ struct JsonLine<'a, T: Serialize> {
 /// Panics if `content` does not serialize as a JSON object.
 pub fn to_json_line<T: Serialize>(kind: &str, content: T) -> String {
     // A map with string keys and plain numbers cannot fail to serialize.
-    serde_json::to_string(&JsonLine { schema: SCHEMA_VERSION, kind, content })
-        .expect("output types should serialize to JSON")
+    serde_json::to_string(&JsonLine {
+        schema: SCHEMA_VERSION,
+        kind,
+        content,
+    })
+    .expect("output types should serialize to JSON")
 }
 
 /// Serializes the outcome of a run as one line of JSON.

@@ -92,7 +92,9 @@ pub fn trace_path(path: &Path) -> PathBuf {
 pub fn holds_other_data(path: &Path) -> bool {
     let (name, mut start) = (b"schism-trace", Vec::new());
     let is_read = path.is_file()
-        && File::open(path).and_then(|file| file.take(name.len() as u64).read_to_end(&mut start)).is_ok();
+        && File::open(path)
+            .and_then(|file| file.take(name.len() as u64).read_to_end(&mut start))
+            .is_ok();
     is_read && !name.starts_with(&start)
 }
 
@@ -122,7 +124,10 @@ pub fn encode_trace(trace: &Trace, build: &str) -> Vec<u8> {
     };
     let uncompressed = postcard::to_stdvec(&encoded).expect("every event should serialize with postcard");
     let mut compressed = ZlibEncoder::new(MAGIC.to_vec(), Compression::default());
-    compressed.write_all(&uncompressed).and_then(|()| compressed.finish()).expect("writing to a Vec cannot fail")
+    compressed
+        .write_all(&uncompressed)
+        .and_then(|()| compressed.finish())
+        .expect("writing to a Vec cannot fail")
 }
 
 /// Decodes a trace file. Returns `None` if it is invalid or exceeds the size limits.
@@ -136,9 +141,21 @@ pub fn decode_trace(mut file: impl Read) -> Option<RecordedTrace> {
     let (encoded, _) = postcard::from_io::<EncodedTrace, _>((&mut uncompressed, &mut string_buffer)).ok()?;
     // Read to the end so that the decoder verifies the checksum.
     let is_complete = matches!(uncompressed.read(&mut [0]), Ok(0));
-    let EncodedTrace { build, names, nodes, events } = encoded;
-    is_complete
-        .then_some(RecordedTrace { build, trace: Trace { names, nodes: nodes as usize, events, ..Trace::default() } })
+    let EncodedTrace {
+        build,
+        names,
+        nodes,
+        events,
+    } = encoded;
+    is_complete.then_some(RecordedTrace {
+        build,
+        trace: Trace {
+            names,
+            nodes: nodes as usize,
+            events,
+            ..Trace::default()
+        },
+    })
 }
 
 /// Deserializes a list, failing as soon as it exceeds `MAX` elements.

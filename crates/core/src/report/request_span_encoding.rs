@@ -47,7 +47,11 @@ fn to_micros(ns: u64) -> i64 {
 }
 
 fn row_header(request: &RequestTimeline) -> [i64; 3] {
-    [to_micros(request.at_ns), request.ended_ns.map_or(-1, to_micros), request.served.map_or(-1, i64::from)]
+    [
+        to_micros(request.at_ns),
+        request.ended_ns.map_or(-1, to_micros),
+        request.served.map_or(-1, i64::from),
+    ]
 }
 
 #[cfg(test)]
@@ -57,7 +61,12 @@ mod tests {
 
     #[test]
     fn rounded_spans_add_up_to_the_rounded_latency() {
-        let span = |kind, label: &str, from_ns, until_ns| RequestSpan { kind, label: label.into(), from_ns, until_ns };
+        let span = |kind, label: &str, from_ns, until_ns| RequestSpan {
+            kind,
+            label: label.into(),
+            from_ns,
+            until_ns,
+        };
         let spans = vec![
             span(SpanKind::Distance, "there", 1_500, 3_900),
             span(SpanKind::Queueing, "queue", 3_900, 7_100),
@@ -69,7 +78,10 @@ mod tests {
         ]);
         assert_eq!(
             table.span_kinds,
-            [(SpanKind::Distance, "there".to_owned()), (SpanKind::Queueing, "queue".to_owned())]
+            [
+                (SpanKind::Distance, "there".to_owned()),
+                (SpanKind::Queueing, "queue".to_owned())
+            ]
         );
         assert_eq!(table.rows, [vec![1, 9, 1, 0, 2, 1, 4, 0, 2], vec![12, -1, 0]]);
         let spans: i64 = table.rows[0][3..].chunks(2).map(|span| span[1]).sum();

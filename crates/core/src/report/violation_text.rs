@@ -41,8 +41,10 @@ pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
         };
         match rows.iter_mut().find(|row| row.0 == rank && row.2 == detail) {
             Some((.., checks)) => checks.push(check.name()),
-            None => rows
-                .insert(rows.partition_point(|row| row.0 <= rank), (rank, status.name(), detail, vec![check.name()])),
+            None => rows.insert(
+                rows.partition_point(|row| row.0 <= rank),
+                (rank, status.name(), detail, vec![check.name()]),
+            ),
         }
     }
     rows.into_iter()
@@ -58,8 +60,16 @@ pub fn describe_system_difference(difference: &OperationDifference) -> String {
     let ops: Vec<String> = difference.results.iter().map(describe_request).collect();
     let same = ops.iter().all(|op| *op == ops[0]);
     let request = if same { format!(", {}", ops[0]) } else { String::new() };
-    let results: Vec<String> = difference.results.iter().map(|observed| describe_result(observed, !same)).collect();
-    let (id, client, at) = (difference.operation, difference.client, format_seconds(difference.planned_ns));
+    let results: Vec<String> = difference
+        .results
+        .iter()
+        .map(|observed| describe_result(observed, !same))
+        .collect();
+    let (id, client, at) = (
+        difference.operation,
+        difference.client,
+        format_seconds(difference.planned_ns),
+    );
     format!("#{id} of client {client}{request} at {at}: {}", results.join(", "))
 }
 
@@ -68,7 +78,11 @@ fn describe_request(observed: &ObservedResult) -> String {
 }
 
 fn describe_result(observed: &ObservedResult, with_op: bool) -> String {
-    let request = if with_op { format!(" {}", describe_request(observed)) } else { String::new() };
+    let request = if with_op {
+        format!(" {}", describe_request(observed))
+    } else {
+        String::new()
+    };
     let by = observed.by.as_ref().map_or(String::new(), |by| format!(" at {by}"));
     let result = match (observed.status, observed.outcome) {
         (CompletionStatus::Ok, Some(outcome @ kv::Response::Value(_))) => format!("read {outcome}{by}"),

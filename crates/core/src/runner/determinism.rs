@@ -41,13 +41,24 @@ pub fn check(
     first: &RunSummary,
     remedy: &'static str,
 ) -> Result<(), Nondeterminism> {
-    let capture = Capture { trace: first.trace.is_some(), ..Capture::default() };
-    let remedy = if first.inputs.has_processes() { PROGRAM_NONDETERMINISM } else { remedy };
+    let capture = Capture {
+        trace: first.trace.is_some(),
+        ..Capture::default()
+    };
+    let remedy = if first.inputs.has_processes() {
+        PROGRAM_NONDETERMINISM
+    } else {
+        remedy
+    };
     let repeat = || compare(first, runner.run(spec, capture), remedy);
 
-    let Some(recording) = &first.recording else { return repeat() };
+    let Some(recording) = &first.recording else {
+        return repeat();
+    };
     let replay = || runner.run(&Recording::parse("the recording", &recording.to_toml())?.spec, capture);
-    let Err(divergence) = compare(first, replay(), RECORDING_DIVERGENCE) else { return Ok(()) };
+    let Err(divergence) = compare(first, replay(), RECORDING_DIVERGENCE) else {
+        return Ok(());
+    };
 
     // The recording is at fault only if the run itself can be repeated.
     repeat()?;
@@ -99,5 +110,9 @@ pub fn repeat_in_process<T: Send, E: Send>(
         concurrent.join().expect("the concurrent run panicked")?;
         repeated.join().expect("the repeated run panicked")
     })?;
-    Ok([("immediately", immediate), ("after other seeds", after_others), ("on another thread", on_thread)])
+    Ok([
+        ("immediately", immediate),
+        ("after other seeds", after_others),
+        ("on another thread", on_thread),
+    ])
 }

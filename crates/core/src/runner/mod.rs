@@ -103,7 +103,12 @@ fn list_probes(run: &CompletedRun) -> Vec<ScriptedOp> {
         fixed_expectation: matches!(probe.op, Op::Cas { .. }),
         node: first_nodes.get(&probe.id).copied(),
     };
-    run.history.operations.iter().filter(|operation| run.plan.is_probe(operation)).map(to_scripted).collect()
+    run.history
+        .operations
+        .iter()
+        .filter(|operation| run.plan.is_probe(operation))
+        .map(to_scripted)
+        .collect()
 }
 
 /// A run that another process should execute.

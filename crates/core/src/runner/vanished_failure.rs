@@ -76,13 +76,23 @@ pub fn investigate(
 
 impl fmt::Display for OtherSchedules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let OtherSchedules { passed, inconclusive, failing_seed } = *self;
+        let OtherSchedules {
+            passed,
+            inconclusive,
+            failing_seed,
+        } = *self;
         match (failing_seed, inconclusive) {
             (Some(seed), _) => {
-                write!(f, "the recorded faults still cause a violation under the schedule of seed {seed}")
+                write!(
+                    f,
+                    "the recorded faults still cause a violation under the schedule of seed {seed}"
+                )
             }
             (None, 0) => write!(f, "{passed} of {SCHEDULES} other schedules passed"),
-            (None, _) => write!(f, "{passed} of {SCHEDULES} other schedules passed, and the rest were inconclusive"),
+            (None, _) => write!(
+                f,
+                "{passed} of {SCHEDULES} other schedules passed, and the rest were inconclusive"
+            ),
         }
     }
 }

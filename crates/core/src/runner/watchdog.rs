@@ -32,7 +32,11 @@ pub fn wait<T>(
         }
 
         let current = progress();
-        stalled = if current.is_some() && current == last { stalled + POLL_INTERVAL } else { Duration::ZERO };
+        stalled = if current.is_some() && current == last {
+            stalled + POLL_INTERVAL
+        } else {
+            Duration::ZERO
+        };
         last = current;
     }
     Err(RecvTimeoutError::Timeout)

@@ -75,7 +75,10 @@ fn parse_built_in((name, text): &(&str, &str)) -> Scenario {
 /// # Panics
 /// Panics if the built-in scenario is invalid, which the test suite rules out.
 pub fn find_built_in(name: &str) -> Option<Scenario> {
-    built_in_sources().iter().find(|(known, _)| *known == name).map(parse_built_in)
+    built_in_sources()
+        .iter()
+        .find(|(known, _)| *known == name)
+        .map(parse_built_in)
 }
 
 /// Loads the built-in scenario with the given name, or else the scenario file at the given path.
@@ -106,7 +109,11 @@ pub fn load_input(name_or_path: &str, systems: Option<&[&str]>) -> Result<RunInp
     }
     if !Path::new(name_or_path).exists() {
         let problem = "no such scenario or file".to_string();
-        return Err(ScenarioError::without_location(name_or_path, problem, missing_scenario_help(name_or_path)));
+        return Err(ScenarioError::without_location(
+            name_or_path,
+            problem,
+            missing_scenario_help(name_or_path),
+        ));
     }
     let text = size_limits::read_scenario_file(Path::new(name_or_path)).map_err(|error| {
         let help = "specify a UTF-8 text file or the name of a built-in scenario".to_string();
@@ -114,10 +121,17 @@ pub fn load_input(name_or_path: &str, systems: Option<&[&str]>) -> Result<RunInp
     })?;
     // Also allow the systems that are mentioned in built-in scenarios, so that a copy of a built-in scenario file can
     // be loaded.
-    let built_in_systems: Vec<String> =
-        built_in_scenarios().into_iter().flat_map(|scenario| scenario.settings.expect.into_keys()).collect();
-    let known = systems
-        .map(|systems| systems.iter().copied().chain(built_in_systems.iter().map(String::as_str)).collect::<Vec<_>>());
+    let built_in_systems: Vec<String> = built_in_scenarios()
+        .into_iter()
+        .flat_map(|scenario| scenario.settings.expect.into_keys())
+        .collect();
+    let known = systems.map(|systems| {
+        systems
+            .iter()
+            .copied()
+            .chain(built_in_systems.iter().map(String::as_str))
+            .collect::<Vec<_>>()
+    });
     RunInput::parse(name_or_path, &text, known.as_deref())
 }
 
@@ -125,7 +139,13 @@ pub fn load_input(name_or_path: &str, systems: Option<&[&str]>) -> Result<RunInp
 fn missing_scenario_help(name_or_path: &str) -> String {
     let path = Path::new(name_or_path);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let entries = Path::new(".").join(path).with_file_name("").read_dir().into_iter().flatten().flatten();
+    let entries = Path::new(".")
+        .join(path)
+        .with_file_name("")
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten();
     let files = BTreeSet::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()));
     let files = Vec::from_iter(files.iter().map(String::as_str).filter(|file| file.contains(".toml")));
     let extended = files.iter().copied().find(|file| file.starts_with(&format!("{name}.")));

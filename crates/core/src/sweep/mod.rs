@@ -54,7 +54,10 @@ struct SeedQueue {
 
 impl SeedQueue {
     fn take(&mut self) -> Option<u64> {
-        let seed = self.replacements.pop().or_else(|| if self.is_closed { None } else { self.seeds.next() });
+        let seed = self
+            .replacements
+            .pop()
+            .or_else(|| if self.is_closed { None } else { self.seeds.next() });
         self.started += u64::from(seed.is_some());
         seed
     }
@@ -91,8 +94,12 @@ pub fn sweep<T, F>(
     // A worker starts its next seed only once its last result has been handled, which may end the sweep.
     let (results, receiver) = sync_channel(0);
     let seeds: Box<dyn Iterator<Item = u64> + Send> = Box::new(seeds);
-    let queue =
-        Mutex::new(SeedQueue { seeds: seeds.peekable(), replacements: Vec::new(), started: 0, is_closed: false });
+    let queue = Mutex::new(SeedQueue {
+        seeds: seeds.peekable(),
+        replacements: Vec::new(),
+        started: 0,
+        is_closed: false,
+    });
     let shared = Arc::new(SweepState { job, queue, results });
     for _ in 0..jobs {
         let shared = Arc::clone(&shared);
@@ -141,7 +148,11 @@ fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>) {
         // The job sees only its seed and its own captures, so state left inconsistent by a panic is never reused.
         let result = catch_unwind(AssertUnwindSafe(|| (shared.job)(seed)));
         let (guard, handled) = sync_channel(0);
-        if shared.results.send((seed, result.map_err(|payload| panic_message(payload.as_ref())), guard)).is_err() {
+        if shared
+            .results
+            .send((seed, result.map_err(|payload| panic_message(payload.as_ref())), guard))
+            .is_err()
+        {
             return;
         }
         let _ = handled.recv();
@@ -151,14 +162,23 @@ fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>) {
 /// Lists the first few of the things that no seed has covered, and counts the rest. Returns an empty string for none.
 pub fn describe_uncovered(names: &[String]) -> String {
     let (shown, rest) = names.split_at(names.len().min(6));
-    let rest = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-    if shown.is_empty() { String::new() } else { format!("not covered: {}{rest}", shown.join(", ")) }
+    let rest = if rest.is_empty() {
+        String::new()
+    } else {
+        format!(" and {} more", rest.len())
+    };
+    if shown.is_empty() {
+        String::new()
+    } else {
+        format!("not covered: {}{rest}", shown.join(", "))
+    }
 }
 
 /// Extracts the message from a panic payload.
 pub fn panic_message(payload: &(dyn Any + Send)) -> String {
     let text = payload.downcast_ref::<&str>().map(|text| (*text).to_string());
-    text.or_else(|| payload.downcast_ref::<String>().cloned()).unwrap_or_else(|| "panicked without a message".into())
+    text.or_else(|| payload.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "panicked without a message".into())
 }
 
 #[cfg(test)]
@@ -196,7 +216,13 @@ mod tests {
                 std::thread::sleep(Duration::from_secs(3600))
             }
         };
-        let poll_control = || if ended.get() == 4 { SweepControl::Stop } else { SweepControl::Continue };
+        let poll_control = || {
+            if ended.get() == 4 {
+                SweepControl::Stop
+            } else {
+                SweepControl::Continue
+            }
+        };
         sweep(0..1000, JOBS, job, &poll_control, |_, result| {
             assert_eq!(result, Ok(()));
             ended.set(ended.get() + 1);
@@ -216,7 +242,11 @@ mod tests {
         };
         sweep((10..).step_by(3), JOBS, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
-            if ended.len() == 6 { SweepControl::Finish } else { SweepControl::Continue }
+            if ended.len() == 6 {
+                SweepControl::Finish
+            } else {
+                SweepControl::Continue
+            }
         });
         ended.sort_unstable();
         lock(&started).sort_unstable();
@@ -230,7 +260,11 @@ mod tests {
         let job = move |seed| seed == 9 || both_started.wait().is_leader();
         sweep(0..2, JOBS, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
-            if ended.len() == 2 { SweepControl::Replace(9) } else { SweepControl::Finish }
+            if ended.len() == 2 {
+                SweepControl::Replace(9)
+            } else {
+                SweepControl::Finish
+            }
         });
         assert_eq!(ended[2..], [9]);
     }
@@ -238,13 +272,28 @@ mod tests {
     #[test]
     fn every_seed_is_reported_once_and_a_panic_affects_only_its_own() {
         let mut results = Vec::new();
-        let job = |seed| if seed == 7 { panic!("seed {seed} broke") } else { seed * 2 };
+        let job = |seed| {
+            if seed == 7 {
+                panic!("seed {seed} broke")
+            } else {
+                seed * 2
+            }
+        };
         sweep(5..105, JOBS, job, &|| SweepControl::Continue, |seed, result| {
             results.push((seed, result));
             SweepControl::Continue
         });
         results.sort();
-        let expected = (5..105).map(|seed| (seed, if seed == 7 { Err("seed 7 broke".into()) } else { Ok(seed * 2) }));
+        let expected = (5..105).map(|seed| {
+            (
+                seed,
+                if seed == 7 {
+                    Err("seed 7 broke".into())
+                } else {
+                    Ok(seed * 2)
+                },
+            )
+        });
         assert_eq!(results, Vec::from_iter(expected));
     }
 }

@@ -50,13 +50,22 @@ impl SeedReport {
     /// Creates the report on a seed in which no check failed.
     pub fn new(seed: u64, class: SeedClass, reason: String) -> SeedReport {
         let (checks, symptoms, explanation) = Default::default();
-        SeedReport { seed, class, reason, checks, symptoms, explanation, replaced_by: None }
+        SeedReport {
+            seed,
+            class,
+            reason,
+            checks,
+            symptoms,
+            explanation,
+            replaced_by: None,
+        }
     }
 }
 
 impl fmt::Display for SeedReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "seed {}: {}", self.seed, self.reason)?;
-        self.replaced_by.map_or(Ok(()), |seed| write!(f, " (replaced by seed {seed})"))
+        self.replaced_by
+            .map_or(Ok(()), |seed| write!(f, " (replaced by seed {seed})"))
     }
 }

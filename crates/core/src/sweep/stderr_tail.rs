@@ -26,7 +26,10 @@ impl StderrTail {
         filter: impl Fn(&str) -> Option<String> + Send + 'static,
     ) -> StderrTail {
         let (lines, (open, end)) = (Arc::<Mutex<VecDeque<String>>>::default(), channel());
-        let tail = StderrTail { lines: lines.clone(), end };
+        let tail = StderrTail {
+            lines: lines.clone(),
+            end,
+        };
         std::thread::spawn(move || {
             let (mut reader, mut line) = (BufReader::new(stream), Vec::new());
             while let Ok(1..) = (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {

@@ -59,7 +59,9 @@ impl TallyRule {
 
     /// Returns the seeds that must run in addition to the requested ones, because they failed as measurements.
     pub fn failed_measurements(&self) -> &[u64] {
-        self.profile.as_ref().map_or(&[], |profile| &profile.failed_measurements)
+        self.profile
+            .as_ref()
+            .map_or(&[], |profile| &profile.failed_measurements)
     }
 }
 
@@ -128,7 +130,12 @@ impl SeedTally {
         self.untested.add(outcome);
 
         let failed = FailedCheck::from_violations(&outcome.violations);
-        self.add(outcome.seed, &outcome.properties, &failed, &outcome.inconclusive_reasons())
+        self.add(
+            outcome.seed,
+            &outcome.properties,
+            &failed,
+            &outcome.inconclusive_reasons(),
+        )
     }
 
     /// Adds a run that the system under test has kept from completing.
@@ -150,7 +157,9 @@ impl SeedTally {
             self.settings.add(profile, seed);
             // Without a long outage, the property may hold merely because all nodes were up.
             self.unexercised.take_if(|check| {
-                properties.has_held(*check).is_some_and(|held| !held || profile.has_long_outage(seed))
+                properties
+                    .has_held(*check)
+                    .is_some_and(|held| !held || profile.has_long_outage(seed))
             });
         }
         let is_replacement = self.pending.remove(&seed);
@@ -159,15 +168,29 @@ impl SeedTally {
         self.pending.extend(replaced_by);
         self.seeds += 1;
         self.replaced += u64::from(is_replaced);
-        self.inconclusive += u64::from(matches!(class, SeedClass::Inconclusive | SeedClass::InconclusiveByChance));
+        self.inconclusive += u64::from(matches!(
+            class,
+            SeedClass::Inconclusive | SeedClass::InconclusiveByChance
+        ));
         self.not_by_chance += u64::from(class == SeedClass::Inconclusive);
         self.known += u64::from(class == SeedClass::Known);
         self.unavailable += u64::from(class == SeedClass::Unavailable);
         self.unexpected += u64::from(class == SeedClass::Unexpected);
         let checks = failed.iter().map(|failed| failed.check).collect();
-        let explanation = failed.first().map(|failed| failed.explanation.clone()).unwrap_or_default();
+        let explanation = failed
+            .first()
+            .map(|failed| failed.explanation.clone())
+            .unwrap_or_default();
         let symptoms = failed.iter().flat_map(|failed| failed.symptoms.clone()).collect();
-        SeedReport { seed, class, reason, checks, symptoms, explanation, replaced_by }
+        SeedReport {
+            seed,
+            class,
+            reason,
+            checks,
+            symptoms,
+            explanation,
+            replaced_by,
+        }
     }
 
     /// Adds a seed that has ended with `error`. For [`SeedClass::HarnessError`], the caller must report an error instead
@@ -199,25 +222,40 @@ impl SeedTally {
     }
 
     fn classify(&self, failed: &[FailedCheck], reasons: &[InconclusiveReason]) -> (SeedClass, String) {
-        let TallyRule { is_generated, expects_violation, tolerate, .. } = &self.rule;
+        let TallyRule {
+            is_generated,
+            expects_violation,
+            tolerate,
+            ..
+        } = &self.rule;
         if failed.is_empty() && !reasons.is_empty() {
             let is_by_chance = *is_generated && reasons.iter().all(|reason| is_chance(reason.requirement));
-            let class = if is_by_chance { SeedClass::InconclusiveByChance } else { SeedClass::Inconclusive };
+            let class = if is_by_chance {
+                SeedClass::InconclusiveByChance
+            } else {
+                SeedClass::Inconclusive
+            };
             let messages = Vec::from_iter(reasons.iter().map(|reason| reason.message.as_str()));
             return (class, format!("inconclusive: {}", messages.join("; ")));
         }
         let is_known = |symptom: &String| self.rule.find_known(symptom).is_some();
-        let is_tolerated = tolerate.as_ref().is_some_and(|tolerance| tolerance.unavailable_percent > 0)
-            && failed.iter().all(|failed| failed.check == Failure::Check(CheckName::ConnectedMajority));
+        let is_tolerated = tolerate
+            .as_ref()
+            .is_some_and(|tolerance| tolerance.unavailable_percent > 0)
+            && failed
+                .iter()
+                .all(|failed| failed.check == Failure::Check(CheckName::ConnectedMajority));
         match (!failed.is_empty(), expects_violation) {
             (true, true) | (false, false) => (SeedClass::Expected, String::new()),
             (false, true) => (SeedClass::Unexpected, "no violation".into()),
-            (true, false) if failed.iter().flat_map(|failed| &failed.symptoms).all(is_known) => {
-                (SeedClass::Known, format!("{} (known failure)", join_check_names(failed)))
-            }
-            (true, false) if is_tolerated => {
-                (SeedClass::Unavailable, "unavailable despite a connected majority (known limitation)".into())
-            }
+            (true, false) if failed.iter().flat_map(|failed| &failed.symptoms).all(is_known) => (
+                SeedClass::Known,
+                format!("{} (known failure)", join_check_names(failed)),
+            ),
+            (true, false) if is_tolerated => (
+                SeedClass::Unavailable,
+                "unavailable despite a connected majority (known limitation)".into(),
+            ),
             (true, false) => (SeedClass::Unexpected, join_check_names(failed)),
         }
     }
@@ -240,7 +278,14 @@ impl SeedTally {
     /// Explains why the seeds do not amount to a pass even if none of them is a problem, or returns `None` if they do.
     pub fn describe_missing_evidence(&self) -> Option<String> {
         if self.seeds == 0 || self.known > 0 && self.seeds == self.known + self.inconclusive {
-            return Some(if self.seeds == 0 { "no seed ran" } else { "no seed passed" }.into());
+            return Some(
+                if self.seeds == 0 {
+                    "no seed ran"
+                } else {
+                    "no seed passed"
+                }
+                .into(),
+            );
         }
         if self.rule.expects_violation {
             return None;
@@ -252,7 +297,9 @@ impl SeedTally {
         }
 
         let check = self.unexercised?.name();
-        Some(format!("no seed exercised {check}, which needs the long outage of a seed that ends in 1"))
+        Some(format!(
+            "no seed exercised {check}, which needs the long outage of a seed that ends in 1"
+        ))
     }
 
     /// Returns `true` if the seeds of `class` are few enough for a pass.
@@ -270,17 +317,33 @@ impl SeedTally {
 
     /// Returns the number of seeds that may be unavailable despite a connected majority.
     pub fn max_unavailable(&self) -> u64 {
-        self.share(self.rule.tolerate.as_ref().map_or(0, |tolerance| tolerance.unavailable_percent))
+        self.share(
+            self.rule
+                .tolerate
+                .as_ref()
+                .map_or(0, |tolerance| tolerance.unavailable_percent),
+        )
     }
 
     /// Returns the number of seeds that the scenario allows to be inconclusive for any reason.
     pub fn declared_inconclusive(&self) -> u64 {
-        self.share(self.rule.tolerate.as_ref().map_or(0, |tolerance| tolerance.inconclusive_percent))
+        self.share(
+            self.rule
+                .tolerate
+                .as_ref()
+                .map_or(0, |tolerance| tolerance.inconclusive_percent),
+        )
     }
 
     fn max_inconclusive(&self) -> u64 {
-        let by_chance = if self.rule.is_generated { self.share(CHANCE_PERCENT) } else { 0 };
-        by_chance.max(self.declared_inconclusive()).min(self.seeds.saturating_sub(1))
+        let by_chance = if self.rule.is_generated {
+            self.share(CHANCE_PERCENT)
+        } else {
+            0
+        };
+        by_chance
+            .max(self.declared_inconclusive())
+            .min(self.seeds.saturating_sub(1))
     }
 
     fn share(&self, percent: u64) -> u64 {
@@ -297,13 +360,20 @@ impl SeedTally {
     pub fn explain_inconclusive(&self) -> String {
         let (max, not_by_chance) = (self.max_inconclusive(), self.not_by_chance);
         let limit = if self.rule.is_generated && not_by_chance > self.declared_inconclusive() {
-            format!("{not_by_chance} not by chance, of which {} are allowed", self.declared_inconclusive())
+            format!(
+                "{not_by_chance} not by chance, of which {} are allowed",
+                self.declared_inconclusive()
+            )
         } else if self.inconclusive > 0 && max > 0 {
             format!("at most {max} allowed")
         } else {
             return String::new();
         };
-        if self.replaced > 0 { format!(" ({} replaced; {limit})", self.replaced) } else { format!(" ({limit})") }
+        if self.replaced > 0 {
+            format!(" ({} replaced; {limit})", self.replaced)
+        } else {
+            format!(" ({limit})")
+        }
     }
 }
 
@@ -322,9 +392,16 @@ mod tests {
     const BY_CHANCE: Run = Run::Misses(&[SecondLeader]);
 
     fn rule(is_generated: bool, percent: u64) -> TallyRule {
-        let tolerance =
-            SweepTolerance { unavailable_percent: percent, inconclusive_percent: percent, because: "".into() };
-        TallyRule { is_generated, tolerate: Some(tolerance), ..TallyRule::default() }
+        let tolerance = SweepTolerance {
+            unavailable_percent: percent,
+            inconclusive_percent: percent,
+            because: "".into(),
+        };
+        TallyRule {
+            is_generated,
+            tolerate: Some(tolerance),
+            ..TallyRule::default()
+        }
     }
 
     /// Returns the verdict on `seeds` seeds. The first have the results `first`, every replacement has the result
@@ -333,9 +410,12 @@ mod tests {
         let mut tally = SeedTally::new(rule);
         let mut add = |seed, run| match run {
             None => tally.add(seed, &PropertyTable::default(), &[], &[]),
-            Some(Run::Violates(check)) => {
-                tally.add(seed, &PropertyTable::default(), &[FailedCheck::new(Failure::Check(check), "")], &[])
-            }
+            Some(Run::Violates(check)) => tally.add(
+                seed,
+                &PropertyTable::default(),
+                &[FailedCheck::new(Failure::Check(check), "")],
+                &[],
+            ),
             Some(Run::Misses(unmet)) => {
                 let reasons = unmet.iter().map(|unmet| InconclusiveReason::new(*unmet, String::new()));
                 tally.add(seed, &PropertyTable::default(), &[], &Vec::from_iter(reasons))
@@ -343,7 +423,11 @@ mod tests {
         };
         for seed in 0..seeds {
             if let Some(other) = add(seed, first.get(seed as usize).copied()).replaced_by {
-                assert_eq!(add(other, replacement).replaced_by, None, "a replacement should not be replaced");
+                assert_eq!(
+                    add(other, replacement).replaced_by,
+                    None,
+                    "a replacement should not be replaced"
+                );
             }
         }
         assert_eq!(tally.requested_seeds(), seeds);
@@ -353,10 +437,19 @@ mod tests {
     #[test]
     fn a_small_share_of_generated_seeds_may_be_inconclusive_by_chance() {
         for (seeds, max) in [(2, 1), (20, 2), (94, 5), (949, 50)] {
-            assert_eq!(verdict(rule(true, 0), seeds, &vec![BY_CHANCE; max], None), Verdict::Pass);
-            assert_eq!(verdict(rule(true, 0), seeds, &vec![BY_CHANCE; max + 1], None), Verdict::Inconclusive);
+            assert_eq!(
+                verdict(rule(true, 0), seeds, &vec![BY_CHANCE; max], None),
+                Verdict::Pass
+            );
+            assert_eq!(
+                verdict(rule(true, 0), seeds, &vec![BY_CHANCE; max + 1], None),
+                Verdict::Inconclusive
+            );
         }
-        assert_eq!(verdict(rule(true, 0), 20, &[BY_CHANCE; 2], Some(BY_CHANCE)), Verdict::Inconclusive);
+        assert_eq!(
+            verdict(rule(true, 0), 20, &[BY_CHANCE; 2], Some(BY_CHANCE)),
+            Verdict::Inconclusive
+        );
         assert_eq!(verdict(rule(true, 10), 94, &[BY_CHANCE; 6], None), Verdict::Pass);
         assert_eq!(verdict(rule(false, 0), 100, &[BY_CHANCE], None), Verdict::Inconclusive);
     }
@@ -366,7 +459,10 @@ mod tests {
         for run in [Run::Misses(&[CheckerBudget]), Run::Misses(&[SecondLeader, Determinism])] {
             assert_eq!(verdict(rule(true, 0), 100, &[run], None), Verdict::Inconclusive);
             assert_eq!(verdict(rule(true, 1), 100, &[run], None), Verdict::Pass);
-            assert_eq!(verdict(rule(true, 0), 100, &[BY_CHANCE], Some(run)), Verdict::Inconclusive);
+            assert_eq!(
+                verdict(rule(true, 0), 100, &[BY_CHANCE], Some(run)),
+                Verdict::Inconclusive
+            );
         }
     }
 
@@ -376,7 +472,12 @@ mod tests {
         assert_eq!(verdict(rule(true, 0), 100, &[BY_CHANCE], violation), Verdict::Violation);
         let mut tally = SeedTally::new(rule(true, 0));
         tally.add(0, &PropertyTable::default(), &[], &[]);
-        tally.add(u64::MAX, &PropertyTable::default(), &[], &[InconclusiveReason::new(SecondLeader, String::new())]);
+        tally.add(
+            u64::MAX,
+            &PropertyTable::default(),
+            &[],
+            &[InconclusiveReason::new(SecondLeader, String::new())],
+        );
         assert_eq!(tally.verdict(), Verdict::Inconclusive);
         tally.add(REPLACEMENT_OFFSET - 1, &PropertyTable::default(), &[], &[]);
         assert_eq!(tally.verdict(), Verdict::Pass);
@@ -389,21 +490,37 @@ mod tests {
         assert_eq!(verdict(rule(false, 5), 40, &[unavailable; 3], None), Verdict::Violation);
         assert_eq!(verdict(rule(false, 0), 40, &[unavailable], None), Verdict::Violation);
         assert_eq!(verdict(rule(false, 5), 40, &[BY_CHANCE; 2], None), Verdict::Pass);
-        assert_eq!(verdict(rule(false, 5), 40, &[BY_CHANCE; 3], None), Verdict::Inconclusive);
+        assert_eq!(
+            verdict(rule(false, 5), 40, &[BY_CHANCE; 3], None),
+            Verdict::Inconclusive
+        );
         let without_evidence = verdict(rule(false, 100), 2, &[BY_CHANCE; 2], None);
-        assert_eq!(without_evidence, Verdict::Inconclusive, "at least one seed must be conclusive");
+        assert_eq!(
+            without_evidence,
+            Verdict::Inconclusive,
+            "at least one seed must be conclusive"
+        );
     }
 
     fn failure_with_symptom(symptom: &str) -> FailedCheck {
-        FailedCheck { symptoms: [symptom.to_owned()].into(), ..FailedCheck::new(Failure::Aborted, "") }
+        FailedCheck {
+            symptoms: [symptom.to_owned()].into(),
+            ..FailedCheck::new(Failure::Aborted, "")
+        }
     }
 
     #[test]
     fn known_failure_excuses_only_its_own_symptom() {
-        let known = |symptom: &str| KnownFailure { symptom: symptom.into(), because: "Reported.".into() };
+        let known = |symptom: &str| KnownFailure {
+            symptom: symptom.into(),
+            because: "Reported.".into(),
+        };
         let known_failures = vec![known("panic: torn"), known("")];
         let verdict = |seeds: &[&[&str]]| {
-            let mut tally = SeedTally::new(TallyRule { known_failures: known_failures.clone(), ..rule(true, 0) });
+            let mut tally = SeedTally::new(TallyRule {
+                known_failures: known_failures.clone(),
+                ..rule(true, 0)
+            });
             for (seed, symptoms) in (0..).zip(seeds) {
                 let failed: Vec<FailedCheck> = symptoms.iter().copied().map(failure_with_symptom).collect();
                 tally.add(seed, &PropertyTable::default(), &failed, &[]);
@@ -413,13 +530,25 @@ mod tests {
         assert_eq!(verdict(&[&["panic: torn record"], &[]]), Verdict::Pass);
         assert_eq!(verdict(&[&["panic: torn record"]]), Verdict::Inconclusive);
         assert_eq!(verdict(&[&["panic: no file"], &[]]), Verdict::Violation);
-        assert_eq!(verdict(&[&["panic: torn record", "lost_write"], &[]]), Verdict::Violation);
+        assert_eq!(
+            verdict(&[&["panic: torn record", "lost_write"], &[]]),
+            Verdict::Violation
+        );
     }
 
     #[test]
     fn safety_and_liveness_violations_are_never_tolerated() {
-        for check in [CheckName::SplitBrain, CheckName::Panic, CheckName::Liveness, CheckName::CatchUp] {
-            assert_eq!(verdict(rule(true, 100), 40, &[Run::Violates(check)], None), Verdict::Violation, "{check:?}");
+        for check in [
+            CheckName::SplitBrain,
+            CheckName::Panic,
+            CheckName::Liveness,
+            CheckName::CatchUp,
+        ] {
+            assert_eq!(
+                verdict(rule(true, 100), 40, &[Run::Violates(check)], None),
+                Verdict::Violation,
+                "{check:?}"
+            );
         }
     }
 
@@ -439,10 +568,21 @@ mod tests {
 
     #[test]
     fn error_of_the_harness_is_not_a_missing_verdict() {
-        for class in [ErrorClass::Panicked, ErrorClass::Crashed, ErrorClass::TimedOut, ErrorClass::Internal] {
-            let mut tally = SeedTally { pending: [7].into(), ..SeedTally::default() };
+        for class in [
+            ErrorClass::Panicked,
+            ErrorClass::Crashed,
+            ErrorClass::TimedOut,
+            ErrorClass::Internal,
+        ] {
+            let mut tally = SeedTally {
+                pending: [7].into(),
+                ..SeedTally::default()
+            };
 
-            assert_eq!(tally.add_error(7, &RunError::new(class, "")).class, SeedClass::HarnessError);
+            assert_eq!(
+                tally.add_error(7, &RunError::new(class, "")).class,
+                SeedClass::HarnessError
+            );
             assert_eq!(tally.no_verdict, 0);
             assert!(tally.pending.is_empty());
         }
@@ -455,12 +595,19 @@ mod tests {
             (ErrorClass::MissingRequirement, None, 1),
             (ErrorClass::NoMountNamespace, None, 1),
             (ErrorClass::UnusableSystem, None, MAX_FAILED_STARTS),
-            (ErrorClass::UnusableSystem, Some(SystemProfile::default()), MAX_SEEDS_AT_LIMIT),
+            (
+                ErrorClass::UnusableSystem,
+                Some(SystemProfile::default()),
+                MAX_SEEDS_AT_LIMIT,
+            ),
             (ErrorClass::SimulatorLimit, None, MAX_SEEDS_AT_LIMIT),
         ];
         for (class, profile, max_seeds) in rows {
             let error = RunError::new(class, "");
-            let mut tally = SeedTally::new(TallyRule { profile, ..rule(true, 0) });
+            let mut tally = SeedTally::new(TallyRule {
+                profile,
+                ..rule(true, 0)
+            });
             for seed in 1..max_seeds {
                 assert!(!tally.should_give_up(&error), "{class:?} at seed {seed}");
                 tally.add_error(seed, &error);

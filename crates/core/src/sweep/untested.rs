@@ -27,7 +27,10 @@ enum TestStatus {
 impl Untested {
     /// Adds a run.
     pub fn add(&mut self, outcome: &RunOutcome) {
-        let untested = |reason: &String| TestStatus::Untested { seed: outcome.seed, reason: reason.clone() };
+        let untested = |reason: &String| TestStatus::Untested {
+            seed: outcome.seed,
+            reason: reason.clone(),
+        };
 
         for (check, status) in &outcome.properties.0 {
             let tested = match status {
@@ -45,13 +48,18 @@ impl Untested {
             return;
         }
         for kind in outcome.fault_kinds.iter().chain(outcome.untested_faults.keys()) {
-            self.faults.add(*kind, outcome.untested_faults.get(kind).map_or(TestStatus::Tested, untested));
+            self.faults.add(
+                *kind,
+                outcome.untested_faults.get(kind).map_or(TestStatus::Tested, untested),
+            );
         }
     }
 
     /// Returns `true` if there have been runs, and none has tested any fault.
     pub(super) fn lacks_faults(&self) -> bool {
-        self.checks.untested().any(|(check, _)| *check == CheckName::FaultCoverage)
+        self.checks
+            .untested()
+            .any(|(check, _)| *check == CheckName::FaultCoverage)
     }
 
     /// Describes the checks without evidence. Those with the same reason share a line.
@@ -60,12 +68,18 @@ impl Untested {
         for (check, reason) in self.checks.untested() {
             by_reason.entry(reason).or_default().push(*check);
         }
-        by_reason.iter().map(|(reason, checks)| format!("{}: {reason}", CheckName::join(checks))).collect()
+        by_reason
+            .iter()
+            .map(|(reason, checks)| format!("{}: {reason}", CheckName::join(checks)))
+            .collect()
     }
 
     /// Describes the kinds of fault that were never exercised, one on each line.
     pub fn describe_faults(&self) -> Vec<String> {
-        self.faults.untested().map(|(kind, reason)| format!("{kind}: {reason}")).collect()
+        self.faults
+            .untested()
+            .map(|(kind, reason)| format!("{kind}: {reason}"))
+            .collect()
     }
 }
 

@@ -27,7 +27,12 @@ impl WorkerPool {
         max_requests: u64,
         timeout: Duration,
     ) -> WorkerPool {
-        WorkerPool { spawn: Box::new(spawn), max_requests, timeout, idle: Mutex::default() }
+        WorkerPool {
+            spawn: Box::new(spawn),
+            max_requests,
+            timeout,
+            idle: Mutex::default(),
+        }
     }
 
     /// Sends a request to an idle or new worker and returns the reply.
@@ -90,18 +95,26 @@ mod tests {
 
     #[test]
     fn worker_crash_fails_one_request_and_reports_stderr() {
-        let workers =
-            pool("[ $seed = 1 ] && { echo out of luck >&2; echo '  7: main' >&2; kill -ABRT $$; }; echo $seed", 100);
+        let workers = pool(
+            "[ $seed = 1 ] && { echo out of luck >&2; echo '  7: main' >&2; kill -ABRT $$; }; echo $seed",
+            100,
+        );
         assert_eq!(workers.call(&0).ok(), Some(0));
         let reason = workers.call::<u64>(&1).unwrap_err().to_string();
-        assert!(reason.contains("SIGABRT") && reason.ends_with(": out of luck"), "{reason}");
+        assert!(
+            reason.contains("SIGABRT") && reason.ends_with(": out of luck"),
+            "{reason}"
+        );
         assert_eq!(workers.call(&2).ok(), Some(2));
     }
 
     #[test]
     fn hung_worker_is_killed_and_replaced() {
         let with_long_timeout = pool("[ $seed = 1 ] && exec sleep 3600; echo $seed", 100);
-        let workers = WorkerPool { timeout: Duration::from_millis(300), ..with_long_timeout };
+        let workers = WorkerPool {
+            timeout: Duration::from_millis(300),
+            ..with_long_timeout
+        };
         assert!(matches!(workers.call::<u64>(&1), Err(WorkerError::TimedOut)));
         // On a busy machine a new worker may be slow to start.
         assert!((0..50).any(|_| workers.call(&2).ok() == Some(2)));
@@ -109,8 +122,11 @@ mod tests {
 
     #[test]
     fn missing_program_is_reported() {
-        let workers =
-            WorkerPool::new(|| WorkerProcess::spawn(Command::new("/nowhere/at/all"), |_| ()), 1, Duration::MAX);
+        let workers = WorkerPool::new(
+            || WorkerProcess::spawn(Command::new("/nowhere/at/all"), |_| ()),
+            1,
+            Duration::MAX,
+        );
         assert!(
             matches!(workers.call::<u64>(&0), Err(WorkerError::Spawn(reason)) if reason.to_string().contains("No such file"))
         );

@@ -83,14 +83,23 @@ impl WorkerProcess {
             let mut lines = BufReader::new(pipe).split(b'\n').map_while(Result::ok);
             std::thread::spawn(move || lines.all(|line| sender.send(String::from_utf8_lossy(&line).into()).is_ok()));
         }
-        let stderr =
-            StderrTail::spawn(process.stderr.take().expect("stderr should be piped"), TAIL_LINES, move |line| {
+        let stderr = StderrTail::spawn(
+            process.stderr.take().expect("stderr should be piped"),
+            TAIL_LINES,
+            move |line| {
                 on_stderr(line);
                 // Omit backtraces, which would displace the error message.
-                let is_backtrace = [" ", "stack backtrace:", "note: "].iter().any(|start| line.starts_with(start));
+                let is_backtrace = [" ", "stack backtrace:", "note: "]
+                    .iter()
+                    .any(|start| line.starts_with(start));
                 Some(line.trim().to_owned()).filter(|line| !is_backtrace && !line.is_empty())
-            });
-        Ok(WorkerProcess { process, stdout, stderr })
+            },
+        );
+        Ok(WorkerProcess {
+            process,
+            stdout,
+            stderr,
+        })
     }
 
     /// Sends a request. If the worker has exited, the next [`WorkerProcess::receive`] reports the error.
@@ -116,9 +125,10 @@ impl WorkerProcess {
         match line {
             Ok(line) => Ok(serde_json::from_str(&line)?),
             Err(RecvTimeoutError::Timeout) => Err(WorkerError::TimedOut),
-            Err(RecvTimeoutError::Disconnected) => {
-                Err(WorkerError::Exited { status: self.kill()?, stderr: self.stderr_tail() })
-            }
+            Err(RecvTimeoutError::Disconnected) => Err(WorkerError::Exited {
+                status: self.kill()?,
+                stderr: self.stderr_tail(),
+            }),
         }
     }
 
@@ -135,8 +145,11 @@ impl WorkerProcess {
         }
         let _ = self.process.kill();
         let deadline = Instant::now() + DRAIN_TIMEOUT;
-        let lines =
-            std::iter::from_fn(|| self.stdout.recv_timeout(deadline.checked_duration_since(Instant::now())?).ok());
+        let lines = std::iter::from_fn(|| {
+            self.stdout
+                .recv_timeout(deadline.checked_duration_since(Instant::now())?)
+                .ok()
+        });
         lines.map(|line| line + "\n").collect()
     }
 
@@ -185,7 +198,11 @@ pub fn read_setup_message<T: DeserializeOwned>() -> io::Result<T> {
 pub fn read_requests<T: DeserializeOwned>() -> impl Iterator<Item = serde_json::Result<T>> {
     let (sender, lines) = channel();
     std::thread::spawn(move || {
-        if io::stdin().lines().map_while(Result::ok).all(|line| sender.send(line).is_ok()) {
+        if io::stdin()
+            .lines()
+            .map_while(Result::ok)
+            .all(|line| sender.send(line).is_ok())
+        {
             std::process::exit(0);
         }
     });

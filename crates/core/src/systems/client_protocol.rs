@@ -44,9 +44,17 @@ pub enum ClientReply {
 
 /// Sends a membership change request to a node that handles [`MessageKind::Members`].
 pub fn send_reconfigure(request: ReconfigureRequest<'_>) -> ReconfigureFuture<'_> {
-    let ReconfigureRequest { client, node, change, timeout } = request;
+    let ReconfigureRequest {
+        client,
+        node,
+        change,
+        timeout,
+    } = request;
     Box::pin(async move {
-        let response = client.transport().call(node, MessageKind::Members, encode(&change), timeout, None).await;
+        let response = client
+            .transport()
+            .call(node, MessageKind::Members, encode(&change), timeout, None)
+            .await;
         let decoded = response.ok().and_then(|bytes| decode(&bytes));
         decoded.unwrap_or(ReconfigureResult::Unknown)
     })

@@ -113,7 +113,10 @@ impl dyn Cluster {
     pub(crate) fn operation_name(&self, operation: &Operation) -> String {
         let text = self.describe_operation(operation.id, operation.op, None);
         let request = text.map_or_else(|| operation.op.to_string(), |text| text.request);
-        request.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
+        request
+            .chars()
+            .take_while(|c| c.is_alphanumeric() || *c == '_')
+            .collect()
     }
 }
 
@@ -214,13 +217,20 @@ impl From<ClientReply> for AttemptResult {
 impl OperationAttempt<'_> {
     /// Returns the ID by which message faults refer to this attempt's request and response.
     pub fn id(&self) -> AttemptId {
-        AttemptId { operation: self.operation, attempt: self.number }
+        AttemptId {
+            operation: self.operation,
+            attempt: self.number,
+        }
     }
 
     /// Returns whether this is a write whose request the network has duplicated.
     pub(crate) fn is_duplicated_write(&self) -> bool {
         self.command.op.is_write()
-            && self.client.sim_state().network().is_request_duplicated(self.client.id(), self.node, self.id())
+            && self
+                .client
+                .sim_state()
+                .network()
+                .is_request_duplicated(self.client.id(), self.node, self.id())
     }
 
     /// Sends the command using the built-in client protocol and waits for the reply.
@@ -228,7 +238,10 @@ impl OperationAttempt<'_> {
         let payload = wire_codec::encode(&ClientRequest { command: self.command });
         let message_index = Some(self.id().to_message_number());
         let transport = self.client.transport();
-        let reply = match transport.call(self.node, MessageKind::Request, payload, self.timeout, message_index).await {
+        let reply = match transport
+            .call(self.node, MessageKind::Request, payload, self.timeout, message_index)
+            .await
+        {
             Ok(bytes) => postcard::from_bytes(&bytes).unwrap_or(ClientReply::Unknown),
             Err(RpcError::NotSent) => ClientReply::Refused { hint: None },
             Err(RpcError::Deadline | RpcError::Broken) => ClientReply::Unknown,
@@ -285,12 +298,17 @@ impl Deployment {
     pub fn new(settings: &RunSettings) -> Deployment {
         let millis = Duration::from_millis;
         let timing = &settings.timing;
-        let sites = settings.topology().sites.into_iter().zip(&settings.sites).map(|(hosts, site)| SiteNodes {
-            name: hosts.name,
-            nodes: hosts.nodes,
-            witness: site.witness,
-            standby: site.standby,
-        });
+        let sites = settings
+            .topology()
+            .sites
+            .into_iter()
+            .zip(&settings.sites)
+            .map(|(hosts, site)| SiteNodes {
+                name: hosts.name,
+                nodes: hosts.nodes,
+                witness: site.witness,
+                standby: site.standby,
+            });
         Deployment {
             sites: sites.collect(),
             heartbeat: millis(timing.heartbeat_ms),

@@ -80,7 +80,11 @@ pub struct SystemCapabilities {
 
 impl SystemCapabilities {
     /// All capabilities.
-    pub const ALL: SystemCapabilities = SystemCapabilities { disks: true, members: true, leader: true };
+    pub const ALL: SystemCapabilities = SystemCapabilities {
+        disks: true,
+        members: true,
+        leader: true,
+    };
 }
 
 /// The information about nodes that a trace contains.

@@ -64,7 +64,10 @@ pub struct SystemInstance {
 impl<C: Cluster + 'static> From<C> for SystemInstance {
     fn from(cluster: C) -> SystemInstance {
         // Avoid `Arc::new`, which clippy flags because a cluster is not `Send` or `Sync`.
-        SystemInstance { cluster: Arc::from(Box::new(cluster) as Box<dyn Cluster>), checker: None }
+        SystemInstance {
+            cluster: Arc::from(Box::new(cluster) as Box<dyn Cluster>),
+            checker: None,
+        }
     }
 }
 
@@ -80,7 +83,10 @@ struct Registry {
 /// A function that creates a system from a name that contains a command line. It returns `None` for other names.
 pub(crate) type ProgramResolver = fn(&str) -> Option<Result<System, SystemError>>;
 
-static REGISTRY: RwLock<Registry> = RwLock::new(Registry { systems: Vec::new(), program_resolvers: Vec::new() });
+static REGISTRY: RwLock<Registry> = RwLock::new(Registry {
+    systems: Vec::new(),
+    program_resolvers: Vec::new(),
+});
 
 fn with_registry<T>(read: impl FnOnce(&Registry) -> T) -> T {
     read(&REGISTRY.read().expect("the registry lock should not be poisoned"))
@@ -111,7 +117,11 @@ impl System {
     /// # Panics
     /// Panics if the registry lock is poisoned.
     pub fn register_program_resolver(resolver: ProgramResolver) {
-        REGISTRY.write().expect("the registry lock should not be poisoned").program_resolvers.push(resolver);
+        REGISTRY
+            .write()
+            .expect("the registry lock should not be poisoned")
+            .program_resolvers
+            .push(resolver);
     }
 
     /// Returns all registered systems, in the order of their registration.
@@ -133,7 +143,10 @@ impl System {
     /// Returns an error if there is no such system or the command line is invalid.
     pub fn from_trusted_name(name: &str) -> Result<System, SystemError> {
         let resolvers = with_registry(|registry| registry.program_resolvers.clone());
-        resolvers.iter().find_map(|resolver| resolver(name)).unwrap_or_else(|| name.parse())
+        resolvers
+            .iter()
+            .find_map(|resolver| resolver(name))
+            .unwrap_or_else(|| name.parse())
     }
 
     /// Returns the name used on the command line and in files.
@@ -164,7 +177,10 @@ impl System {
 
     /// Adds the result that an external program expects of itself to `settings`.
     pub fn add_expectation(self, settings: &mut RunSettings) {
-        if let Some(expectation) = self.program().and_then(|program| program.expectations.get(&settings.name)) {
+        if let Some(expectation) = self
+            .program()
+            .and_then(|program| program.expectations.get(&settings.name))
+        {
             settings.expect.insert(self.name().to_owned(), expectation.clone());
         }
     }
@@ -172,7 +188,11 @@ impl System {
     /// Creates a new cluster for one run with `settings`, which must be valid.
     pub fn instantiate(self, settings: &RunSettings) -> RunTarget {
         let SystemInstance { cluster, checker } = (self.0.factory)(settings, &Deployment::new(settings));
-        RunTarget { name: self.name().to_owned(), cluster, checker }
+        RunTarget {
+            name: self.name().to_owned(),
+            cluster,
+            checker,
+        }
     }
 }
 

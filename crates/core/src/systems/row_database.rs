@@ -121,7 +121,11 @@ pub struct JournalOptions {
 
 impl Default for JournalOptions {
     fn default() -> JournalOptions {
-        JournalOptions { slack_bytes: 32 << 10, overwrites_torn_record: true, syncs_rows_before_header: true }
+        JournalOptions {
+            slack_bytes: 32 << 10,
+            overwrites_torn_record: true,
+            syncs_rows_before_header: true,
+        }
     }
 }
 
@@ -166,17 +170,28 @@ impl Database {
         options: JournalOptions,
     ) -> Result<Database, DatabaseOpenError> {
         let headers = [0, SECTOR_SIZE].map(|offset| read_header(&device, offset));
-        let newest = headers.iter().flatten().flatten().max_by_key(|header| header.generation).cloned();
-        let Some(header) = newest else { return Database::create(Box::new(device), format, options) };
+        let newest = headers
+            .iter()
+            .flatten()
+            .flatten()
+            .max_by_key(|header| header.generation)
+            .cloned();
+        let Some(header) = newest else {
+            return Database::create(Box::new(device), format, options);
+        };
         // If one header is corrupt, the other may be outdated.
         headers.into_iter().try_for_each(|header| header.map(drop))?;
         if header.format != format {
-            return Err(DatabaseOpenError::WrongFormat { found: format!("`{}`", header.format) });
+            return Err(DatabaseOpenError::WrongFormat {
+                found: format!("`{}`", header.format),
+            });
         }
         check_length(&device)?;
         let mut state = Journal::new(Box::new(device), header, options)?;
         state.recover()?;
-        Ok(Database { state: Mutex::new(state) })
+        Ok(Database {
+            state: Mutex::new(state),
+        })
     }
 
     /// Creates a database on a device that has no header.
@@ -187,18 +202,28 @@ impl Database {
     ) -> Result<Database, DatabaseOpenError> {
         for attempt in 1..=MAX_READ_ATTEMPTS {
             let bytes = read_to_end(&*device, 0)?;
-            let Some(at) = bytes.iter().position(|byte| *byte != 0) else { break };
+            let Some(at) = bytes.iter().position(|byte| *byte != 0) else {
+                break;
+            };
             if attempt == MAX_READ_ATTEMPTS {
                 let start = String::from_utf8_lossy(&bytes[at..bytes.len().min(at + 20)]).into_owned();
-                return Err(DatabaseOpenError::WrongFormat { found: format!("data that starts with {start:?}") });
+                return Err(DatabaseOpenError::WrongFormat {
+                    found: format!("data that starts with {start:?}"),
+                });
             }
         }
         check_length(&*device)?;
         device.set_len(GROWTH_STEP)?;
-        let header =
-            JournalHeader { format: format.to_owned(), generation: 1, start: JOURNAL_START, synced: JOURNAL_START };
+        let header = JournalHeader {
+            format: format.to_owned(),
+            generation: 1,
+            start: JOURNAL_START,
+            synced: JOURNAL_START,
+        };
         write_header(&*device, &header)?;
-        Ok(Database { state: Mutex::new(Journal::new(device, header, options)?) })
+        Ok(Database {
+            state: Mutex::new(Journal::new(device, header, options)?),
+        })
     }
 
     /// Calls `read` with the current rows and returns its result.
@@ -273,8 +298,9 @@ impl Journal {
         // Check a candidate record's sync offset before its checksum. The checksum can be expensive, because its cost
         // depends on the record's unverified length field.
         let claims_later_sync = |at: &usize| {
-            let synced =
-                tail.get(at + FRAME_HEADER_SIZE..).and_then(|content| postcard::take_from_bytes::<u64>(content).ok());
+            let synced = tail
+                .get(at + FRAME_HEADER_SIZE..)
+                .and_then(|content| postcard::take_from_bytes::<u64>(content).ok());
             synced.is_some_and(|(synced, _)| synced > self.end && synced <= self.end + *at as u64)
         };
         let filled = filled_length(tail);
@@ -284,7 +310,9 @@ impl Journal {
                 .any(|at| decode_frame::<JournalRecord>(generation, &tail[at..]).is_some())
         };
         if self.end < self.header.synced || has_lost_synced_data() {
-            return Err(DatabaseOpenError::Corrupt { part: format!("the record at byte {}", self.end) });
+            return Err(DatabaseOpenError::Corrupt {
+                part: format!("the record at byte {}", self.end),
+            });
         }
         if !self.options.overwrites_torn_record {
             self.end += filled as u64;
@@ -302,7 +330,10 @@ impl Journal {
     }
 
     fn write(&mut self, changes: Vec<RowChange>) -> io::Result<()> {
-        let mut record = JournalRecord { synced: self.synced, changes };
+        let mut record = JournalRecord {
+            synced: self.synced,
+            changes,
+        };
         let mut bytes = encode_frame(self.header.generation, &record)?;
         match self.write_at(self.end, &bytes) {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
@@ -320,7 +351,9 @@ impl Journal {
 
     fn write_at(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
         if self.is_poisoned {
-            return Err(io::Error::other("cannot write: the disk failed during an earlier journal compaction"));
+            return Err(io::Error::other(
+                "cannot write: the disk failed during an earlier journal compaction",
+            ));
         }
 
         let required_length = at + bytes.len() as u64 + SECTOR_SIZE;
@@ -363,9 +396,17 @@ impl Journal {
     /// Compacts the journal by writing the live rows to a new one.
     fn compact(&mut self) -> io::Result<()> {
         let generation = self.header.generation + 1;
-        let set = |(row, value): (&Vec<u8>, &Vec<u8>)| RowChange::Set { row: row.clone(), value: value.clone() };
-        let bytes =
-            encode_frame(generation, &JournalRecord { synced: 0, changes: self.rows.iter().map(set).collect() })?;
+        let set = |(row, value): (&Vec<u8>, &Vec<u8>)| RowChange::Set {
+            row: row.clone(),
+            value: value.clone(),
+        };
+        let bytes = encode_frame(
+            generation,
+            &JournalRecord {
+                synced: 0,
+                changes: self.rows.iter().map(set).collect(),
+            },
+        )?;
         let length = bytes.len() as u64;
         let fits_before = self.header.start - JOURNAL_START >= length;
         let start = if fits_before { JOURNAL_START } else { self.end };
@@ -373,7 +414,12 @@ impl Journal {
         if self.options.syncs_rows_before_header {
             self.device.sync_data()?;
         }
-        let header = JournalHeader { format: self.header.format.clone(), generation, start, synced: start + length };
+        let header = JournalHeader {
+            format: self.header.format.clone(),
+            generation,
+            start,
+            synced: start + length,
+        };
         self.is_poisoned = true;
         write_header(&*self.device, &header)?;
         self.is_poisoned = false;
@@ -389,13 +435,17 @@ fn check_length(device: &dyn BlockDevice) -> Result<(), DatabaseOpenError> {
     let length = device.len()?;
     let is_truncated = !length.is_multiple_of(GROWTH_STEP) || has_data_in_last_sector(device)?;
     if is_truncated {
-        return Err(DatabaseOpenError::Corrupt { part: format!("the journal, which ends at byte {length},") });
+        return Err(DatabaseOpenError::Corrupt {
+            part: format!("the journal, which ends at byte {length},"),
+        });
     }
     Ok(())
 }
 
 fn has_data_in_last_sector(device: &dyn BlockDevice) -> io::Result<bool> {
-    let Some(offset) = device.len()?.checked_sub(SECTOR_SIZE) else { return Ok(false) };
+    let Some(offset) = device.len()?.checked_sub(SECTOR_SIZE) else {
+        return Ok(false);
+    };
     for _ in 0..MAX_READ_ATTEMPTS {
         if is_blank(&read_to_end(device, offset)?) {
             return Ok(false);
@@ -437,7 +487,9 @@ fn read_header(device: &dyn BlockDevice, offset: u64) -> Result<Option<JournalHe
             return Ok(Some(header));
         }
     }
-    Err(DatabaseOpenError::Corrupt { part: format!("the header at byte {offset}") })
+    Err(DatabaseOpenError::Corrupt {
+        part: format!("the header at byte {offset}"),
+    })
 }
 
 /// Reads the device from offset `from` to its end.
@@ -480,7 +532,10 @@ fn decode_frame<T: DeserializeOwned>(generation: u64, bytes: &[u8]) -> Option<(T
     let length = u32::from_le_bytes(*length) as usize;
     let content = rest.get(..length)?;
     let is_intact = length > 0 && rng::hash_bytes(generation, content) == u64::from_le_bytes(*checksum);
-    Some((is_intact.then(|| postcard::from_bytes(content).ok())??, FRAME_HEADER_SIZE + length))
+    Some((
+        is_intact.then(|| postcard::from_bytes(content).ok())??,
+        FRAME_HEADER_SIZE + length,
+    ))
 }
 
 #[cfg(test)]
@@ -500,7 +555,11 @@ mod tests {
 
     impl LimitedDevice {
         fn new(max_length: u64) -> LimitedDevice {
-            LimitedDevice { device: Arc::new(MemoryDevice::default()), max_length, is_faulty: Arc::default() }
+            LimitedDevice {
+                device: Arc::new(MemoryDevice::default()),
+                max_length,
+                is_faulty: Arc::default(),
+            }
         }
     }
 
@@ -514,7 +573,11 @@ mod tests {
         }
 
         fn set_len(&self, length: u64) -> io::Result<()> {
-            if length > self.max_length { Err(io::ErrorKind::StorageFull.into()) } else { self.device.set_len(length) }
+            if length > self.max_length {
+                Err(io::ErrorKind::StorageFull.into())
+            } else {
+                self.device.set_len(length)
+            }
         }
 
         fn sync_data(&self) -> io::Result<()> {
@@ -533,24 +596,48 @@ mod tests {
     fn full_disk_accepts_writes_while_compaction_frees_space() {
         let database = Database::open(LimitedDevice::new(2 * GROWTH_STEP), "test 1").unwrap();
         for number in 0..20_000u32 {
-            database.write(vec![RowChange::Set { row: vec![1], value: number.to_le_bytes().to_vec() }]).unwrap();
+            database
+                .write(vec![RowChange::Set {
+                    row: vec![1],
+                    value: number.to_le_bytes().to_vec(),
+                }])
+                .unwrap();
             database.sync().unwrap();
         }
-        let large = |byte| vec![RowChange::Set { row: vec![byte], value: vec![byte; GROWTH_STEP as usize] }];
-        assert_eq!((2..6).map(|byte| database.write(large(byte))).filter(Result::is_ok).count(), 1);
+        let large = |byte| {
+            vec![RowChange::Set {
+                row: vec![byte],
+                value: vec![byte; GROWTH_STEP as usize],
+            }]
+        };
+        assert_eq!(
+            (2..6)
+                .map(|byte| database.write(large(byte)))
+                .filter(Result::is_ok)
+                .count(),
+            1
+        );
         assert_eq!(database.read(|rows| rows[&vec![1]].clone()), 19_999u32.to_le_bytes());
     }
 
     #[test]
     fn journal_that_is_truncated_to_an_earlier_length_is_refused() {
         let device = LimitedDevice::new(u64::MAX);
-        let without_compaction = JournalOptions { slack_bytes: u32::MAX, ..JournalOptions::default() };
+        let without_compaction = JournalOptions {
+            slack_bytes: u32::MAX,
+            ..JournalOptions::default()
+        };
         let open = || Database::open_with_options(device.clone(), "test 1", without_compaction);
 
         // The intact journal must open however close to the end of the device its last record is.
         while device.len().unwrap() <= GROWTH_STEP {
             let database = open().unwrap();
-            database.write(vec![RowChange::Set { row: vec![1], value: vec![1; 300] }]).unwrap();
+            database
+                .write(vec![RowChange::Set {
+                    row: vec![1],
+                    value: vec![1; 300],
+                }])
+                .unwrap();
             database.sync().unwrap();
         }
 
@@ -564,12 +651,21 @@ mod tests {
     fn writes_fail_after_failed_compaction() {
         let device = LimitedDevice::new(u64::MAX);
         let database = Database::open(device.clone(), "test 1").unwrap();
-        let number = |number: u32| vec![RowChange::Set { row: vec![1], value: number.to_le_bytes().to_vec() }];
+        let number = |number: u32| {
+            vec![RowChange::Set {
+                row: vec![1],
+                value: number.to_le_bytes().to_vec(),
+            }]
+        };
         device.is_faulty.store(true, Ordering::Relaxed);
-        let last = (0..20_000).find(|at| database.write(number(*at)).and_then(|()| database.sync()).is_err()).unwrap();
+        let last = (0..20_000)
+            .find(|at| database.write(number(*at)).and_then(|()| database.sync()).is_err())
+            .unwrap();
         device.is_faulty.store(false, Ordering::Relaxed);
         assert!(database.write(number(last + 1)).is_err());
-        let recovered = Database::open(device, "test 1").unwrap().read(|rows| rows[&vec![1]].clone());
+        let recovered = Database::open(device, "test 1")
+            .unwrap()
+            .read(|rows| rows[&vec![1]].clone());
         assert_eq!(recovered, last.to_le_bytes());
     }
 }

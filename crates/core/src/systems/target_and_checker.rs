@@ -56,6 +56,9 @@ impl RunOptions {
     /// Sets [`RunOptions::describes_messages`].
     #[must_use]
     pub fn with_message_descriptions(self, describes_messages: bool) -> RunOptions {
-        RunOptions { describes_messages, ..self }
+        RunOptions {
+            describes_messages,
+            ..self
+        }
     }
 }

@@ -14,7 +14,10 @@ impl RowChange {
     /// # Panics
     /// Panics if `name` or `value` cannot be serialized.
     pub fn set(name: &impl Serialize, value: &impl Serialize) -> RowChange {
-        RowChange::Set { row: encode(name), value: encode(value) }
+        RowChange::Set {
+            row: encode(name),
+            value: encode(value),
+        }
     }
 }
 
@@ -47,7 +50,9 @@ impl EncodedValue {
 /// # Errors
 /// Returns an error if the value is not a `T`.
 pub fn decode_row<T: DeserializeOwned>(row: impl Display, bytes: &[u8]) -> Result<T, DatabaseOpenError> {
-    postcard::from_bytes(bytes).map_err(|_| DatabaseOpenError::Corrupt { part: format!("the row `{row}`") })
+    postcard::from_bytes(bytes).map_err(|_| DatabaseOpenError::Corrupt {
+        part: format!("the row `{row}`"),
+    })
 }
 
 #[cfg(test)]
@@ -58,11 +63,18 @@ mod tests {
     #[test]
     fn load_returns_latest_values() {
         let database = Database::open(MemoryDevice::default(), "test 1").unwrap();
-        let first = vec![RowChange::set(&1u8, &"one"), RowChange::Clear, RowChange::set(&2u8, &"two")];
+        let first = vec![
+            RowChange::set(&1u8, &"one"),
+            RowChange::Clear,
+            RowChange::set(&2u8, &"two"),
+        ];
         database.write(first).unwrap();
         database.write(vec![RowChange::set(&2u8, &"deux")]).unwrap();
         let rows = load_rows::<u8>(&database).unwrap();
         assert_eq!(rows.len(), 1);
-        assert_eq!((rows[0].0, rows[0].1.decode::<String>("2").unwrap()), (2, "deux".to_owned()));
+        assert_eq!(
+            (rows[0].0, rows[0].1.decode::<String>("2").unwrap()),
+            (2, "deux".to_owned())
+        );
     }
 }

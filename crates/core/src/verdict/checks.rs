@@ -58,7 +58,11 @@ pub fn check_run(
     let coverage = input.count_coverage_points();
 
     // A run that has ended early cannot pass, and its later faults have not started.
-    let faults = if clients.has_ended_early { Vec::new() } else { input.fault_evidence().results() };
+    let faults = if clients.has_ended_early {
+        Vec::new()
+    } else {
+        input.fault_evidence().results()
+    };
     let mut reasons = if clients.has_ended_early {
         inconclusive::reasons_for_early_end(&input, results.is_model_checked)
     } else {
@@ -74,18 +78,30 @@ pub fn check_run(
 
     let (mut table, unsupported) = promised_properties::list(&input, &results.evidence, &faults);
     // Too few acknowledgements already explain why evidence is missing.
-    let is_explained = reasons.iter().any(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
+    let is_explained = reasons
+        .iter()
+        .any(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
     table.apply(&unsupported, input.model_property(), &[]);
     reasons.extend(unsupported.into_iter().filter(|_| !is_explained));
 
     let outcome = input.build_outcome(results, table, &reasons, &faults, coverage);
     let exits = input.explained_exits().cloned().collect();
     let has_named_processes = output.has_named_processes;
-    let SimOutput { trace, message_faults, bytes_between_nodes, inputs, program_output, .. } = output;
+    let SimOutput {
+        trace,
+        message_faults,
+        bytes_between_nodes,
+        inputs,
+        program_output,
+        ..
+    } = output;
 
     let (mut requests, mut responses) = (BTreeMap::new(), BTreeMap::new());
     for operation in history.operations.iter().filter(|_| target.checker.is_some()) {
-        if let Some(text) = target.cluster.describe_operation(operation.id, operation.op, operation.outcome()) {
+        if let Some(text) = target
+            .cluster
+            .describe_operation(operation.id, operation.op, operation.outcome())
+        {
             requests.insert(operation.id, text.request);
             responses.extend(text.response.map(|response| (operation.id, format!("{response:.200}"))));
         }
@@ -133,26 +149,46 @@ struct CheckResults {
 impl CheckInput<'_> {
     fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
         let (history, trace) = (self.history, &self.output.trace);
-        let ModelCheckResult { linearizable, mut violations } = match &self.target.checker {
+        let ModelCheckResult {
+            linearizable,
+            mut violations,
+        } = match &self.target.checker {
             Some(checker) if self.clients.has_ended_early && !checker.accepts_prefix() => ModelCheckResult::default(),
-            Some(checker) => checker.check(history, options.budget).map_err(RunError::invalid_witness)?,
+            Some(checker) => checker
+                .check(history, options.budget)
+                .map_err(RunError::invalid_witness)?,
             None => {
                 let report = linearizability::check(history, options.budget);
                 linearizability::verify::verify_violations(history, &report).map_err(RunError::invalid_witness)?;
                 let trial = warm_up_trial::check(history, &self.clients.warm_up_exchanges, options.budget);
                 // If the description of a system is wrong, the rest of the history says nothing about the system.
-                let is_linearizable = if trial.is_some() { Some(false) } else { report.is_linearizable() };
-                let names = if self.uses_node_protocol() { OperationNames::WriteRead } else { OperationNames::PutGet };
-                let violations = trial
-                    .map_or_else(|| client_visible_violations(history, trace, &report, names), |found| vec![found]);
-                ModelCheckResult { linearizable: is_linearizable, violations }
+                let is_linearizable = if trial.is_some() {
+                    Some(false)
+                } else {
+                    report.is_linearizable()
+                };
+                let names = if self.uses_node_protocol() {
+                    OperationNames::WriteRead
+                } else {
+                    OperationNames::PutGet
+                };
+                let violations = trial.map_or_else(
+                    || client_visible_violations(history, trace, &report, names),
+                    |found| vec![found],
+                );
+                ModelCheckResult {
+                    linearizable: is_linearizable,
+                    violations,
+                }
             }
         };
         if self.uses_node_protocol() {
             // A broken rule comes first, because it explains what the clients saw.
             let history = self.target.checker.is_none().then_some(history);
-            violations
-                .splice(0..0, check::raft::check_reported(trace, history, self.spec.settings.requires_raft_state));
+            violations.splice(
+                0..0,
+                check::raft::check_reported(trace, history, self.spec.settings.requires_raft_state),
+            );
         } else {
             violations.extend(check::raft::check(trace));
         }
@@ -162,19 +198,35 @@ impl CheckInput<'_> {
         violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault_ns()));
         violations.extend(check::majority_durability::check(trace));
         let all_nodes = self.plan.spec.topology.all_nodes();
-        let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) =
-            self.output.panics.iter().cloned().partition(|panic| all_nodes.contains(panic.host));
+        let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) = self
+            .output
+            .panics
+            .iter()
+            .cloned()
+            .partition(|panic| all_nodes.contains(panic.host));
         violations.extend(process_failures::check_panics(self.output, &node_panics));
         violations.extend(process_failures::check_exits(&self.exit_causes()));
         violations.splice(0..0, self.check_valid_response());
         // Report the test's own assertion failures first.
-        violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
-        violations
-            .splice(0..0, self.output.assertions.failure.iter().map(|failure| assertion_violation(failure, history)));
+        violations.splice(
+            0..0,
+            test_panics.iter().map(|panic| assertion_violation(panic, history)),
+        );
+        violations.splice(
+            0..0,
+            self.output
+                .assertions
+                .failure
+                .iter()
+                .map(|failure| assertion_violation(failure, history)),
+        );
         if let Some(panic) = self.target.cluster.failed_assertion() {
             // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
             let is_consequence = node_panics.iter().any(|node_panic| node_panic.t_ns <= panic.t_ns);
-            violations.insert(if is_consequence { violations.len() } else { 0 }, assertion_violation(&panic, history));
+            violations.insert(
+                if is_consequence { violations.len() } else { 0 },
+                assertion_violation(&panic, history),
+            );
         }
         if self.clients.has_ended_early {
             return Ok(self.results_of_prefix(linearizable, violations));
@@ -202,22 +254,38 @@ impl CheckInput<'_> {
             conforms_to_model: linearizable == Some(true) && self.clients.invalid_response.is_none(),
         };
         let is_model_checked = linearizable.is_some();
-        Ok(CheckResults { is_model_checked, is_majority_checked, evidence, violations, liveness, recovered_ms })
+        Ok(CheckResults {
+            is_model_checked,
+            is_majority_checked,
+            evidence,
+            violations,
+            liveness,
+            recovered_ms,
+        })
     }
 
     /// Returns a violation for the first response that no correct system gives.
     fn check_valid_response(&self) -> Option<Violation> {
         let invalid = self.clients.invalid_response.as_ref()?;
-        let exchange = if invalid.t_ns == 0 { self.clients.warm_up_exchanges.last() } else { None };
+        let exchange = if invalid.t_ns == 0 {
+            self.clients.warm_up_exchanges.last()
+        } else {
+            None
+        };
         let finding = InvalidResponse {
             time: Seconds(invalid.t_ns),
             message: invalid.message.clone(),
             exchanges: warm_up_trial::Exchanges::new(exchange),
         };
 
-        let certificate =
-            Certificate { finding: finding.into(), ..assertion_violation(invalid, self.history).certificate };
-        Some(Violation { check: CheckName::ValidResponse, certificate })
+        let certificate = Certificate {
+            finding: finding.into(),
+            ..assertion_violation(invalid, self.history).certificate
+        };
+        Some(Violation {
+            check: CheckName::ValidResponse,
+            certificate,
+        })
     }
 
     /// Returns the results of a run that ended early, which shows nothing about recovery.
@@ -235,7 +303,14 @@ impl CheckInput<'_> {
             conforms_to_model: false,
         };
         let (is_model_checked, liveness) = (linearizable.is_some(), LivenessResult::NotRequired);
-        CheckResults { is_model_checked, is_majority_checked: true, evidence, violations, liveness, recovered_ms: None }
+        CheckResults {
+            is_model_checked,
+            is_majority_checked: true,
+            evidence,
+            violations,
+            liveness,
+            recovered_ms: None,
+        }
     }
 
     /// Counts the coverage points that can be observed for the system.
@@ -247,7 +322,10 @@ impl CheckInput<'_> {
             process_failures::count_own_stops(self.output, spec.tick_ms * 1_000_000),
         );
         if !self.properties.exposes_state
-            && !trace.events.iter().any(|event| matches!(event.kind, EventKind::Append { .. }))
+            && !trace
+                .events
+                .iter()
+                .any(|event| matches!(event.kind, EventKind::Append { .. }))
         {
             coverage.retain(|point, hits| *hits > 0 || !coverage_counts::LOG_POINTS.contains(point));
         }
@@ -292,12 +370,23 @@ impl CheckInput<'_> {
         }
 
         let timing = &self.spec.settings.timing;
-        let other_faults = self.plan.faults().iter().filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
-        let healthy_until_ms = other_faults.map(|fault| fault.at_ms).min().unwrap_or(timing.duration_ms);
+        let other_faults = self
+            .plan
+            .faults()
+            .iter()
+            .filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
+        let healthy_until_ms = other_faults
+            .map(|fault| fault.at_ms)
+            .min()
+            .unwrap_or(timing.duration_ms);
         let params = ReconfigurationParams {
             settle_ns: RECONFIGURATION_ELECTION_TIMEOUTS * timing.election_max_ms * 1_000_000,
             // Lost or late messages can also depose a leader.
-            healthy_until_ns: if self.output.message_faults.is_empty() { healthy_until_ms * 1_000_000 } else { 0 },
+            healthy_until_ns: if self.output.message_faults.is_empty() {
+                healthy_until_ms * 1_000_000
+            } else {
+                0
+            },
         };
 
         let report = reconfiguration::check(&self.output.trace, &params);
@@ -315,7 +404,9 @@ impl CheckInput<'_> {
     /// Returns the host of each client.
     fn client_hosts(&self) -> Vec<HostId> {
         let sites = self.spec.settings.client_sites().into_iter();
-        sites.filter_map(|site| self.plan.spec.topology.sites[site].client_host).collect()
+        sites
+            .filter_map(|site| self.plan.spec.topology.sites[site].client_host)
+            .collect()
     }
 
     /// Checks that a connected majority makes progress, and returns the number of such majorities.
@@ -323,18 +414,25 @@ impl CheckInput<'_> {
         if self.properties.availability != PromisedAvailability::WithMajority {
             return Ok(0);
         }
-        let election_ms = self.properties.election_timeout.map(|timeout| timeout.as_millis() as u64);
+        let election_ms = self
+            .properties
+            .election_timeout
+            .map(|timeout| timeout.as_millis() as u64);
         let limit_ns = self.spec.settings.majority_limit_ms(election_ms) * 1_000_000;
         let (slack_ns, trace) = (self.negligible_delay_ns(), &self.output.trace);
         let mut majorities =
             connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit_ns, slack_ns)?;
         // A node that has just restarted may need as long as at its first start.
         majorities.retain_mut(|majority| {
-            let restarts = trace.events.iter().filter(|event| event.kind == EventKind::Start && event.t_ns > 0);
+            let restarts = trace
+                .events
+                .iter()
+                .filter(|event| event.kind == EventKind::Start && event.t_ns > 0);
             let restarts =
                 restarts.filter(|event| majority.nodes.contains(event.host) && event.t_ns <= majority.from_ns);
-            majority.from_ns =
-                restarts.map(|event| event.t_ns + self.clients.warm_up_ns).fold(majority.from_ns, u64::max);
+            majority.from_ns = restarts
+                .map(|event| event.t_ns + self.clients.warm_up_ns)
+                .fold(majority.from_ns, u64::max);
             majority.until_ns > majority.from_ns + limit_ns
         });
         let params = check::majority_availability::ConnectedMajorityParams {
@@ -345,12 +443,21 @@ impl CheckInput<'_> {
         let Some(mut violation) = check::majority_availability::check(self.history, &self.output.trace, &params) else {
             return Ok(majorities.len());
         };
-        let Certificate { finding, since_ns, at_ns, .. } = &mut violation.certificate;
+        let Certificate {
+            finding,
+            since_ns,
+            at_ns,
+            ..
+        } = &mut violation.certificate;
         let slow_leader = since_ns.zip(*at_ns).and_then(|(from_ns, until_ns)| {
             connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from_ns, until_ns)
         });
         if let Some(cause) = slow_leader {
-            *finding = ExplainedOutage { outage: finding.clone(), cause }.into();
+            *finding = ExplainedOutage {
+                outage: finding.clone(),
+                cause,
+            }
+            .into();
         }
         violations.push(violation);
         Ok(majorities.len())
@@ -365,7 +472,12 @@ impl CheckInput<'_> {
         }
         let hosts = connected_majorities::find_final_clients(spec, &self.output.trace, self.negligible_delay_ns())?;
         let clients = (0..).zip(self.client_hosts());
-        Ok(hosts.map(|hosts| clients.filter(|(_, host)| hosts.contains(*host)).map(|(client, _)| client).collect()))
+        Ok(hosts.map(|hosts| {
+            clients
+                .filter(|(_, host)| hosts.contains(*host))
+                .map(|(client, _)| client)
+                .collect()
+        }))
     }
 
     /// Checks recovery after the faults. Also returns [`RecoveryEvidence::served_clients`] and the time to recover.
@@ -376,19 +488,28 @@ impl CheckInput<'_> {
         violations: &mut Vec<Violation>,
     ) -> (LivenessResult, Result<usize, &'static str>, Option<u64>) {
         let RunPlan { spec, load } = self.plan;
-        let expected = self.spec.settings.expect.get(&self.target.name).and_then(|expectation| expectation.live);
+        let expected = self
+            .spec
+            .settings
+            .expect
+            .get(&self.target.name)
+            .and_then(|expectation| expectation.live);
         let majority_clients = majority_clients.filter(|_| expected.is_none());
         let required =
             expected.unwrap_or(spec.schedule.all_faults_end() && loss.has_intact_quorum || majority_clients.is_some());
         let majority_history = majority_clients.as_ref().map(|clients| {
             let mut history = self.history.clone();
-            history.operations.retain(|operation| clients.contains(&operation.client));
+            history
+                .operations
+                .retain(|operation| clients.contains(&operation.client));
             history
         });
         let params = check::liveness_after_faults::LivenessParams {
             last_fault_end_ns: spec.quiet_period_start_ns(),
             limit_ns: load.recovery_ms * 1_000_000,
-            clients: majority_clients.as_ref().map_or(load.client_count(), |clients| clients.len() as u32),
+            clients: majority_clients
+                .as_ref()
+                .map_or(load.client_count(), |clients| clients.len() as u32),
             required,
             has_permanent_fault: majority_clients.is_some(),
             excused: loss.stopped,
@@ -398,33 +519,57 @@ impl CheckInput<'_> {
         let damaged = loss.damaged.union(self.clients.absent_nodes);
         let failed_start = process_failures::check_starts(self.output, report.live, damaged).filter(|_| required);
         // If no client is served, that says more than a list of all nodes.
-        let unserving =
-            self.clients.unserving_nodes.iter().find(|(node, _)| !damaged.contains(*node)).filter(|_| report.live).map(
-                |(node, problem)| {
-                    let finding =
-                        UnservingNode { node: *node, recovery_ms: load.recovery_ms, problem: problem.clone() };
-                    let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
-                    let certificate =
-                        Certificate { finding: finding.into(), nodes: vec![*node], at_ns, ..Certificate::default() };
-                    Violation { check: CheckName::Liveness, certificate }
-                },
-            );
+        let unserving = self
+            .clients
+            .unserving_nodes
+            .iter()
+            .find(|(node, _)| !damaged.contains(*node))
+            .filter(|_| report.live)
+            .map(|(node, problem)| {
+                let finding = UnservingNode {
+                    node: *node,
+                    recovery_ms: load.recovery_ms,
+                    problem: problem.clone(),
+                };
+                let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
+                let certificate = Certificate {
+                    finding: finding.into(),
+                    nodes: vec![*node],
+                    at_ns,
+                    ..Certificate::default()
+                };
+                Violation {
+                    check: CheckName::Liveness,
+                    certificate,
+                }
+            });
         let node_failure = failed_start.or(unserving);
         let is_live = report.live && node_failure.is_none();
         violations.extend(node_failure.filter(|_| required).into_iter().chain(report.violation));
         let served = Ok(params.clients as usize);
         let (liveness, served_clients) = match (is_live, required, expected) {
             (true, ..) => (LivenessResult::Ok, served),
-            (false, true, _) if violations.iter().any(|violation| violation.check == CheckName::Liveness) => {
+            (false, true, _)
+                if violations
+                    .iter()
+                    .any(|violation| violation.check == CheckName::Liveness) =>
+            {
                 (LivenessResult::Failed, Err("the cluster did not recover"))
             }
             (false, true, _) => (LivenessResult::Failed, served),
-            (_, _, Some(_)) => (LivenessResult::NotRequired, Err("the scenario does not require recovery")),
+            (_, _, Some(_)) => (
+                LivenessResult::NotRequired,
+                Err("the scenario does not require recovery"),
+            ),
             _ if !loss.has_intact_quorum => (LivenessResult::NotRequired, Err("too many voters have lost their data")),
-            _ if self.properties.availability == PromisedAvailability::AfterFaults => {
-                (LivenessResult::NotRequired, Err("a fault never ends, and the system does not promise failover"))
-            }
-            _ => (LivenessResult::NotRequired, Err("a fault that never ends leaves no connected majority")),
+            _ if self.properties.availability == PromisedAvailability::AfterFaults => (
+                LivenessResult::NotRequired,
+                Err("a fault never ends, and the system does not promise failover"),
+            ),
+            _ => (
+                LivenessResult::NotRequired,
+                Err("a fault that never ends leaves no connected majority"),
+            ),
         };
         (liveness, served_clients, report.recovered_ns.map(|ns| ns / 1_000_000))
     }
@@ -439,13 +584,22 @@ impl CheckInput<'_> {
         coverage: BTreeMap<CoveragePoint, u64>,
     ) -> RunOutcome {
         let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
-        let CheckResults { violations, liveness, recovered_ms, .. } = results;
+        let CheckResults {
+            violations,
+            liveness,
+            recovered_ms,
+            ..
+        } = results;
         let mut counters = metrics::count_events(trace, &spec.schedule);
         counters.crashes = counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]);
         let ended_early_ns = self.clients.has_ended_early.then_some(self.output.ended_ns);
         let scripted = self.scripted_history();
         let count = |predicate: fn(&OperationStatus) -> bool| {
-            scripted.operations.iter().filter(|operation| predicate(&operation.status)).count() as u64
+            scripted
+                .operations
+                .iter()
+                .filter(|operation| predicate(&operation.status))
+                .count() as u64
         };
         let is_lost_write = |violation: &&Violation| violation.check == CheckName::LostWrite;
         let overlaps = check::leader_tenures::overlaps(trace);
@@ -506,7 +660,10 @@ impl CheckInput<'_> {
 
     /// Returns the exits that were intended or that a fault explains.
     fn explained_exits(&self) -> impl Iterator<Item = &NodeExit> {
-        self.output.exits.iter().filter(|exit| self.exit_causes().is_explained(exit))
+        self.output
+            .exits
+            .iter()
+            .filter(|exit| self.exit_causes().is_explained(exit))
     }
 
     /// Returns the history of scripted operations only.
@@ -554,13 +711,27 @@ fn client_visible_violations(
 /// Converts a failed assertion into a violation that refers to the last two operations before it.
 fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
     // A scripted test can invoke an operation 1 ns after the current time.
-    let earlier = history.operations.iter().rev().filter(|operation| operation.start_ns <= panic.t_ns + 1);
+    let earlier = history
+        .operations
+        .iter()
+        .rev()
+        .filter(|operation| operation.start_ns <= panic.t_ns + 1);
     let operations = earlier.take(2).map(|operation| operation.id).collect();
 
-    let finding = FailedAssertion { time: Seconds(panic.t_ns), message: panic.message.clone() };
-    let certificate =
-        Certificate { finding: finding.into(), operations, at_ns: Some(panic.t_ns), ..Certificate::default() };
-    Violation { check: CheckName::Assertion, certificate }
+    let finding = FailedAssertion {
+        time: Seconds(panic.t_ns),
+        message: panic.message.clone(),
+    };
+    let certificate = Certificate {
+        finding: finding.into(),
+        operations,
+        at_ns: Some(panic.t_ns),
+        ..Certificate::default()
+    };
+    Violation {
+        check: CheckName::Assertion,
+        certificate,
+    }
 }
 
 /// Computes the digest of what happened in a run. It leaves out the results of the checks, so that a change to a check or
@@ -579,7 +750,10 @@ fn run_digest(trace: &Trace, history: &History) -> digest::Digest {
 
 /// Computes the digest of `faults`, without their origins.
 fn schedule_digest(faults: &[Fault]) -> digest::Digest {
-    let faults: Vec<Fault> = faults.iter().map(|fault| fault.clone().with_origin(Origin::Listed)).collect();
+    let faults: Vec<Fault> = faults
+        .iter()
+        .map(|fault| fault.clone().with_origin(Origin::Listed))
+        .collect();
 
     // Hash the JSON form, because postcard cannot encode flattened fields.
     digest::compute(&serde_json::to_string(&faults).expect("faults should serialize to JSON"))

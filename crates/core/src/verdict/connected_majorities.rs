@@ -56,8 +56,14 @@ pub(crate) fn find_connected_majorities(
     slack_ns: u64,
 ) -> Result<Vec<ConnectedMajority>, SearchLimitReached> {
     let (timeline, load_ns) = (spec.timeline(), spec.duration_ms * 1_000_000);
-    let last_ns = timeline.last_end_ns().filter(|_| spec.schedule.all_faults_end()).unwrap_or(load_ns);
-    if timeline.first_start_ns().is_none_or(|first_ns| first_ns + min_ns >= last_ns) {
+    let last_ns = timeline
+        .last_end_ns()
+        .filter(|_| spec.schedule.all_faults_end())
+        .unwrap_or(load_ns);
+    if timeline
+        .first_start_ns()
+        .is_none_or(|first_ns| first_ns + min_ns >= last_ns)
+    {
         return Ok(Vec::new());
     }
     let intervals = connectivity_intervals(spec, trace, slack_ns);
@@ -72,11 +78,18 @@ pub(crate) fn find_connected_majorities(
         }
         let until_ns = intervals.get(end).map_or(last_ns, |next| next.from_ns.min(last_ns));
         if let Some((nodes, clients)) = connected.filter(|_| until_ns > start.from_ns + min_ns) {
-            majorities.push(ConnectedMajority { nodes, clients, from_ns: start.from_ns, until_ns });
+            majorities.push(ConnectedMajority {
+                nodes,
+                clients,
+                from_ns: start.from_ns,
+                until_ns,
+            });
         }
         // The next majority may already have been connected before this one ended, so search backwards for its start.
         first = end;
-        let Some(mut common) = intervals.get(end).cloned() else { break };
+        let Some(mut common) = intervals.get(end).cloned() else {
+            break;
+        };
         while common.find_majority()?.is_some() {
             common = common.intersect(&intervals[first - 1]);
             first -= 1;
@@ -93,17 +106,24 @@ pub(crate) fn find_final_clients(
     trace: &Trace,
     slack_ns: u64,
 ) -> Result<Option<HostSet>, SearchLimitReached> {
-    let majority = connectivity_intervals(spec, trace, slack_ns).last().map(Connectivity::find_majority).transpose()?;
+    let majority = connectivity_intervals(spec, trace, slack_ns)
+        .last()
+        .map(Connectivity::find_majority)
+        .transpose()?;
     Ok(majority.flatten().map(|(_, clients)| clients))
 }
 
 /// Returns the connectivity of each interval between fault changes, starting at the first fault.
 fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -> Vec<Connectivity> {
-    let Ok(mut active) = spec.initial_fault_state() else { return Vec::new() };
+    let Ok(mut active) = spec.initial_fault_state() else {
+        return Vec::new();
+    };
     let spans = fault_spans(trace);
     let tenures = tenures(trace);
     let leaders_during = |from_ns: u64, until_ns: u64| -> HostSet {
-        let during = tenures.iter().filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
+        let during = tenures
+            .iter()
+            .filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
         during.map(|tenure| tenure.node).collect()
     };
     let losses = loss_times(spec, trace);
@@ -115,15 +135,30 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
     let timeline = spec.timeline();
     let mut edges = timeline.transitions.iter().peekable();
     let mut now_ns = 0;
-    while let Some(next_ns) = edges.peek().map(|edge| edge.t_ns).into_iter().chain(writes.next_end_ns(now_ns)).min() {
+    while let Some(next_ns) = edges
+        .peek()
+        .map(|edge| edge.t_ns)
+        .into_iter()
+        .chain(writes.next_end_ns(now_ns))
+        .min()
+    {
         now_ns = next_ns;
         while let Some(edge) = edges.next_if(|edge| edge.t_ns == now_ns) {
-            active.apply(edge, spans.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
+            active.apply(
+                edge,
+                spans
+                    .get(&(edge.fault as usize))
+                    .map(|span| span.role_holders)
+                    .unwrap_or_default(),
+            );
         }
         let requested = active.members().voters;
         // Commands change one member at a time, so any set in between may be in effect.
-        for node in
-            previous.union(requested).difference(previous.intersection(requested)).iter().filter(|_| uses_commands)
+        for node in previous
+            .union(requested)
+            .difference(previous.intersection(requested))
+            .iter()
+            .filter(|_| uses_commands)
         {
             let node = HostSet::singleton(node);
             let neighbours = Vec::from_iter(voters.iter().flat_map(|set| [set.union(node), set.difference(node)]));
@@ -133,7 +168,11 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
         previous = requested;
         writes.update(&active, now_ns);
         let until_ns = edges.peek().map_or(u64::MAX, |edge| edge.t_ns);
-        let lost = losses.iter().filter(|(lost_ns, _)| *lost_ns < until_ns).map(|(_, node)| *node).collect();
+        let lost = losses
+            .iter()
+            .filter(|(lost_ns, _)| *lost_ns < until_ns)
+            .map(|(_, node)| *node)
+            .collect();
         intervals.push(Connectivity::new(
             &active,
             now_ns,
@@ -160,8 +199,10 @@ pub(crate) fn describe_faulty_leader(
     from_ns: u64,
     until_ns: u64,
 ) -> Option<String> {
-    let leader =
-        tenures(trace).into_iter().find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?.node;
+    let leader = tenures(trace)
+        .into_iter()
+        .find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?
+        .node;
     let (topology, spans) = (&spec.topology, fault_spans(trace));
     let affects_leader_disk = |(index, fault): &(usize, &Fault)| {
         let resolver = TargetResolver {
@@ -175,7 +216,9 @@ pub(crate) fn describe_faulty_leader(
     };
     let (_, fault) = spec.schedule.faults.iter().enumerate().find(affects_leader_disk)?;
     let name = topology.host_name(leader);
-    let kind = TargetRole::ALL.iter().fold(fault.kind.clone(), |kind, role| kind.with_role(*role, name));
+    let kind = TargetRole::ALL
+        .iter()
+        .fold(fault.kind.clone(), |kind, role| kind.with_role(*role, name));
     Some(format!("{name} was the leader throughout, despite a fault: {kind}"))
 }
 
@@ -214,7 +257,10 @@ impl SlowWrites {
 
 /// Returns the hosts in `among` that can communicate with `host` in both directions, including `host` itself.
 fn reachable_hosts(host: HostId, among: HostSet, is_connected: impl Fn(HostId, HostId) -> bool) -> HostSet {
-    among.iter().filter(|other| *other == host || is_connected(host, *other) && is_connected(*other, host)).collect()
+    among
+        .iter()
+        .filter(|other| *other == host || is_connected(host, *other) && is_connected(*other, host))
+        .collect()
 }
 
 /// Returns `true` if `nodes` contains a majority of every voter set.
@@ -266,7 +312,10 @@ impl Connectivity {
                 && offset_ns.unsigned_abs() <= slack_ns
                 && drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM)
         };
-        let alive: HostSet = topology.node_ids().filter(|node| !active.process_state(*node).is_down()).collect();
+        let alive: HostSet = topology
+            .node_ids()
+            .filter(|node| !active.process_state(*node).is_down())
+            .collect();
         let healthy: HostSet = alive.difference(lost).iter().filter(is_healthy).collect();
         let mut links = vec![HostSet::EMPTY; topology.host_count()];
         for node in healthy.iter() {
@@ -275,37 +324,78 @@ impl Connectivity {
         // A leader that can reach a majority may legitimately remain leader. The system is therefore not required to
         // serve clients that cannot reach such a leader.
         let reaches_majority = |node: &HostId| is_majority(reachable_hosts(*node, alive, is_open), voters);
-        let leaders: HostSet = leaders_in_interval.intersection(alive).iter().filter(reaches_majority).collect();
+        let leaders: HostSet = leaders_in_interval
+            .intersection(alive)
+            .iter()
+            .filter(reaches_majority)
+            .collect();
         let clients = topology.all_clients().iter().map(|client| {
             let nodes = reachable_hosts(client, alive, is_normal);
-            (client, if leaders.difference(nodes).is_empty() { nodes } else { HostSet::EMPTY })
+            (
+                client,
+                if leaders.difference(nodes).is_empty() {
+                    nodes
+                } else {
+                    HostSet::EMPTY
+                },
+            )
         });
-        Connectivity { from_ns, links, clients: clients.collect(), voters: voters.to_vec() }
+        Connectivity {
+            from_ns,
+            links,
+            clients: clients.collect(),
+            voters: voters.to_vec(),
+        }
     }
 
     /// Returns the connectivity common to both intervals.
     fn intersect(&self, other: &Connectivity) -> Connectivity {
-        let links = self.links.iter().zip(&other.links).map(|(own, other)| own.intersection(*other)).collect();
+        let links = self
+            .links
+            .iter()
+            .zip(&other.links)
+            .map(|(own, other)| own.intersection(*other))
+            .collect();
         let both = self.clients.iter().zip(&other.clients);
-        let clients = both.map(|((client, own), (_, other))| (*client, own.intersection(*other))).collect();
+        let clients = both
+            .map(|((client, own), (_, other))| (*client, own.intersection(*other)))
+            .collect();
         let later = if self.from_ns > other.from_ns { self } else { other };
-        Connectivity { from_ns: later.from_ns, links, clients, voters: later.voters.clone() }
+        Connectivity {
+            from_ns: later.from_ns,
+            links,
+            clients,
+            voters: later.voters.clone(),
+        }
     }
 
     /// Returns a fully connected majority that at least one client host can reach, together with all client hosts that
     /// can reach it.
     fn find_majority(&self) -> Result<Option<(HostSet, HostSet)>, SearchLimitReached> {
-        let healthy =
-            (0u16..).map(HostId).zip(&self.links).filter(|(_, links)| !links.is_empty()).map(|(node, _)| node);
+        let healthy = (0u16..)
+            .map(HostId)
+            .zip(&self.links)
+            .filter(|(_, links)| !links.is_empty())
+            .map(|(node, _)| node);
         let healthy: HostSet = healthy.collect();
         let mut sets = MAX_SETS_EXAMINED;
-        let mut reaches: Vec<HostSet> = self.clients.iter().map(|(_, nodes)| nodes.intersection(healthy)).collect();
+        let mut reaches: Vec<HostSet> = self
+            .clients
+            .iter()
+            .map(|(_, nodes)| nodes.intersection(healthy))
+            .collect();
         // Try the clients that reach the most nodes first.
         reaches.sort_by_key(|nodes| std::cmp::Reverse(nodes.len()));
-        let Some(nodes) = reaches.into_iter().find_map(|nodes| self.find_majority_in(nodes, &mut sets)) else {
+        let Some(nodes) = reaches
+            .into_iter()
+            .find_map(|nodes| self.find_majority_in(nodes, &mut sets))
+        else {
             return if sets == 0 { Err(SearchLimitReached) } else { Ok(None) };
         };
-        let clients = self.clients.iter().filter(|(_, reached)| nodes.difference(*reached).is_empty());
+        let clients = self
+            .clients
+            .iter()
+            .filter(|(_, reached)| nodes.difference(*reached).is_empty());
         Ok(Some((nodes, clients.map(|(client, _)| *client).collect())))
     }
 
@@ -343,7 +433,11 @@ mod tests {
 
     /// Like `majorities`, with the given node as leader.
     fn majorities_with_leader(leader: Option<u16>, faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
-        let role = EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: 1 };
+        let role = EventKind::Role {
+            role: Role::Leader,
+            scope: KeyScope::All,
+            term: 1,
+        };
         majorities_after(leader.map(|node| (node, role)), faults, min_ms)
     }
 
@@ -359,14 +453,32 @@ faults = [{faults}]"#
         );
         let run_spec = Scenario::parse("faults", &text).unwrap().generate(1).unwrap();
         let spec = RunPlan::new(&run_spec).spec;
-        let first = event.map(|(node, kind)| Event { t_ns: 0, host: HostId(node), seq: 0, kind });
-        let end = Event { t_ns: 30_000_000_000, host: HostId::WORLD, seq: 0, kind: EventKind::FaultEnd { fault: 0 } };
-        let trace = Trace { events: first.into_iter().chain([end]).collect(), ..Trace::default() };
+        let first = event.map(|(node, kind)| Event {
+            t_ns: 0,
+            host: HostId(node),
+            seq: 0,
+            kind,
+        });
+        let end = Event {
+            t_ns: 30_000_000_000,
+            host: HostId::WORLD,
+            seq: 0,
+            kind: EventKind::FaultEnd { fault: 0 },
+        };
+        let trace = Trace {
+            events: first.into_iter().chain([end]).collect(),
+            ..Trace::default()
+        };
         let all = find_connected_majorities(&spec, &trace, min_ms * 1_000_000, 25_000_000).unwrap();
         let ms = |ns: u64| ns / 1_000_000;
         all.iter()
             .map(|majority| {
-                (ms(majority.from_ns), ms(majority.until_ns), majority.nodes.to_string(), majority.clients.len())
+                (
+                    ms(majority.from_ns),
+                    ms(majority.until_ns),
+                    majority.nodes.to_string(),
+                    majority.clients.len(),
+                )
             })
             .collect()
     }
@@ -380,13 +492,22 @@ faults = [{faults}]"#
     #[test]
     fn majority_side_of_partition_is_connected_to_its_clients() {
         assert_eq!(majorities(PARTITION, 5000), east(2000, 11_000));
-        assert_eq!(majorities(PARTITION, 9000), [], "the majority must last longer than the minimum");
+        assert_eq!(
+            majorities(PARTITION, 9000),
+            [],
+            "the majority must last longer than the minimum"
+        );
         assert_eq!(majorities("", 0), [], "there are no faults");
     }
 
     #[test]
     fn only_faults_within_the_majority_end_it() {
-        let with = |fault: &str| majorities(&format!("{PARTITION}, {{ at_ms = 4000, for_ms = 1000, {fault} }}"), 4000);
+        let with = |fault: &str| {
+            majorities(
+                &format!("{PARTITION}, {{ at_ms = 4000, for_ms = 1000, {fault} }}"),
+                4000,
+            )
+        };
         assert_eq!(with(r#"fault = "crash", target = "n5""#), east(2000, 11_000));
         let within = [
             r#"fault = "pause", target = "n2""#,
@@ -403,7 +524,10 @@ faults = [{faults}]"#
             assert_eq!(with(fault), east(5000, 11_000), "{fault}");
         }
         // Writes started on the slow disk finish after the fault ends.
-        assert_eq!(with(r#"fault = "slow_disk", target = "n2", extra_ms = 900"#), east(5900, 11_000));
+        assert_eq!(
+            with(r#"fault = "slow_disk", target = "n2", extra_ms = 900"#),
+            east(5900, 11_000)
+        );
         let negligible = [
             r#"fault = "slow_disk", target = "n2", extra_ms = 25"#,
             r#"fault = "clock", target = "n2", drift_ppm = 10, offset_ms = 5"#,
@@ -422,9 +546,15 @@ faults = [{faults}]"#
                 r#"{{ at_ms = {at_ms}, for_ms = 6000, fault = "isolate", target = "{node}", from_clients = true }}"#
             )
         };
-        let both = majorities(&[isolate("n1", 1000), isolate("n2", 6000), isolate("n3", 11_000)].join(", "), 8000);
+        let both = majorities(
+            &[isolate("n1", 1000), isolate("n2", 6000), isolate("n3", 11_000)].join(", "),
+            8000,
+        );
         let nodes = |index: usize| (both[index].0, both[index].1, both[index].2.as_str());
-        assert_eq!((nodes(0), nodes(1), both.len()), ((1000, 11_000, "n3, n4, n5"), (7000, 17_000, "n1, n4, n5"), 2));
+        assert_eq!(
+            (nodes(0), nodes(1), both.len()),
+            ((1000, 11_000, "n3, n4, n5"), (7000, 17_000, "n1, n4, n5"), 2)
+        );
     }
 
     #[test]
@@ -433,10 +563,19 @@ faults = [{faults}]"#
             let members = format!(r#"{{ at_ms = 1000, for_ms = 500, fault = "membership", voters = [{voters}] }}"#);
             majorities_after(event, &format!("{members}, {PARTITION}"), 5000).len()
         };
-        assert_eq!((with(r#""n1", "n2", "n4""#, None), with(r#""n3", "n4", "n5""#, None)), (1, 0));
+        assert_eq!(
+            (with(r#""n1", "n2", "n4""#, None), with(r#""n3", "n4", "n5""#, None)),
+            (1, 0)
+        );
         // Commands may have removed n3 but not yet n5.
         let command = Some((1, EventKind::CommandStart));
-        assert_eq!((with(r#""n1", "n2", "n4""#, command), with(r#""n1", "n2", "n3""#, command)), (0, 1));
+        assert_eq!(
+            (
+                with(r#""n1", "n2", "n4""#, command),
+                with(r#""n1", "n2", "n3""#, command)
+            ),
+            (0, 1)
+        );
     }
 
     #[test]
@@ -453,7 +592,11 @@ faults = [{faults}]"#
             [],
             "clients are redirected to the unreachable leader"
         );
-        assert_eq!(majorities(&format!("{PARTITION}, {}", hide("n1")), 5000), [], "n1 is required for a majority");
+        assert_eq!(
+            majorities(&format!("{PARTITION}, {}", hide("n1")), 5000),
+            [],
+            "n1 is required for a majority"
+        );
     }
 
     /// In Jepsen's majorities ring, each node reaches a majority, but no majority is fully connected.

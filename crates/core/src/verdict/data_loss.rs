@@ -24,7 +24,11 @@ impl DataLoss {
         let damaged = damaged_nodes(spec, &output.trace);
         let stopped: HostSet = damaged.iter().filter(|node| has_exited(output, *node)).collect();
         let has_intact_quorum = has_quorum_without(stopped.union(replaced), &output.trace);
-        DataLoss { damaged, stopped, has_intact_quorum }
+        DataLoss {
+            damaged,
+            stopped,
+            has_intact_quorum,
+        }
     }
 }
 
@@ -48,13 +52,19 @@ fn damaged_nodes(spec: &SimulationSpec, trace: &Trace) -> HostSet {
 /// Returns whether the last process of `node` has exited.
 fn has_exited(output: &SimOutput, node: HostId) -> bool {
     let last_start_ns = start_times(output, node).next().unwrap_or(0);
-    output.exits.iter().any(|exit| exit.host == node && exit.t_ns >= last_start_ns)
+    output
+        .exits
+        .iter()
+        .any(|exit| exit.host == node && exit.t_ns >= last_start_ns)
 }
 
 /// Returns each time, in nanoseconds, from which a node may be out of the cluster, with that node.
 pub(super) fn loss_times(spec: &SimulationSpec, trace: &Trace) -> Vec<(u64, HostId)> {
     // In other systems, a node with a new disk keeps its place.
-    let has_configurations = trace.events.iter().any(|event| matches!(event.kind, EventKind::Members { .. }));
+    let has_configurations = trace
+        .events
+        .iter()
+        .any(|event| matches!(event.kind, EventKind::Members { .. }));
 
     let mut losses = Vec::new();
     for event in &trace.events {
@@ -93,7 +103,9 @@ fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
     }
 
     let is_committed = |at: &LogPosition| {
-        commits.iter().any(|upto| upto.term == at.term && upto.leader == at.leader && upto.index >= at.index)
+        commits
+            .iter()
+            .any(|upto| upto.term == at.term && upto.leader == at.leader && upto.index >= at.index)
     };
     let last_committed = voter_sets.iter().map(|(at, _)| *at).filter(is_committed).max();
     voter_sets.retain(|(at, voters)| Some(*at) >= last_committed && !voters.is_empty());

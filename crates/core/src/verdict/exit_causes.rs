@@ -33,7 +33,9 @@ impl ExitCauses<'_> {
     /// Returns whether the node has been removed from the cluster, and may not have finished joining it again.
     fn follows_removal(&self, exit: &NodeExit) -> bool {
         let mut earlier = self.absences.iter().filter(|absence| absence.from_ns <= exit.t_ns);
-        let Some(absence) = earlier.rfind(|absence| absence.node == exit.host) else { return false };
+        let Some(absence) = earlier.rfind(|absence| absence.node == exit.host) else {
+            return false;
+        };
         if self.acknowledged_since(absence.until_ns, exit).next().is_some() {
             return false;
         }
@@ -42,15 +44,23 @@ impl ExitCauses<'_> {
         // takes longer if it must first recover from another fault.
         let joining = absence.from_ns..absence.until_ns.saturating_add(STARTUP_WINDOW_NS);
         let faults = self.fault_periods();
-        let was_interrupted = faults.iter().any(|fault| fault.start <= joining.end && joining.start <= fault.end);
-        let required_ns = if was_interrupted { self.recovery_ns } else { STARTUP_WINDOW_NS };
+        let was_interrupted = faults
+            .iter()
+            .any(|fault| fault.start <= joining.end && joining.start <= fault.end);
+        let required_ns = if was_interrupted {
+            self.recovery_ns
+        } else {
+            STARTUP_WINDOW_NS
+        };
 
         self.longest_stable_ns(absence.from_ns, exit) < required_ns
     }
 
     /// Returns whether the node has lost its disk, and may only now have learned that from its peers.
     fn follows_wipe(&self, exit: &NodeExit) -> bool {
-        let Some(wipe_ns) = self.last_wipe_ns(exit) else { return false };
+        let Some(wipe_ns) = self.last_wipe_ns(exit) else {
+            return false;
+        };
 
         let is_part_of_removal = self
             .absences
@@ -60,7 +70,9 @@ impl ExitCauses<'_> {
             return false;
         }
 
-        let has_acknowledged = self.acknowledged_since(wipe_ns, exit).any(Operation::is_acknowledged_write);
+        let has_acknowledged = self
+            .acknowledged_since(wipe_ns, exit)
+            .any(Operation::is_acknowledged_write);
         !has_acknowledged && self.longest_stable_ns(wipe_ns, exit) < self.recovery_ns
     }
 
@@ -137,16 +149,24 @@ impl ExitCauses<'_> {
     }
 
     fn process_start_ns(&self, exit: &NodeExit) -> u64 {
-        start_times(self.output, exit.host).find(|start_ns| *start_ns <= exit.t_ns).unwrap_or(0)
+        start_times(self.output, exit.host)
+            .find(|start_ns| *start_ns <= exit.t_ns)
+            .unwrap_or(0)
     }
 
     fn last_wipe_ns(&self, exit: &NodeExit) -> Option<u64> {
-        let wipes = self.events_until(exit).filter(|event| event.kind == EventKind::Wipe && event.host == exit.host);
+        let wipes = self
+            .events_until(exit)
+            .filter(|event| event.kind == EventKind::Wipe && event.host == exit.host);
         wipes.map(|event| event.t_ns).max()
     }
 
     fn events_until(&self, exit: &NodeExit) -> impl Iterator<Item = &Event> {
-        self.output.trace.events.iter().take_while(|event| event.t_ns <= exit.t_ns)
+        self.output
+            .trace
+            .events
+            .iter()
+            .take_while(|event| event.t_ns <= exit.t_ns)
     }
 }
 

@@ -23,11 +23,24 @@ pub(super) struct ProcessPanic {
 
 impl fmt::Display for ProcessPanic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let NodePanic { host, t_ns, message, origin } = &self.first;
-        let subject = if self.prevents_restart { format!("{host} cannot start: it") } else { host.to_string() };
+        let NodePanic {
+            host,
+            t_ns,
+            message,
+            origin,
+        } = &self.first;
+        let subject = if self.prevents_restart {
+            format!("{host} cannot start: it")
+        } else {
+            host.to_string()
+        };
         write!(f, "{subject} panicked at {}", Seconds(*t_ns))?;
 
-        let locations: String = self.other_locations.iter().map(|location| format!(", also at {location}")).collect();
+        let locations: String = self
+            .other_locations
+            .iter()
+            .map(|location| format!(", also at {location}"))
+            .collect();
         let more = match self.total {
             1 => String::new(),
             total => format!(" ({total} panics in total{locations})"),
@@ -167,6 +180,9 @@ impl NonLinearizable {
     pub(super) fn new(witness: &Witness, history: &History) -> NonLinearizable {
         let essential = witness.reason.essential_operations();
         let mut reads = history.operations.iter().filter(|operation| !operation.op.is_write());
-        NonLinearizable { witness: witness.clone(), involves_read: reads.any(|read| essential.contains(&read.id)) }
+        NonLinearizable {
+            witness: witness.clone(),
+            involves_read: reads.any(|read| essential.contains(&read.id)),
+        }
     }
 }

@@ -66,7 +66,10 @@ impl CompletedRun {
 
     /// Describes the request of `operation` in the terms of the workload, such as `put k0=3`.
     pub fn describe_request(&self, operation: &Operation) -> String {
-        self.requests.get(&operation.id).cloned().unwrap_or_else(|| operation.op.to_string())
+        self.requests
+            .get(&operation.id)
+            .cloned()
+            .unwrap_or_else(|| operation.op.to_string())
     }
 
     /// Describes the response to an acknowledged `operation` of a model other than the key-value store, for which the
@@ -78,7 +81,11 @@ impl CompletedRun {
 
     /// Returns the node to which each operation was first sent, by operation ID.
     pub(crate) fn first_attempted_nodes(&self) -> BTreeMap<u32, HostId> {
-        self.attempts.iter().rev().map(|attempt| (attempt.operation, attempt.node)).collect()
+        self.attempts
+            .iter()
+            .rev()
+            .map(|attempt| (attempt.operation, attempt.node))
+            .collect()
     }
 
     /// Returns the script. For unmodified programs, each operation names the node that it first went to, which then
@@ -89,21 +96,34 @@ impl CompletedRun {
         }
 
         let first_nodes = self.first_attempted_nodes();
-        let pin = |op: &ScriptedOp| ScriptedOp { node: first_nodes.get(&op.id).copied().or(op.node), ..*op };
+        let pin = |op: &ScriptedOp| ScriptedOp {
+            node: first_nodes.get(&op.id).copied().or(op.node),
+            ..*op
+        };
         self.plan.load.script.iter().map(pin).collect()
     }
 
     /// Returns the leaders under which the run's first violation occurred, or those that the run had to have.
     fn recorded_leaders(&self) -> Option<RecordedLeaders> {
         let RunOutcome { system, violations, .. } = &self.outcome;
-        let times = violations.iter().map(|violation| violation.certificate.at_ns.unwrap_or(u64::MAX));
+        let times = violations
+            .iter()
+            .map(|violation| violation.certificate.at_ns.unwrap_or(u64::MAX));
         let Some(until_ns) = times.min() else {
-            return self.spec.requirements.recorded_leaders.clone().filter(|leaders| leaders.system == *system);
+            return self
+                .spec
+                .requirements
+                .recorded_leaders
+                .clone()
+                .filter(|leaders| leaders.system == *system);
         };
 
         let nodes = reported_leaders(&self.spec.faults, &self.trace, until_ns);
         let has_leader = nodes.iter().any(|node| !node.is_empty());
-        has_leader.then(|| RecordedLeaders { system: system.clone(), nodes })
+        has_leader.then(|| RecordedLeaders {
+            system: system.clone(),
+            nodes,
+        })
     }
 
     /// Returns the recording that replays this run. This reads the run's input files to hash them.
@@ -119,7 +139,12 @@ impl CompletedRun {
         }
 
         let verdict = self.outcome.to_recorded_verdict();
-        Recording { spec, system: self.outcome.system.clone(), verdict, inputs: (&self.inputs).into() }
+        Recording {
+            spec,
+            system: self.outcome.system.clone(),
+            verdict,
+            inputs: (&self.inputs).into(),
+        }
     }
 }
 
@@ -399,7 +424,10 @@ impl RunOutcome {
         match self.verdict {
             Verdict::Pass | Verdict::Violation => Vec::new(),
             Verdict::Inconclusive if reasons.is_empty() => {
-                vec![InconclusiveReason::new(UnmetRequirement::Evidence(self.model), "no property was checked".into())]
+                vec![InconclusiveReason::new(
+                    UnmetRequirement::Evidence(self.model),
+                    "no property was checked".into(),
+                )]
             }
             Verdict::Inconclusive => reasons,
         }

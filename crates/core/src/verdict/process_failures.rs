@@ -23,22 +23,34 @@ pub(super) const STARTUP_WINDOW_NS: u64 = 1_000_000_000;
 /// Returns the times at which the processes of `node` started, latest first.
 pub(super) fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = u64> {
     let events = output.trace.events.iter().rev();
-    events.filter(move |event| event.host == node && event.kind == EventKind::Start).map(|event| event.t_ns)
+    events
+        .filter(move |event| event.host == node && event.kind == EventKind::Start)
+        .map(|event| event.t_ns)
 }
 
 /// Returns whether the disk of `node` returned an injected error between `from_ns` and the end of its process at `end_ns`.
 pub(super) fn follows_disk_error(output: &SimOutput, node: HostId, from_ns: u64, end_ns: u64) -> bool {
     // The errors of a data directory are recorded after the step in which they occur, which precedes any restart.
-    let restart_ns = start_times(output, node).take_while(|start_ns| *start_ns > end_ns).last();
+    let restart_ns = start_times(output, node)
+        .take_while(|start_ns| *start_ns > end_ns)
+        .last();
     let until_ns = restart_ns.unwrap_or(u64::MAX);
-    output.disk_failures.iter().any(|(t_ns, host)| *host == node && (from_ns..until_ns).contains(t_ns))
+    output
+        .disk_failures
+        .iter()
+        .any(|(t_ns, host)| *host == node && (from_ns..until_ns).contains(t_ns))
 }
 
 /// Converts the first of the nodes' `panics` into a violation that also lists the locations of the others. Panics that
 /// stop a process on an injected disk error are not violations.
 pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<Violation> {
     let is_fail_stop = |panic: &NodePanic| {
-        follows_disk_error(output, panic.host, panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS), panic.t_ns)
+        follows_disk_error(
+            output,
+            panic.host,
+            panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS),
+            panic.t_ns,
+        )
     };
     let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
     let first = *panics.first()?;
@@ -68,38 +80,70 @@ fn other_locations(first: &NodePanic, panics: &[&NodePanic]) -> BTreeSet<String>
 }
 
 fn process_violation(node: HostId, t_ns: u64, finding: impl Finding) -> Violation {
-    let certificate =
-        Certificate { finding: finding.into(), nodes: vec![node], at_ns: Some(t_ns), ..Certificate::default() };
-    Violation { check: CheckName::Panic, certificate }
+    let certificate = Certificate {
+        finding: finding.into(),
+        nodes: vec![node],
+        at_ns: Some(t_ns),
+        ..Certificate::default()
+    };
+    Violation {
+        check: CheckName::Panic,
+        certificate,
+    }
 }
 
 /// Returns the nodes of the fault that `event` starts, if `is_selected` holds for it.
 pub(super) fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn(&FaultKind) -> bool) -> HostSet {
-    let EventKind::FaultStart { fault, resolved } = event.kind else { return HostSet::EMPTY };
+    let EventKind::FaultStart { fault, resolved } = event.kind else {
+        return HostSet::EMPTY;
+    };
     let (kind, resolver) = (
         &spec.schedule.faults[fault as usize].kind,
-        TargetResolver { topology: &spec.topology, role_holders: resolved.into() },
+        TargetResolver {
+            topology: &spec.topology,
+            role_holders: resolved.into(),
+        },
     );
-    if is_selected(kind) { kind.effect(&resolver).nodes() } else { HostSet::EMPTY }
+    if is_selected(kind) {
+        kind.effect(&resolver).nodes()
+    } else {
+        HostSet::EMPTY
+    }
 }
 
 /// Returns a violation for the first exit that nothing explains.
 pub(crate) fn check_exits(causes: &ExitCauses<'_>) -> Option<Violation> {
-    let exits: Vec<&NodeExit> = causes.output.exits.iter().filter(|exit| !causes.is_explained(exit)).collect();
+    let exits: Vec<&NodeExit> = causes
+        .output
+        .exits
+        .iter()
+        .filter(|exit| !causes.is_explained(exit))
+        .collect();
     let first = *exits.first()?;
 
-    let finding = UnexplainedExit { first: first.clone(), total: exits.len() };
+    let finding = UnexplainedExit {
+        first: first.clone(),
+        total: exits.len(),
+    };
     Some(process_violation(first.host, first.t_ns, finding))
 }
 
 /// Counts the processes that a panic or an exit ended, at most `tick_ns` later.
 pub(super) fn count_own_stops(output: &SimOutput, tick_ns: u64) -> u64 {
     let exits = output.exits.iter().map(|exit| (exit.host, exit.t_ns));
-    let stops: Vec<(HostId, u64)> = exits.chain(output.panics.iter().map(|panic| (panic.host, panic.t_ns))).collect();
-    let crashes = output.trace.events.iter().filter(|event| event.kind == EventKind::Crash);
+    let stops: Vec<(HostId, u64)> = exits
+        .chain(output.panics.iter().map(|panic| (panic.host, panic.t_ns)))
+        .collect();
+    let crashes = output
+        .trace
+        .events
+        .iter()
+        .filter(|event| event.kind == EventKind::Crash);
     crashes
         .filter(|crash| {
-            stops.iter().any(|(host, t_ns)| *host == crash.host && (*t_ns..=t_ns + tick_ns).contains(&crash.t_ns))
+            stops
+                .iter()
+                .any(|(host, t_ns)| *host == crash.host && (*t_ns..=t_ns + tick_ns).contains(&crash.t_ns))
         })
         .count() as u64
 }
@@ -108,9 +152,14 @@ pub(super) fn count_own_stops(output: &SimOutput, tick_ns: u64) -> u64 {
 /// such a call.
 pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<RefusedCall> {
     let is_tolerated = |call: &&RefusedCall| {
-        let mut crashes =
-            output.trace.events.iter().filter(|event| event.host == call.host && event.kind == EventKind::Crash);
-        let until_ns = crashes.find(|crash| crash.t_ns >= call.t_ns).map_or(u64::MAX, |crash| crash.t_ns);
+        let mut crashes = output
+            .trace
+            .events
+            .iter()
+            .filter(|event| event.host == call.host && event.kind == EventKind::Crash);
+        let until_ns = crashes
+            .find(|crash| crash.t_ns >= call.t_ns)
+            .map_or(u64::MAX, |crash| crash.t_ns);
         call.has_fallback
             || history.operations.iter().any(|operation| {
                 operation.acknowledger().is_some_and(|by| by.node == call.host)
@@ -118,7 +167,11 @@ pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<Refuse
             })
     };
     let calls = &output.limits.refused_calls;
-    let tolerated: BTreeSet<&str> = calls.iter().filter(is_tolerated).map(|call| call.name.as_str()).collect();
+    let tolerated: BTreeSet<&str> = calls
+        .iter()
+        .filter(is_tolerated)
+        .map(|call| call.name.as_str())
+        .collect();
     calls
         .iter()
         .filter(|call| call.host.index() <= output.trace.nodes && !tolerated.contains(call.name.as_str()))
@@ -147,32 +200,52 @@ pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall
 ///
 /// A fault may justify an exit. If the system `is_live` otherwise, the last attempt must have been free of faults.
 pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) -> Option<Violation> {
-    let nodes: BTreeSet<HostId> =
-        output.exits.iter().map(|exit| exit.host).filter(|node| !excused.contains(*node)).collect();
+    let nodes: BTreeSet<HostId> = output
+        .exits
+        .iter()
+        .map(|exit| exit.host)
+        .filter(|node| !excused.contains(*node))
+        .collect();
     nodes.into_iter().find_map(|node| {
         let failed_start = |start_ns: u64| {
             let startup = start_ns..start_ns + STARTUP_WINDOW_NS;
-            Some((start_ns, output.exits.iter().find(|exit| exit.host == node && startup.contains(&exit.t_ns))?))
+            Some((
+                start_ns,
+                output
+                    .exits
+                    .iter()
+                    .find(|exit| exit.host == node && startup.contains(&exit.t_ns))?,
+            ))
         };
         let mut starts = start_times(output, node).peekable();
         let running_since_ns = starts.next_if(|start_ns| failed_start(*start_ns).is_none());
         let failures: Vec<_> = starts.map_while(failed_start).collect();
-        let [(start_ns, exit), _, ..] = failures[..] else { return None };
+        let [(start_ns, exit), _, ..] = failures[..] else {
+            return None;
+        };
         let has_recovered = running_since_ns.is_some_and(|since_ns| output.ended_ns - since_ns > exit.t_ns - start_ns);
         let spans = fault_spans(&output.trace);
-        let has_fault = spans.values().any(|span| span.from_ns <= exit.t_ns && start_ns < span.until_ns);
+        let has_fault = spans
+            .values()
+            .any(|span| span.from_ns <= exit.t_ns && start_ns < span.until_ns);
         if has_recovered || has_fault && is_live {
             return None;
         }
 
-        let finding = FailedStart { last: exit.clone(), attempts: failures.len() };
+        let finding = FailedStart {
+            last: exit.clone(),
+            attempts: failures.len(),
+        };
         let certificate = Certificate {
             finding: finding.into(),
             nodes: vec![node],
             at_ns: Some(exit.t_ns),
             ..Certificate::default()
         };
-        Some(Violation { check: CheckName::Liveness, certificate })
+        Some(Violation {
+            check: CheckName::Liveness,
+            certificate,
+        })
     })
 }
 
@@ -184,8 +257,16 @@ mod tests {
     #[test]
     fn symptom_of_an_exit_is_its_last_line_of_output_without_numbers() {
         let symptom = |line: &str| {
-            let reason = ExitReason { summary: "it ended".to_owned(), output: Some(format!("starting\n{line}")) };
-            let first = NodeExit { host: HostId(1), t_ns: 0, reason, is_intended: false };
+            let reason = ExitReason {
+                summary: "it ended".to_owned(),
+                output: Some(format!("starting\n{line}")),
+            };
+            let first = NodeExit {
+                host: HostId(1),
+                t_ns: 0,
+                reason,
+                is_intended: false,
+            };
             process_violation(HostId(1), 0, UnexplainedExit { first, total: 1 }).symptom()
         };
         assert_eq!(symptom("12:01 record 7 is invalid"), "panic: record is invalid");

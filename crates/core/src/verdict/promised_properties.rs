@@ -12,8 +12,14 @@ use crate::systems::{Observability, PromisedAvailability, PromisedConsistency};
 use crate::trace::{EventKind, HostSet, Role};
 
 /// The checks that need the entries of a Raft log.
-const RAFT_LOG_CHECKS: [CheckName; 6] =
-    [LogMatching, LeaderCompleteness, CommitQuorum, LogDurability, CommittedImmutable, Monotonic];
+const RAFT_LOG_CHECKS: [CheckName; 6] = [
+    LogMatching,
+    LeaderCompleteness,
+    CommitQuorum,
+    LogDurability,
+    CommittedImmutable,
+    Monotonic,
+];
 
 /// The remedy for nodes that do not record the events that a check needs.
 const RECORD_EVENTS: &str = "see docs/reference/checks.md#evidence";
@@ -44,30 +50,55 @@ pub(super) fn list(
     recovery: &RecoveryEvidence,
     faults: &[FaultResult],
 ) -> (PropertyTable, Vec<InconclusiveReason>) {
-    let mut builder = TableBuilder { input, table: PropertyTable::default(), reasons: Vec::new() };
+    let mut builder = TableBuilder {
+        input,
+        table: PropertyTable::default(),
+        reasons: Vec::new(),
+    };
     builder.add_history_properties();
     builder.add_protocol_properties();
     builder.add_recovery_properties(recovery);
-    builder.require(&[Panic], builder.count_events(|kind| *kind == EventKind::Start), "node start");
+    builder.require(
+        &[Panic],
+        builder.count_events(|kind| *kind == EventKind::Start),
+        "node start",
+    );
     builder.add_if_observed(&[Assertion], input.output.assertions.held, "reported evaluation");
 
     let tested_faults = faults.iter().filter(|fault| fault.cause().is_none()).count();
     if input.clients.has_ended_early {
         builder.not_applicable(&[FaultCoverage], "the run ended early");
     } else {
-        builder.add_optional(&[FaultCoverage], tested_faults, "fault", "add `faults` or a `nemesis` to the scenario");
+        builder.add_optional(
+            &[FaultCoverage],
+            tested_faults,
+            "fault",
+            "add `faults` or a `nemesis` to the scenario",
+        );
     }
     (builder.table, builder.reasons)
 }
 
 impl TableBuilder<'_> {
     fn count_events(&self, predicate: fn(&EventKind) -> bool) -> usize {
-        self.input.output.trace.events.iter().filter(|event| predicate(&event.kind)).count()
+        self.input
+            .output
+            .trace
+            .events
+            .iter()
+            .filter(|event| predicate(&event.kind))
+            .count()
     }
 
     /// Counts the events that match `predicate` and follow the first one that matches `earlier`.
     fn count_events_after(&self, earlier: fn(&EventKind) -> bool, predicate: fn(&EventKind) -> bool) -> usize {
-        let events = self.input.output.trace.events.iter().skip_while(|event| !earlier(&event.kind));
+        let events = self
+            .input
+            .output
+            .trace
+            .events
+            .iter()
+            .skip_while(|event| !earlier(&event.kind));
         events.filter(|event| predicate(&event.kind)).count()
     }
 
@@ -76,24 +107,45 @@ impl TableBuilder<'_> {
     }
 
     fn not_applicable(&mut self, checks: &[CheckName], reason: &str) {
-        self.set(checks, &PropertyStatus::NotApplicable { reason: reason.to_owned() });
+        self.set(
+            checks,
+            &PropertyStatus::NotApplicable {
+                reason: reason.to_owned(),
+            },
+        );
     }
 
     fn not_observable(&mut self, check: CheckName, reason: &str) {
-        self.set(&[check], &PropertyStatus::NotObservable { reason: reason.to_owned() });
+        self.set(
+            &[check],
+            &PropertyStatus::NotObservable {
+                reason: reason.to_owned(),
+            },
+        );
     }
 
     /// Adds properties that a system promises by recording their evidence.
     fn add_if_observed(&mut self, checks: &[CheckName], count: usize, unit: &str) {
         if count > 0 {
-            self.set(checks, &PropertyStatus::Held { count: count as u64, unit: unit.to_owned() });
+            self.set(
+                checks,
+                &PropertyStatus::Held {
+                    count: count as u64,
+                    unit: unit.to_owned(),
+                },
+            );
         }
     }
 
     /// Adds properties that apply to the system, but for which a single run need not have evidence.
     fn add_optional(&mut self, checks: &[CheckName], count: usize, unit: &str, remedy: &str) {
         if count == 0 {
-            self.set(checks, &PropertyStatus::NoEvidence { reason: format!("no {unit}; {remedy}") });
+            self.set(
+                checks,
+                &PropertyStatus::NoEvidence {
+                    reason: format!("no {unit}; {remedy}"),
+                },
+            );
         }
         self.add_if_observed(checks, count, unit);
     }
@@ -112,23 +164,45 @@ impl TableBuilder<'_> {
     }
 
     fn add_history_properties(&mut self) {
-        let CheckInput { target, history, plan, .. } = *self.input;
-        let responses = history.operations.iter().filter(|operation| operation.outcome().is_some()).count();
+        let CheckInput {
+            target, history, plan, ..
+        } = *self.input;
+        let responses = history
+            .operations
+            .iter()
+            .filter(|operation| operation.outcome().is_some())
+            .count();
         self.require(&[ValidResponse], responses, "response");
         if self.input.clients.invalid_response.is_some() {
             let reason = "the history lacks the invalid responses".to_owned();
             return self.set(&[self.input.model_property()], &PropertyStatus::NotChecked { reason });
         }
         if self.input.model_property() == LeaseExclusivity {
-            let holder = |kind: EventKind| if let EventKind::Lock { client, .. } = kind { Some(client) } else { None };
-            let holders: Vec<u32> =
-                self.input.output.trace.events.iter().filter_map(|event| holder(event.kind)).collect();
+            let holder = |kind: EventKind| {
+                if let EventKind::Lock { client, .. } = kind {
+                    Some(client)
+                } else {
+                    None
+                }
+            };
+            let holders: Vec<u32> = self
+                .input
+                .output
+                .trace
+                .events
+                .iter()
+                .filter_map(|event| holder(event.kind))
+                .collect();
             let handovers = holders.windows(2).filter(|pair| pair[0] != pair[1]).count();
             return self.require(&[LeaseExclusivity], handovers, "lock handover");
         }
         self.require(&[self.input.model_property()], responses, "response");
         if target.checker.is_none() {
-            let writes = history.operations.iter().filter(|operation| operation.is_acknowledged_write()).count();
+            let writes = history
+                .operations
+                .iter()
+                .filter(|operation| operation.is_acknowledged_write())
+                .count();
             self.require(&[LostWrite, SplitBrain], writes, "acknowledged write");
             if plan.spec.topology.node_count == 1 {
                 self.not_applicable(&[SplitBrain], "there is only one node");
@@ -171,10 +245,17 @@ impl TableBuilder<'_> {
         if appended + applied > 0 {
             self.add_read_index();
         } else if self.input.spec.workload.reads_at_leaders {
-            self.not_observable(ReadIndex, "`reads_at_leaders` needs nodes that record the entries that they apply");
+            self.not_observable(
+                ReadIndex,
+                "`reads_at_leaders` needs nodes that record the entries that they apply",
+            );
         }
 
-        self.add_if_observed(&[Membership], self.count_events(is_configuration), "recorded configuration");
+        self.add_if_observed(
+            &[Membership],
+            self.count_events(is_configuration),
+            "recorded configuration",
+        );
         self.add_if_observed(&[SnapshotAgreement], self.count_events(is_state), "recorded state");
         let leases = self.count_events(|kind| matches!(kind, EventKind::Lease { .. } | EventKind::Leased { .. }));
         self.add_if_observed(&[LeaseExclusivity], leases, "lease renewal");
@@ -183,12 +264,26 @@ impl TableBuilder<'_> {
     }
 
     fn add_raft_log_properties(&mut self, appended: usize) {
-        let storage = if self.input.uses_node_protocol() { ReportedState } else { StorageContract };
+        let storage = if self.input.uses_node_protocol() {
+            ReportedState
+        } else {
+            StorageContract
+        };
         self.add_if_observed(&[LogMatching, Monotonic, storage], appended, "log append");
-        self.add_optional(&[CommitQuorum, CommittedImmutable], self.count_events(is_commit), "commit", RECORD_EVENTS);
+        self.add_optional(
+            &[CommitQuorum, CommittedImmutable],
+            self.count_events(is_commit),
+            "commit",
+            RECORD_EVENTS,
+        );
 
         let elections = self.count_events_after(is_commit, is_election);
-        self.add_optional(&[LeaderCompleteness], elections, "re-election", "crash or isolate the leader");
+        self.add_optional(
+            &[LeaderCompleteness],
+            elections,
+            "re-election",
+            "crash or isolate the leader",
+        );
 
         let stored_logs = self.count_events_after(
             |kind| matches!(kind, EventKind::Append { .. }),
@@ -200,7 +295,12 @@ impl TableBuilder<'_> {
         if self.input.uses_node_protocol() {
             return;
         }
-        self.add_optional(&[Membership], self.count_events(is_configuration), "recorded configuration", RECORD_EVENTS);
+        self.add_optional(
+            &[Membership],
+            self.count_events(is_configuration),
+            "recorded configuration",
+            RECORD_EVENTS,
+        );
         self.add_optional(
             &[SnapshotAgreement],
             self.count_events(is_state),
@@ -210,7 +310,13 @@ impl TableBuilder<'_> {
     }
 
     fn add_read_index(&mut self) {
-        let CheckInput { spec, target, history, properties, .. } = *self.input;
+        let CheckInput {
+            spec,
+            target,
+            history,
+            properties,
+            ..
+        } = *self.input;
         let checks_reported_reads =
             self.input.uses_node_protocol() && spec.settings.requires_raft_state && target.checker.is_none();
         if properties.observability != Observability::AppliedLog && !checks_reported_reads {
@@ -223,7 +329,12 @@ impl TableBuilder<'_> {
     }
 
     fn add_recovery_properties(&mut self, recovery: &RecoveryEvidence) {
-        let CheckInput { plan, history, properties, .. } = *self.input;
+        let CheckInput {
+            plan,
+            history,
+            properties,
+            ..
+        } = *self.input;
         if properties.availability == PromisedAvailability::WithMajority {
             self.not_applicable(
                 &[ConnectedMajority],
@@ -232,7 +343,11 @@ impl TableBuilder<'_> {
             self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
         }
         if self.input.spec.settings.requires_available_reconfiguration {
-            self.require(&[Reconfiguration], recovery.settled_changes, "undisturbed membership change");
+            self.require(
+                &[Reconfiguration],
+                recovery.settled_changes,
+                "undisturbed membership change",
+            );
         }
 
         let commits = self.count_events(is_commit);
@@ -246,10 +361,14 @@ impl TableBuilder<'_> {
             Err(reason) => return self.not_applicable(&[Liveness, Convergence], reason),
         }
         let quiet_from_ns = plan.spec.quiet_period_start_ns();
-        let final_reads =
-            history.operations.iter().filter(|read| !read.op.is_write() && read.start_ns >= quiet_from_ns);
+        let final_reads = history
+            .operations
+            .iter()
+            .filter(|read| !read.op.is_write() && read.start_ns >= quiet_from_ns);
         let responders: HostSet = final_reads.filter_map(|read| Some(read.acknowledger()?.node)).collect();
-        let replicas = self.count_events(|kind| matches!(kind, EventKind::Final { .. })).max(responders.len());
+        let replicas = self
+            .count_events(|kind| matches!(kind, EventKind::Final { .. }))
+            .max(responders.len());
         if plan.spec.topology.node_count == 1 {
             self.not_applicable(&[Convergence], "there is only one node");
         } else if !plan.spec.schedule.all_faults_end() {
@@ -262,13 +381,23 @@ impl TableBuilder<'_> {
         {
             self.require(&[Convergence], replicas, "replica");
         } else {
-            self.not_observable(Convergence, "the responses do not show the state of more than one replica");
+            self.not_observable(
+                Convergence,
+                "the responses do not show the state of more than one replica",
+            );
         }
     }
 }
 
 fn is_election(event: &EventKind) -> bool {
-    matches!(event, EventKind::Role { role: Role::Leader, term: 1.., .. })
+    matches!(
+        event,
+        EventKind::Role {
+            role: Role::Leader,
+            term: 1..,
+            ..
+        }
+    )
 }
 
 fn is_commit(event: &EventKind) -> bool {

@@ -59,11 +59,24 @@ pub struct PropertyTable(pub BTreeMap<CheckName, PropertyStatus>);
 impl PropertyTable {
     /// Marks the properties that `reasons` concern as not checked, and then those of `violations` as violated.
     pub(super) fn apply(&mut self, reasons: &[InconclusiveReason], model: CheckName, violations: &[Violation]) {
-        for InconclusiveReason { requirement, message, .. } in reasons.iter().rev() {
-            self.0.insert(requirement.property(model), PropertyStatus::NotChecked { reason: message.clone() });
+        for InconclusiveReason {
+            requirement, message, ..
+        } in reasons.iter().rev()
+        {
+            self.0.insert(
+                requirement.property(model),
+                PropertyStatus::NotChecked {
+                    reason: message.clone(),
+                },
+            );
         }
         for Violation { check, certificate } in violations.iter().rev() {
-            self.0.insert(*check, PropertyStatus::Violated { certificate: certificate.clone() });
+            self.0.insert(
+                *check,
+                PropertyStatus::Violated {
+                    certificate: certificate.clone(),
+                },
+            );
         }
     }
 
@@ -100,12 +113,31 @@ mod tests {
     fn violation_overrides_a_reason_and_a_reason_overrides_evidence() {
         let (model, mut table) = (CheckName::Linearizability, PropertyTable::default());
         assert_eq!(table.verdict(), Verdict::Inconclusive);
-        table.0.insert(model, PropertyStatus::Held { count: 3, unit: "operation".into() });
+        table.0.insert(
+            model,
+            PropertyStatus::Held {
+                count: 3,
+                unit: "operation".into(),
+            },
+        );
         assert_eq!((table.verdict(), table.has_held(model)), (Verdict::Pass, Some(true)));
-        let reasons = [InconclusiveReason::new(UnmetRequirement::Acknowledgements, "too few".into())];
+        let reasons = [InconclusiveReason::new(
+            UnmetRequirement::Acknowledgements,
+            "too few".into(),
+        )];
         table.apply(&reasons, model, &[]);
         assert_eq!((table.verdict(), table.has_held(model)), (Verdict::Inconclusive, None));
-        table.apply(&reasons, model, &[Violation { check: model, certificate: Certificate::default() }]);
-        assert_eq!((table.verdict(), table.has_held(model)), (Verdict::Violation, Some(false)));
+        table.apply(
+            &reasons,
+            model,
+            &[Violation {
+                check: model,
+                certificate: Certificate::default(),
+            }],
+        );
+        assert_eq!(
+            (table.verdict(), table.has_held(model)),
+            (Verdict::Violation, Some(false))
+        );
     }
 }

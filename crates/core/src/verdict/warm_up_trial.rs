@@ -16,31 +16,65 @@ pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget
     // The scenario's clock has not started, but the warm-up makes one request at a time.
     let in_sequence = |operation: &Operation| {
         let start_ns = 2 * position(operation)? as u64;
-        let end_ns = if operation.status == OperationStatus::Info { u64::MAX } else { start_ns + 1 };
-        Some(Operation { start_ns, end_ns, ..*operation })
+        let end_ns = if operation.status == OperationStatus::Info {
+            u64::MAX
+        } else {
+            start_ns + 1
+        };
+        Some(Operation {
+            start_ns,
+            end_ns,
+            ..*operation
+        })
     };
-    let mut trial = History { operations: history.operations.iter().filter_map(in_sequence).collect() };
+    let mut trial = History {
+        operations: history.operations.iter().filter_map(in_sequence).collect(),
+    };
     trial.sort();
-    let operations = linearizability::check(&trial, budget).witnesses().next()?.operations.clone();
+    let operations = linearizability::check(&trial, budget)
+        .witnesses()
+        .next()?
+        .operations
+        .clone();
 
     let mut cited = trial.operations;
     cited.retain(|operation| operations.contains(&operation.id));
     let is_cited = |id: &RequestId| cited.iter().any(|operation| operation.request_id == *id);
     let exchanges = Exchanges::new(exchanges.iter().filter(|(id, _)| is_cited(id)));
 
-    let finding = WrongWarmUpResult { operations: cited, exchanges };
-    let certificate = Certificate { finding: finding.into(), operations, at_ns: Some(0), ..Certificate::default() };
-    Some(Violation { check: CheckName::Linearizability, certificate })
+    let finding = WrongWarmUpResult {
+        operations: cited,
+        exchanges,
+    };
+    let certificate = Certificate {
+        finding: finding.into(),
+        operations,
+        at_ns: Some(0),
+        ..Certificate::default()
+    };
+    Some(Violation {
+        check: CheckName::Linearizability,
+        certificate,
+    })
 }
 
 /// Returns a reason for each check that is left out if one of the `violations` is that of [`check`].
 pub(super) fn skipped_checks(violations: &[Violation]) -> Vec<InconclusiveReason> {
-    let has_failed = violations.iter().any(|violation| violation.certificate.finding.is::<WrongWarmUpResult>());
+    let has_failed = violations
+        .iter()
+        .any(|violation| violation.certificate.finding.is::<WrongWarmUpResult>());
     let reason = |check: CheckName| {
-        let message = format!("{} was not checked, because the warm-up already had a wrong result", check.name());
+        let message = format!(
+            "{} was not checked, because the warm-up already had a wrong result",
+            check.name()
+        );
         InconclusiveReason::new(UnmetRequirement::Evidence(check), message)
     };
-    [CheckName::LostWrite, CheckName::SplitBrain].into_iter().filter(|_| has_failed).map(reason).collect()
+    [CheckName::LostWrite, CheckName::SplitBrain]
+        .into_iter()
+        .filter(|_| has_failed)
+        .map(reason)
+        .collect()
 }
 
 /// Operations of the warm-up that are not linearizable.

@@ -25,19 +25,36 @@ fn compare_with_unknown_outcomes(violations: Vec<Violation>) -> SystemComparison
 #[test]
 fn first_differences_have_the_lowest_ids() {
     // Operation 164 has the same result in both runs.
-    let certificate = Certificate { operations: vec![164, 167, 190], ..Certificate::default() };
-    let comparison = compare_with_unknown_outcomes(vec![Violation { check: CheckName::SplitBrain, certificate }]);
+    let certificate = Certificate {
+        operations: vec![164, 167, 190],
+        ..Certificate::default()
+    };
+    let comparison = compare_with_unknown_outcomes(vec![Violation {
+        check: CheckName::SplitBrain,
+        certificate,
+    }]);
     let available = comparison.first_availability_difference.unwrap();
     assert_eq!((available.operation, available.client), (115, 0));
-    let results: Vec<_> = available.results.iter().map(|result| (result.status, result.by.as_deref())).collect();
-    assert_eq!(results, [(CompletionStatus::Ok, Some("n1")), (CompletionStatus::Info, None)]);
+    let results: Vec<_> = available
+        .results
+        .iter()
+        .map(|result| (result.status, result.by.as_deref()))
+        .collect();
+    assert_eq!(
+        results,
+        [(CompletionStatus::Ok, Some("n1")), (CompletionStatus::Info, None)]
+    );
     assert_eq!(comparison.first_safety_difference.unwrap().operation, 167);
 }
 
 #[test]
 fn latency_is_not_a_difference() {
     let mut slower = passing_run();
-    slower.history.operations.iter_mut().for_each(|operation| operation.end_ns += 1);
+    slower
+        .history
+        .operations
+        .iter_mut()
+        .for_each(|operation| operation.end_ns += 1);
     let comparison = compare_runs(vec![passing_run(), slower]);
     assert_eq!(comparison.first_availability_difference, None);
     assert_eq!(comparison.first_safety_difference, None);
@@ -58,10 +75,16 @@ fn each_kind_of_unmet_expectation_is_reported() {
     };
     assert_eq!(unmet(&scenario, &runs[0]), "");
 
-    scenario.settings.expect.insert("dual-primary".into(), SystemExpectation::default());
+    scenario
+        .settings
+        .expect
+        .insert("dual-primary".into(), SystemExpectation::default());
     assert!(unmet(&scenario, &runs[1]).contains("was expected to be safe, but: n1 (term 0) acknowledged"));
     scenario.settings.expect.remove("dual-primary");
-    assert!(unmet(&scenario, &runs[1]).contains("was expected to be safe"), "safety is the default");
+    assert!(
+        unmet(&scenario, &runs[1]).contains("was expected to be safe"),
+        "safety is the default"
+    );
 
     let raft = scenario.settings.expect.get_mut("raft").unwrap();
     raft.safety = ExpectedSafety::Violated;
@@ -75,8 +98,14 @@ fn each_kind_of_unmet_expectation_is_reported() {
     runs[0].outcome.liveness = LivenessResult::Ok;
     scenario.settings.expect.get_mut("raft").unwrap().strands_majority = true;
     assert!(unmet(&scenario, &runs[0]).contains("despite a connected majority"));
-    let certificate = Certificate { finding: "n1 and n2 were connected".into(), ..Certificate::default() };
-    runs[0].outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate });
+    let certificate = Certificate {
+        finding: "n1 and n2 were connected".into(),
+        ..Certificate::default()
+    };
+    runs[0].outcome.violations.push(Violation {
+        check: CheckName::ConnectedMajority,
+        certificate,
+    });
     assert_eq!(unmet(&scenario, &runs[0]), "");
     scenario.settings.expect.get_mut("raft").unwrap().strands_majority = false;
     assert!(unmet(&scenario, &runs[0]).contains("available during faults, but: n1 and n2"));
@@ -87,7 +116,12 @@ fn each_kind_of_unmet_expectation_is_reported() {
         during: "faults".into(),
         from_ms: 6000,
         until_ms: 18_000,
-        served: OperationCounts { offered: 200, served_in_time, late: 0, unserved: 200 - served_in_time },
+        served: OperationCounts {
+            offered: 200,
+            served_in_time,
+            late: 0,
+            unserved: 200 - served_in_time,
+        },
     };
     runs[0].outcome.availability = vec![availability("east", 119), availability("west", 11)];
     let both = unmet(&scenario, &runs[0]);
@@ -106,10 +140,20 @@ fn each_kind_of_unmet_expectation_is_reported() {
 fn tolerance_applies_to_systems_that_inherit_expectations() {
     System::register([schism_kv::RAFT_MEMORY]);
     let mut scenario = scenario();
-    let mut outcome = RunOutcome { system: "raft-memory".into(), ..passing_run().outcome };
-    outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate: Certificate::default() });
+    let mut outcome = RunOutcome {
+        system: "raft-memory".into(),
+        ..passing_run().outcome
+    };
+    outcome.violations.push(Violation {
+        check: CheckName::ConnectedMajority,
+        certificate: Certificate::default(),
+    });
     assert_eq!(unmet_expectations(&scenario.settings, &outcome).len(), 1);
-    let known = SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
+    let known = SweepTolerance {
+        unavailable_percent: 5,
+        inconclusive_percent: 0,
+        because: "Known.".into(),
+    };
     scenario.settings.expect.get_mut("raft").unwrap().tolerate = Some(known);
     assert!(unmet_expectations(&scenario.settings, &outcome).is_empty());
 }
@@ -117,10 +161,17 @@ fn tolerance_applies_to_systems_that_inherit_expectations() {
 #[test]
 fn unavailable_reconfiguration_is_unexpected_but_safe() {
     let mut outcome = passing_run().outcome;
-    outcome.violations.push(Violation { check: CheckName::Reconfiguration, certificate: Certificate::default() });
+    outcome.violations.push(Violation {
+        check: CheckName::Reconfiguration,
+        certificate: Certificate::default(),
+    });
 
     assert_eq!(outcome.safety_violations().count(), 0);
-    assert!(unmet_expectations(&scenario().settings, &outcome)[0].description.contains("while its members change"));
+    assert!(
+        unmet_expectations(&scenario().settings, &outcome)[0]
+            .description
+            .contains("while its members change")
+    );
 }
 
 #[test]

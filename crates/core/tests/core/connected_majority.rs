@@ -24,14 +24,20 @@ faults = [
         );
         let scenario = Scenario::parse("slow", &text).unwrap();
         let run = run(&scenario, RAFT, 0, &RunOptions::default()).expect("the run should complete");
-        let messages = run.outcome.violations.into_iter().map(|violations| violations.certificate.to_string());
+        let messages = run
+            .outcome
+            .violations
+            .into_iter()
+            .map(|violations| violations.certificate.to_string());
         messages.collect::<Vec<_>>().join("; ")
     };
     let during = |fault: &str| format!(", {{ at_ms = 5000, for_ms = 15000, {fault} }}");
     let expected_suffix = "; n1 was the leader throughout, despite a fault: disk of n1 slower by 500 ms";
     let (alone, hidden) = (
         violations(""),
-        violations(&during(r#"fault = "partition", groups = [["n5"], ["east.clients", "west.clients"]]"#)),
+        violations(&during(
+            r#"fault = "partition", groups = [["n5"], ["east.clients", "west.clients"]]"#,
+        )),
     );
     assert!(
         alone.starts_with("n2, n3, n4 and n5 formed a connected majority") && alone.ends_with(expected_suffix),
@@ -42,5 +48,9 @@ faults = [
         "{hidden}"
     );
     let crashes = ["n4", "n5"].map(|node| during(&format!(r#"fault = "crash", target = "{node}""#)));
-    assert_eq!(violations(&crashes.concat()), "", "without the slow node there is no majority");
+    assert_eq!(
+        violations(&crashes.concat()),
+        "",
+        "without the slow node there is no majority"
+    );
 }

@@ -20,7 +20,10 @@ struct Observations {
 }
 
 fn set(row: &str, value: &str) -> RowChange {
-    RowChange::Set { row: row.into(), value: value.into() }
+    RowChange::Set {
+        row: row.into(),
+        value: value.into(),
+    }
 }
 
 /// Increments a persistent counter forever, writing `size` bytes of padding with each increment.
@@ -28,11 +31,19 @@ async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations
     let database = Database::open(host.disk(), "count 1")?;
     let text = |row: &str| database.read(|rows| rows.get(row.as_bytes()).cloned());
     let read = |row| {
-        text(row).map_or(0, |text| String::from_utf8(text).unwrap().parse().expect("the row should hold a number"))
+        text(row).map_or(0, |text| {
+            String::from_utf8(text)
+                .unwrap()
+                .parse()
+                .expect("the row should hold a number")
+        })
     };
     let (mut number, before): (u64, u64) = (read("count"), read("before"));
     assert_eq!(read("together"), number, "writes should be atomic");
-    assert!((number..=number + 1).contains(&before), "{before} was written before {number}");
+    assert!(
+        (number..=number + 1).contains(&before),
+        "{before} was written before {number}"
+    );
     {
         let mut observations = observations.lock().unwrap();
         let synced = observations.synced;
@@ -44,8 +55,14 @@ async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations
         database.write(vec![set("before", &count)])?;
         database.write(vec![set(&format!("large {}", number % 3), &"x".repeat(size))])?;
         database.write(vec![set("count", &count), set("together", &count)])?;
-        database.write(vec![RowChange::Set { row: removed.clone(), value: vec![1] }])?;
-        database.write(vec![RowChange::Remove { first: removed.clone(), last: removed }])?;
+        database.write(vec![RowChange::Set {
+            row: removed.clone(),
+            value: vec![1],
+        }])?;
+        database.write(vec![RowChange::Remove {
+            first: removed.clone(),
+            last: removed,
+        }])?;
         host.sleep(Duration::from_millis(10)).await;
         database.sync()?;
         observations.lock().unwrap().synced = number;
@@ -101,7 +118,10 @@ fn synced_data_survives_power_loss_at_any_operation() {
         for (count, synced) in &recovered {
             assert!((*synced..=synced + 1).contains(count), "operation {at}: {recovered:?}");
         }
-        assert!(recovered[1].0 > 20 && recovered[2].0 > recovered[1].0, "operation {at}: {recovered:?}");
+        assert!(
+            recovered[1].0 > 20 && recovered[2].0 > recovered[1].0,
+            "operation {at}: {recovered:?}"
+        );
     }
 }
 
@@ -111,7 +131,10 @@ fn power_loss_during_creation_leaves_usable_disk() {
     for (at, seed) in (1..6).flat_map(|at| (0..20).map(move |seed| (at, seed))) {
         let power = r#"fault = "power_loss", at_ms = 0, for_ms = 500, target = "n1", torn = true"#;
         let recovered = recovered_counts(&format!("{{ {power}, at_operation = {at} }}"), LARGE_PADDING, seed);
-        assert!(recovered.last().is_some_and(|(count, _)| *count <= 1), "operation {at}, seed {seed}: {recovered:?}");
+        assert!(
+            recovered.last().is_some_and(|(count, _)| *count <= 1),
+            "operation {at}, seed {seed}: {recovered:?}"
+        );
     }
 }
 
@@ -136,5 +159,10 @@ fn transient_read_corruption_is_retried() {
         .join(", ");
     let recovered = recovered_counts(&format!("{corrupt_reads}, {crashes}"), LARGE_PADDING, 5);
     assert_eq!(recovered.len(), 5, "{recovered:?}");
-    assert!(recovered.iter().all(|(count, synced)| (*synced..=synced + 1).contains(count)), "{recovered:?}");
+    assert!(
+        recovered
+            .iter()
+            .all(|(count, synced)| (*synced..=synced + 1).contains(count)),
+        "{recovered:?}"
+    );
 }

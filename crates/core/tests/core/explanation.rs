@@ -14,12 +14,24 @@ fn passing_run_has_no_explanation() {
 #[test]
 fn stale_read_is_explained_by_the_partition_the_election_and_the_logs() {
     let run = run(&fixtures::scenario(), RAFT_LOCAL_READS, 7, &RunOptions::default()).unwrap();
-    let Explanation { violation, rule, steps, logs, .. } = Explanation::from_run(&run).unwrap();
+    let Explanation {
+        violation,
+        rule,
+        steps,
+        logs,
+        ..
+    } = Explanation::from_run(&run).unwrap();
     assert_eq!(violation.check, CheckName::ReadIndex);
     assert!(rule.contains("section 8"), "{rule}");
 
     let position = |text| steps.iter().position(|step| step.text.starts_with(text)).unwrap();
-    let positions = ["becomes leader in term 1", "partition", "becomes leader in term 2", "acknowledges"].map(position);
+    let positions = [
+        "becomes leader in term 1",
+        "partition",
+        "becomes leader in term 2",
+        "acknowledges",
+    ]
+    .map(position);
     assert!(positions.is_sorted(), "{steps:#?}");
     assert!(steps[position("acknowledges")].is_evidence);
 
@@ -27,7 +39,11 @@ fn stale_read_is_explained_by_the_partition_the_election_and_the_logs() {
     let rows = logs.unwrap().rows;
     let successor = rows[0].iter().rposition(|name| name.ends_with("leader")).unwrap();
     assert_eq!(rows[0][1], "n1 leader");
-    assert!(rows.iter().any(|row| row[0].starts_with("log") && row[successor].starts_with("T2")), "{rows:#?}");
+    assert!(
+        rows.iter()
+            .any(|row| row[0].starts_with("log") && row[successor].starts_with("T2")),
+        "{rows:#?}"
+    );
     assert!(rows.iter().all(|row| !row[1].starts_with("T2")), "{rows:#?}");
 }
 

@@ -61,12 +61,26 @@ fn partition_overrides_hold() {
     let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
     assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);
     let outcomes = held_message_outcomes(&run);
-    let held = |from_ms: u64, until_ms: u64| outcomes.values().filter(move |(at, _)| (from_ms..until_ms).contains(at));
-    assert!(held(1000, 2000).count() > 10, "messages should be held before the partition");
+    let held = |from_ms: u64, until_ms: u64| {
+        outcomes
+            .values()
+            .filter(move |(at, _)| (from_ms..until_ms).contains(at))
+    };
+    assert!(
+        held(1000, 2000).count() > 10,
+        "messages should be held before the partition"
+    );
     for (at_ms, outcome) in held(1000, 2000) {
-        assert!(!outcome.contains(&None), "a message held at {at_ms} ms should not survive the partition: {outcome:?}");
+        assert!(
+            !outcome.contains(&None),
+            "a message held at {at_ms} ms should not survive the partition: {outcome:?}"
+        );
     }
-    assert_eq!(held(2000, 3000).count(), 0, "during the partition, messages should be dropped instead of held");
+    assert_eq!(
+        held(2000, 3000).count(),
+        0,
+        "during the partition, messages should be dropped instead of held"
+    );
     assert!(
         held(3000, 4000).any(|(_, outcome)| outcome.contains(&None)),
         "messages held after the partition should eventually arrive"
@@ -80,14 +94,24 @@ fn each_disk_error_fails_its_own_operation() {
         let mut scenario = schism_core::scenario::load("every-fault").unwrap();
         scenario.nemesis = None;
         scenario.settings.timing.duration_ms = 8000;
-        let error = |n: &u64| DiskErrors { target: Target("n2".into()), at_operation: Some(*n) };
+        let error = |n: &u64| DiskErrors {
+            target: Target("n2".into()),
+            at_operation: Some(*n),
+        };
         let fault = |n: &u64| Fault::new(2000, Some(6000), error(n));
         scenario.faults = operations.iter().map(fault).collect();
         let run = run(&scenario, RAFT, 2, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.violations.len(), 0);
-        run.trace.events.iter().filter(|event| event.kind == EventKind::Crash && event.host.index() == 2).count()
+        run.trace
+            .events
+            .iter()
+            .filter(|event| event.kind == EventKind::Crash && event.host.index() == 2)
+            .count()
     };
-    assert_eq!([&[5][..], &[100], &[5, 100], &[100, 5]].map(count_crashes), [1, 1, 2, 2]);
+    assert_eq!(
+        [&[5][..], &[100], &[5, 100], &[100, 5]].map(count_crashes),
+        [1, 1, 2, 2]
+    );
 }
 
 #[test]
@@ -111,7 +135,12 @@ fn membership_changes_and_reverts_by_joint_consensus() {
     let voters = ["n1", "n2", "n3"].map(|name| Target(name.into())).to_vec();
     scenario.faults = vec![Fault::new(4000, Some(6000), Membership::from_voters(voters))];
     let changed = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
-    assert_eq!(changed.outcome.verdict, Verdict::Pass, "{:?}", changed.outcome.violations);
+    assert_eq!(
+        changed.outcome.verdict,
+        Verdict::Pass,
+        "{:?}",
+        changed.outcome.violations
+    );
     assert!(changed.outcome.coverage[&CoveragePoint::MembersChanged] >= 2);
     let mut sizes: Vec<(usize, bool)> = changed
         .trace
@@ -127,9 +156,17 @@ fn membership_changes_and_reverts_by_joint_consensus() {
     sizes.dedup();
     assert_eq!(sizes, [(3, false), (3, true), (5, false), (5, true)]);
     // For a system with static membership, the run is inconclusive.
-    let fixed = run(&scenario, PRIMARY_BACKUP_ASYNC, 1, &RunOptions::default()).unwrap().outcome;
+    let fixed = run(&scenario, PRIMARY_BACKUP_ASYNC, 1, &RunOptions::default())
+        .unwrap()
+        .outcome;
     assert_eq!(fixed.verdict, Verdict::Inconclusive);
-    assert!(fixed.inconclusive.iter().any(|reason| reason.contains("members of this system are fixed")), "{fixed:?}");
+    assert!(
+        fixed
+            .inconclusive
+            .iter()
+            .any(|reason| reason.contains("members of this system are fixed")),
+        "{fixed:?}"
+    );
 }
 
 #[test]
@@ -161,8 +198,10 @@ fn link_faults_can_connect_the_leader_and_a_follower() {
         vec![r#"fault = "hold", a = ["@leader"], b = ["@follower"]"#.to_owned()],
         vec![r#"fault = "latency", a = ["@follower"], b = ["@leader"], extra_ms = 1000"#.to_owned()],
     ] {
-        let faults: String =
-            faults.iter().map(|fault| format!("{{ at_ms = 5000, for_ms = 1000, {fault} }},")).collect();
+        let faults: String = faults
+            .iter()
+            .map(|fault| format!("{{ at_ms = 5000, for_ms = 1000, {fault} }},"))
+            .collect();
         let text = format!(
             r#"version = 1
             name = "roles"
@@ -175,17 +214,34 @@ fn link_faults_can_connect_the_leader_and_a_follower() {
         );
         let scenario = Scenario::parse("roles", &text).unwrap();
         let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
-        assert_eq!(run.outcome.verdict, Verdict::Pass, "{faults}: {:?}", run.outcome.inconclusive);
+        assert_eq!(
+            run.outcome.verdict,
+            Verdict::Pass,
+            "{faults}: {:?}",
+            run.outcome.inconclusive
+        );
         let targets = schism_core::compare::resolved_role_targets(&run);
         let leader = &targets[0].host;
         assert_ne!(leader, "n1");
-        assert!(targets.chunks(2).all(|pair| pair[0].host == *leader && pair[1].host == "n1"), "{targets:?}");
-        let during = run.trace.events.iter().filter(|event| (5_050_000_000..6_000_000_000).contains(&event.t_ns));
+        assert!(
+            targets
+                .chunks(2)
+                .all(|pair| pair[0].host == *leader && pair[1].host == "n1"),
+            "{targets:?}"
+        );
+        let during = run
+            .trace
+            .events
+            .iter()
+            .filter(|event| (5_050_000_000..6_000_000_000).contains(&event.t_ns));
         let receivers: BTreeSet<&str> = during
             .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if run.trace.name(from) == leader))
             .map(|event| run.trace.name(event.host))
             .collect();
-        assert!(receivers.len() == 2 && !receivers.contains("n1"), "{faults}: {receivers:?}");
+        assert!(
+            receivers.len() == 2 && !receivers.contains("n1"),
+            "{faults}: {receivers:?}"
+        );
         assert_eq!(replay(&run, RAFT).outcome.digest, run.outcome.digest);
     }
 }
@@ -208,7 +264,12 @@ faults = [
 "#;
     let scenario = Scenario::parse("wipe", text).unwrap().prefer_fast();
     let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
-    let at_n3 = run.trace.events.iter().filter(|event| event.host == HostId(3)).map(|event| event.kind);
+    let at_n3 = run
+        .trace
+        .events
+        .iter()
+        .filter(|event| event.host == HostId(3))
+        .map(|event| event.kind);
     let mut after_wipe = at_n3.skip_while(|kind| *kind != EventKind::Wipe);
     let found = after_wipe.find(|kind| matches!(kind, EventKind::FoundLog { .. }));
     assert_eq!(found, Some(EventKind::FoundLog { last: None }));

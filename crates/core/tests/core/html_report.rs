@@ -9,8 +9,15 @@ use schism_viewer::html_page::csp_hash_source;
 
 fn render_sample(title: &str) -> String {
     let mut comparison = SPLIT_BRAIN.clone();
-    comparison.runs.iter_mut().for_each(|run| run.spec.settings.title = title.into());
-    render_html_report(&comparison.runs, Some(&comparison), "schism compare split-brain --seed 7")
+    comparison
+        .runs
+        .iter_mut()
+        .for_each(|run| run.spec.settings.title = title.into());
+    render_html_report(
+        &comparison.runs,
+        Some(&comparison),
+        "schism compare split-brain --seed 7",
+    )
 }
 
 #[test]
@@ -21,7 +28,11 @@ fn report_is_self_contained() {
         let without_namespace = page.replace("http://www.w3.org/2000/svg", "");
         assert!(!without_namespace.contains(external), "{external}");
     }
-    assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")));
+    assert!(
+        !page
+            .lines()
+            .any(|line| line.starts_with("import ") || line.starts_with("export "))
+    );
 }
 
 /// The content security policy blocks style attributes and inline event handlers, so the report must not use them.
@@ -29,12 +40,24 @@ fn report_is_self_contained() {
 fn csp_allows_only_the_embedded_script_and_style() {
     let page = render_sample("A cut");
     let between = |from: &str, to: &str| page.split_once(from).unwrap().1.split_once(to).unwrap().0;
-    assert!(page.contains(&format!("script-src {};", csp_hash_source(between("<script>", "</script>")))));
-    assert!(page.contains(&format!("style-src {};", csp_hash_source(between("<style>", "</style>")))));
+    assert!(page.contains(&format!(
+        "script-src {};",
+        csp_hash_source(between("<script>", "</script>"))
+    )));
+    assert!(page.contains(&format!(
+        "style-src {};",
+        csp_hash_source(between("<style>", "</style>"))
+    )));
     assert!(!between("Content-Security-Policy", ">").contains("unsafe"));
     let markup = schism_viewer::html_page::HTML_TEMPLATE.to_owned() + between("<div class=\"top\">", "</main>");
-    let is_handler = |rest: &str| rest.trim_start_matches(|c: char| c.is_ascii_lowercase()).starts_with('=');
-    assert!(!markup.contains(" style=") && !markup.split(" on").skip(1).any(is_handler), "inline style or handler");
+    let is_handler = |rest: &str| {
+        rest.trim_start_matches(|c: char| c.is_ascii_lowercase())
+            .starts_with('=')
+    };
+    assert!(
+        !markup.contains(" style=") && !markup.split(" on").skip(1).any(is_handler),
+        "inline style or handler"
+    );
 }
 
 #[test]
@@ -47,7 +70,11 @@ fn scenario_text_is_escaped() {
 #[test]
 fn card_shows_verdict_witness_and_digest() {
     let run = fixtures::failing_run();
-    let RunOutcome { conflicting_acks, lost_acked_writes, .. } = run.outcome;
+    let RunOutcome {
+        conflicting_acks,
+        lost_acked_writes,
+        ..
+    } = run.outcome;
     let text = render_html_report(std::slice::from_ref(&run), None, "schism run split-brain --seed 7");
     for part in [
         "data-verdict=\"violation\"",
@@ -68,15 +95,25 @@ fn no_verdict_is_unexpected_without_an_expectation() {
     let render = |scenario: &Scenario| {
         let mut runs = vec![fixtures::failing_run()];
         runs[0].spec.settings = scenario.settings.clone();
-        render_html_report(&runs, Some(&compare_runs(runs.clone())), "schism compare split-brain --seed 7")
+        render_html_report(
+            &runs,
+            Some(&compare_runs(runs.clone())),
+            "schism compare split-brain --seed 7",
+        )
     };
     scenario.settings.expect.get_mut("dual-primary").unwrap().safety = ExpectedSafety::Holds;
     let text = render(&scenario);
     assert!(text.contains("violation, not as expected</span>"), "{text}");
-    assert!(text.contains("Not as expected: dual-primary was expected to be safe"), "{text}");
+    assert!(
+        text.contains("Not as expected: dual-primary was expected to be safe"),
+        "{text}"
+    );
     scenario.settings.expect.clear();
     let text = render(&scenario);
-    assert!(text.contains("violation</span>") && !text.contains("as expected"), "{text}");
+    assert!(
+        text.contains("violation</span>") && !text.contains("as expected"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -10,19 +10,25 @@ fn outcome(faults: &str) -> RunOutcome {
          timing = {{ duration_ms = 9000 }}\nworkload = {{ operations = 200 }}\nfaults = [{faults}]"
     );
     let scenario = Scenario::parse("struck", &text).unwrap();
-    run(&scenario, RAFT, 1, &RunOptions::default()).expect("the run should complete").outcome
+    run(&scenario, RAFT, 1, &RunOptions::default())
+        .expect("the run should complete")
+        .outcome
 }
 
 /// Returns `true` if the run reports that `fault` never took effect.
 fn did_not_fire(fault: &str) -> bool {
     let outcome = outcome(&format!("{{ at_ms = 3000, for_ms = 3000, {fault} }}"));
-    outcome.inconclusive.iter().any(|reason| reason.starts_with("never took effect"))
+    outcome
+        .inconclusive
+        .iter()
+        .any(|reason| reason.starts_with("never took effect"))
 }
 
 /// Returns the inconclusive reasons when `fault` occurs during `first`, which lasts from 3 s to 6 s.
 fn reasons_when_nested(first: &str, fault: &str) -> String {
-    let outcome =
-        outcome(&format!("{{ at_ms = 3000, for_ms = 3000, {first} }}, {{ at_ms = 3500, for_ms = 2000, {fault} }}"));
+    let outcome = outcome(&format!(
+        "{{ at_ms = 3000, for_ms = 3000, {first} }}, {{ at_ms = 3500, for_ms = 2000, {fault} }}"
+    ));
     outcome.inconclusive.join("; ")
 }
 
@@ -31,7 +37,11 @@ fn deferred_or_probabilistic_fault_may_never_fire() {
     for (fault, unlikely, likely) in [
         (r#"fault = "power_loss", target = "n1", at_operation"#, 100_000, 2),
         (r#"fault = "disk_errors", target = "n1", at_operation"#, 100_000, 2),
-        (r#"fault = "messages", from = ["n1"], to = ["n2"], loss_ppm"#, 1, 500_000),
+        (
+            r#"fault = "messages", from = ["n1"], to = ["n2"], loss_ppm"#,
+            1,
+            500_000,
+        ),
     ] {
         assert!(did_not_fire(&format!("{fault} = {unlikely}")), "{fault} = {unlikely}");
         assert!(!did_not_fire(&format!("{fault} = {likely}")), "{fault} = {likely}");
@@ -46,7 +56,10 @@ fn unheld_role_matters_only_if_no_other_fault_fired() {
         format!(r#"{{ at_ms = {at_ms}, for_ms = 900, fault = "{kind}", target = "@leader" }}"#)
     };
     let alone = outcome(&leader_fault(1, "crash")).inconclusive;
-    assert!(alone[0].starts_with("had no effect because no node held the role: crash of @leader"), "{alone:?}");
+    assert!(
+        alone[0].starts_with("had no effect because no node held the role: crash of @leader"),
+        "{alone:?}"
+    );
     let after_another = outcome(&[leader_fault(4000, "crash"), leader_fault(4100, "pause")].join(", ")).inconclusive;
     assert_eq!(after_another, Vec::<String>::new());
 }
@@ -61,7 +74,10 @@ fn redundant_fault_is_reported_as_having_no_effect() {
         r#"fault = "slow_disk", target = "n3", extra_ms = 500"#,
     ];
     for fault in down {
-        assert!(reasons_when_nested(crash, fault).starts_with("had no effect: "), "{fault}");
+        assert!(
+            reasons_when_nested(crash, fault).starts_with("had no effect: "),
+            "{fault}"
+        );
     }
     let idle = [
         r#"fault = "isolate", target = "n3""#,
@@ -69,13 +85,19 @@ fn redundant_fault_is_reported_as_having_no_effect() {
         r#"fault = "membership", voters = ["n1", "n2", "n3"]"#,
     ];
     for fault in idle {
-        assert!(reasons_when_nested(crash, fault).starts_with("had no effect: "), "{fault}");
+        assert!(
+            reasons_when_nested(crash, fault).starts_with("had no effect: "),
+            "{fault}"
+        );
     }
     let two = [
         (crash, r#"fault = "power_loss", target = "n3""#),
         (crash, r#"fault = "clock", target = "n3", drift_ppm = 100000"#),
         (r#"fault = "pause", target = "n3""#, crash),
-        (r#"fault = "partition", groups = [["n1"], ["n2"]]"#, r#"fault = "isolate", target = "n2""#),
+        (
+            r#"fault = "partition", groups = [["n1"], ["n2"]]"#,
+            r#"fault = "isolate", target = "n2""#,
+        ),
     ];
     for (first, second) in two {
         assert_eq!(reasons_when_nested(first, second), "", "{second}");
@@ -90,6 +112,10 @@ fn triggered_fault_must_be_exercised_like_a_timed_one() {
         let outcome = outcome(&format!("{crash}, {isolation}"));
 
         assert_eq!(outcome.verdict, Verdict::Inconclusive, "{isolation}");
-        assert!(outcome.inconclusive[0].starts_with("too short to be detected"), "{:?}", outcome.inconclusive);
+        assert!(
+            outcome.inconclusive[0].starts_with("too short to be detected"),
+            "{:?}",
+            outcome.inconclusive
+        );
     }
 }

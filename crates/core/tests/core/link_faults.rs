@@ -43,7 +43,12 @@ async fn process(host: Host, arrivals: Arrivals, simulator: SimulatorKind) {
 
 async fn receive(host: Host, arrivals: Arrivals) {
     let record = move |host: &Host, kind, number| {
-        arrivals.lock().unwrap().entry((kind, number)).or_default().push(host.now_ns() / 1_000_000);
+        arrivals
+            .lock()
+            .unwrap()
+            .entry((kind, number))
+            .or_default()
+            .push(host.now_ns() / 1_000_000);
     };
     let (server, record_arrival) = (host.clone(), record.clone());
     host.spawn(async move {
@@ -82,7 +87,9 @@ async fn send(host: Host, simulator: SimulatorKind) {
         let transport = host.transport();
         host.spawn(async move {
             let timeout = Duration::from_millis(2 * LATENCY_MS + 80);
-            let _ = transport.call(HostId(1), MessageKind::Other, vec![number], timeout, None).await;
+            let _ = transport
+                .call(HostId(1), MessageKind::Other, vec![number], timeout, None)
+                .await;
         });
         if simulator == SimulatorKind::Fast {
             stream.write_all(&[number]).await.unwrap();
@@ -116,7 +123,11 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
     let run_spec = scenario.with_simulator(simulator).generate(3).unwrap();
     simulate(&RunPlan::new(&run_spec).spec, &Rc::new(workload)).unwrap();
     let arrivals = arrivals.lock().unwrap().clone();
-    let kinds = if simulator == SimulatorKind::Fast { &[FRAME, SEGMENT, DATAGRAM][..] } else { &[FRAME] };
+    let kinds = if simulator == SimulatorKind::Fast {
+        &[FRAME, SEGMENT, DATAGRAM][..]
+    } else {
+        &[FRAME]
+    };
     let outcomes_for = |&kind: &usize| {
         let mut outcomes = BTreeSet::new();
         for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
@@ -132,7 +143,10 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
             if WINDOW_MS.contains(&sent_ms) {
                 outcomes.insert(outcome);
             } else if (500..WINDOW_MS.start - LATENCY_MS).contains(&sent_ms) {
-                assert_eq!(outcome, "in time", "{fault}: number {number} of kind {kind} before the fault: {times:?}");
+                assert_eq!(
+                    outcome, "in time",
+                    "{fault}: number {number} of kind {kind} before the fault: {times:?}"
+                );
             } else if sent_ms > WINDOW_MS.end + 1500 {
                 assert_eq!(
                     outcome, "in time",
@@ -147,27 +161,54 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
 
 /// The expected outcomes for frames, segments and datagrams under each fault.
 const EXPECTED_OUTCOMES: [(&str, [&str; 3]); 13] = [
-    (r#"fault = "partition", groups = [["n1"], ["n2"]]"#, ["dropped", "after the fault", "dropped"]),
-    (r#"fault = "one_way", from = ["n2"], to = ["n1"]"#, ["dropped", "after the fault", "dropped"]),
-    (r#"fault = "majorities_ring", order = ["n1", "n3", "n2", "n4", "n5"]"#, ["dropped", "after the fault", "dropped"]),
+    (
+        r#"fault = "partition", groups = [["n1"], ["n2"]]"#,
+        ["dropped", "after the fault", "dropped"],
+    ),
+    (
+        r#"fault = "one_way", from = ["n2"], to = ["n1"]"#,
+        ["dropped", "after the fault", "dropped"],
+    ),
+    (
+        r#"fault = "majorities_ring", order = ["n1", "n3", "n2", "n4", "n5"]"#,
+        ["dropped", "after the fault", "dropped"],
+    ),
     (
         r#"fault = "bridge", left = ["n1", "n4"], middle = "n3", right = ["n2", "n5"]"#,
         ["dropped", "after the fault", "dropped"],
     ),
-    (r#"fault = "isolate", target = "n1""#, ["dropped", "after the fault", "dropped"]),
+    (
+        r#"fault = "isolate", target = "n1""#,
+        ["dropped", "after the fault", "dropped"],
+    ),
     (
         r#"fault = "flapping", groups = [["n1"], ["n2"]], down_ms = 100, up_ms = 400"#,
         // A connection that lost a frame is closed, and reconnecting takes time.
         ["dropped, in time, late", "in time, late", "dropped, in time"],
     ),
-    (r#"fault = "latency", a = ["n1"], b = ["n2"], extra_ms = 20"#, ["late"; 3]),
+    (
+        r#"fault = "latency", a = ["n1"], b = ["n2"], extra_ms = 20"#,
+        ["late"; 3],
+    ),
     (r#"fault = "hold", a = ["n1"], b = ["n2"]"#, ["after the fault"; 3]),
-    (r#"fault = "messages", loss_ppm = 1000000"#, ["dropped", "after the fault, late", "dropped"]),
-    (r#"fault = "messages", reorder_ppm = 1000000, reorder_ms = 900"#, ["after the fault, late"; 3]),
-    (r#"fault = "messages", duplicate_ppm = 1000000, reorder_ms = 5"#, ["duplicated", "in time", "duplicated"]),
+    (
+        r#"fault = "messages", loss_ppm = 1000000"#,
+        ["dropped", "after the fault, late", "dropped"],
+    ),
+    (
+        r#"fault = "messages", reorder_ppm = 1000000, reorder_ms = 900"#,
+        ["after the fault, late"; 3],
+    ),
+    (
+        r#"fault = "messages", duplicate_ppm = 1000000, reorder_ms = 5"#,
+        ["duplicated", "in time", "duplicated"],
+    ),
     (r#"fault = "messages", jitter_ms = 900"#, ["after the fault, late"; 3]),
     // A fault on other links has no effect.
-    (r#"fault = "partition", groups = [["n1", "n2"], ["n3", "n4", "n5"]]"#, ["in time"; 3]),
+    (
+        r#"fault = "partition", groups = [["n1", "n2"], ["n3", "n4", "n5"]]"#,
+        ["in time"; 3],
+    ),
 ];
 
 #[test]
@@ -177,16 +218,23 @@ fn each_link_fault_has_expected_effect_on_each_message_kind() {
         for simulator in [SimulatorKind::Turmoil, SimulatorKind::Fast] {
             let outcomes = delivery_outcomes(fault, simulator);
             if outcomes != expected[..outcomes.len()] {
-                mismatches.push(format!("{fault} on {simulator}: expected {expected:?}, found {outcomes:?}"));
+                mismatches.push(format!(
+                    "{fault} on {simulator}: expected {expected:?}, found {outcomes:?}"
+                ));
             }
         }
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
-    let covered =
-        |name: &str| EXPECTED_OUTCOMES.iter().any(|(fault, _)| fault.contains(&format!("fault = \"{name}\"")));
+    let covered = |name: &str| {
+        EXPECTED_OUTCOMES
+            .iter()
+            .any(|(fault, _)| fault.contains(&format!("fault = \"{name}\"")))
+    };
     for descriptor in FaultKind::DESCRIPTORS {
-        let is_link_fault =
-            matches!(descriptor.family, FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages);
+        let is_link_fault = matches!(
+            descriptor.family,
+            FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages
+        );
         assert_eq!(
             covered(descriptor.name),
             is_link_fault,
@@ -208,7 +256,11 @@ fn datagram_under_turmoil_is_an_error() {
     let scenario = schism_core::scenario::load("seat-14c").unwrap();
     let run_spec = scenario.generate(3).unwrap();
     let (output, ()) = simulate(&RunPlan::new(&run_spec).spec, &Rc::new(sender)).unwrap();
-    assert!(output.panics[0].message.contains("turmoil carries only"), "{:?}", output.panics);
+    assert!(
+        output.panics[0].message.contains("turmoil carries only"),
+        "{:?}",
+        output.panics
+    );
 }
 
 #[test]
@@ -223,6 +275,14 @@ fn clients_reach_the_majority_although_a_follower_names_the_old_leader() {
         faults = [{ fault = "partition", groups = [["n1", "n2"], ["n3", "n4", "n5"]], at_ms = 3000 }]
     "#;
     let scenario = Scenario::parse("the test", text).unwrap();
-    let outcome = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap().outcome;
-    assert_eq!(outcome.verdict, Verdict::Pass, "{:?} {:?}", outcome.violations, outcome.inconclusive);
+    let outcome = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default())
+        .unwrap()
+        .outcome;
+    assert_eq!(
+        outcome.verdict,
+        Verdict::Pass,
+        "{:?} {:?}",
+        outcome.violations,
+        outcome.inconclusive
+    );
 }

@@ -21,7 +21,12 @@ fn spinning(host: Host) -> ProcessFuture {
 }
 
 fn sim_config(duration_ms: u64) -> SimulationSpec {
-    let site = SiteSpec { name: "here".into(), nodes: 2, has_clients: false, is_witness: false };
+    let site = SiteSpec {
+        name: "here".into(),
+        nodes: 2,
+        has_clients: false,
+        is_witness: false,
+    };
     let topology = Topology::from_sites([site]);
     SimulationSpec {
         simulator: schism_core::sim::SimulatorKind::Turmoil,
@@ -41,10 +46,20 @@ fn sim_config(duration_ms: u64) -> SimulationSpec {
 #[test]
 fn livelocked_node_panics() {
     let (output, ()) = simulate(&sim_config(100), &Rc::new(spinning)).unwrap();
-    assert_eq!(output.panics.len(), 1, "the restart a second later is after the end of the run");
+    assert_eq!(
+        output.panics.len(),
+        1,
+        "the restart a second later is after the end of the run"
+    );
     let panic = &output.panics[0];
     assert_eq!((panic.host, panic.t_ns), (HostId(1), 0));
-    assert!(panic.message.contains("livelock: n1 recorded 100001 events at one instant"), "{}", panic.message);
+    assert!(
+        panic
+            .message
+            .contains("livelock: n1 recorded 100001 events at one instant"),
+        "{}",
+        panic.message
+    );
     assert_eq!(output.ended_ns, 100_000_000, "the other nodes should keep running");
 }
 
@@ -60,8 +75,22 @@ fn flooding(host: Host) -> ProcessFuture {
 
 #[test]
 fn run_exceeding_event_limit_is_aborted() {
-    let error =
-        simulate(&sim_config(3_600_000), &Rc::new(flooding)).err().expect("the run should exceed the event limit");
-    assert!(matches!(error, SimulationError::TooManyEvents { after_s: 0, duration_s: 3600 }), "{error}");
-    assert!(error.to_string().contains("exceeded the limit of 5000000 events after 0 of 3600 simulated seconds"));
+    let error = simulate(&sim_config(3_600_000), &Rc::new(flooding))
+        .err()
+        .expect("the run should exceed the event limit");
+    assert!(
+        matches!(
+            error,
+            SimulationError::TooManyEvents {
+                after_s: 0,
+                duration_s: 3600
+            }
+        ),
+        "{error}"
+    );
+    assert!(
+        error
+            .to_string()
+            .contains("exceeded the limit of 5000000 events after 0 of 3600 simulated seconds")
+    );
 }

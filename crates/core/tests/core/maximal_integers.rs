@@ -5,10 +5,22 @@ use schism_core::run::{RunOptions, execute, generate};
 use schism_core::scenario::RunInput;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 
-const EXTREMES: [&str; 4] = ["4294967295", "9223372036854775807", "18446744073709551615", "-9223372036854775808"];
+const EXTREMES: [&str; 4] = [
+    "4294967295",
+    "9223372036854775807",
+    "18446744073709551615",
+    "-9223372036854775808",
+];
 
 /// Identifies the lines that may hold any number, because the number is an identifier, is only compared, or saturates.
-const UNBOUNDED: [&str; 6] = ["seed = ", "disk_bytes = ", "offset_ms = ", "\"put k1=", "\"cas k1 ", "[\""];
+const UNBOUNDED: [&str; 6] = [
+    "seed = ",
+    "disk_bytes = ",
+    "offset_ms = ",
+    "\"put k1=",
+    "\"cas k1 ",
+    "[\"",
+];
 
 #[test]
 fn every_number_is_bounded_or_harmless() {
@@ -25,7 +37,10 @@ fn count_rejected_extremes(file: &str) -> usize {
     let text = RunInput::parse("valid", file, None).unwrap().to_toml();
     let is_digit = |character: char| character.is_ascii_digit();
     let mut rejected = 0;
-    for (start, _) in text.match_indices(is_digit).filter(|(start, _)| !text[..*start].ends_with(is_digit)) {
+    for (start, _) in text
+        .match_indices(is_digit)
+        .filter(|(start, _)| !text[..*start].ends_with(is_digit))
+    {
         let (before, after) = (&text[..start], text[start..].trim_start_matches(is_digit));
         let line = before.lines().next_back().unwrap();
         // The digits after the point of a fraction are not an integer.
@@ -38,13 +53,20 @@ fn count_rejected_extremes(file: &str) -> usize {
                 rejected += 1;
                 continue;
             };
-            assert!(UNBOUNDED.iter().any(|allowed| line.contains(allowed)), "`{line}{extreme}` should be rejected");
+            assert!(
+                UNBOUNDED.iter().any(|allowed| line.contains(allowed)),
+                "`{line}{extreme}` should be rejected"
+            );
 
             let seed = input.recording().map_or(7, |recording| recording.spec.seed);
             for system in [RAFT, DUAL_PRIMARY] {
                 let spec = generate(input.clone(), system, seed).unwrap();
                 let outcome = execute(&spec, system, &RunOptions::default()).unwrap().outcome;
-                assert!(!outcome.violates(CheckName::Panic), "`{line}{extreme}`: {:?}", outcome.violations);
+                assert!(
+                    !outcome.violates(CheckName::Panic),
+                    "`{line}{extreme}`: {:?}",
+                    outcome.violations
+                );
             }
         }
     }

@@ -45,21 +45,41 @@ impl SystemUnderTest for PanickingCluster {}
 /// The node restarts before its absence has any effect, so no other check fails.
 #[test]
 fn panic_is_a_violation_even_if_all_other_checks_pass() {
-    let scenario = Scenario { faults: Vec::new(), ..fixtures::scenario() };
+    let scenario = Scenario {
+        faults: Vec::new(),
+        ..fixtures::scenario()
+    };
     let spec = scenario.generate(7).unwrap();
     let outcome_with = |panics| {
         let cluster = RAFT.instantiate(&spec.settings).cluster;
         let cluster = (Box::new(PanickingCluster { cluster, panics }) as Box<dyn Cluster>).into();
-        let target = RunTarget { name: "raft".to_owned(), cluster, checker: None };
-        execute_target(&spec, &target, &RunOptions::default()).expect("the run should complete").outcome
+        let target = RunTarget {
+            name: "raft".to_owned(),
+            cluster,
+            checker: None,
+        };
+        execute_target(&spec, &target, &RunOptions::default())
+            .expect("the run should complete")
+            .outcome
     };
     let healthy = outcome_with(false);
-    assert_eq!((healthy.verdict, healthy.failed_checks()), (Verdict::Pass, vec![]), "{:?}", healthy.inconclusive);
+    assert_eq!(
+        (healthy.verdict, healthy.failed_checks()),
+        (Verdict::Pass, vec![]),
+        "{:?}",
+        healthy.inconclusive
+    );
     let panicked = outcome_with(true);
-    assert_eq!((panicked.verdict, panicked.failed_checks()), (Verdict::Violation, vec![CheckName::Panic]));
+    assert_eq!(
+        (panicked.verdict, panicked.failed_checks()),
+        (Verdict::Violation, vec![CheckName::Panic])
+    );
     let Certificate { finding, nodes, .. } = &panicked.violations[0].certificate;
     let explanation = finding.to_string();
-    assert!(explanation.starts_with("n5 panicked at 1.0") && explanation.ends_with("injected panic"), "{explanation}");
+    assert!(
+        explanation.starts_with("n5 panicked at 1.0") && explanation.ends_with("injected panic"),
+        "{explanation}"
+    );
     assert_eq!(nodes, &[HostId(5)]);
     assert_ne!(healthy.digest, panicked.digest);
 }

@@ -22,7 +22,13 @@ use strum::VariantArray;
 fn trace_round_trips_and_corruption_is_detected() {
     let trace = fixtures::passing_run().trace;
     let bytes = encode_trace(&trace, "build 1");
-    assert_eq!(decode_trace(&*bytes), Some(RecordedTrace { build: "build 1".into(), trace }));
+    assert_eq!(
+        decode_trace(&*bytes),
+        Some(RecordedTrace {
+            build: "build 1".into(),
+            trace
+        })
+    );
     assert_eq!(decode_trace(&bytes[1..]), None);
     assert_eq!(decode_trace(&bytes[..bytes.len() - 1]), None);
 }
@@ -32,7 +38,10 @@ fn outcome_round_trips_through_json() {
     let run = fixtures::failing_run();
     let text = outcome_to_json_line(&run.outcome);
     let value: Value = serde_json::from_str(&text).unwrap();
-    assert_eq!((value["schema"].as_u64(), value["kind"].as_str()), (Some(1), Some("outcome")));
+    assert_eq!(
+        (value["schema"].as_u64(), value["kind"].as_str()),
+        (Some(1), Some("outcome"))
+    );
     assert_eq!(value["violations"][0]["check"], "split_brain");
     assert_eq!(serde_json::from_str::<RunOutcome>(&text).unwrap(), run.outcome);
 }
@@ -106,9 +115,21 @@ proptest! {
 
 #[test]
 fn recording_loads_even_if_the_run_had_more_message_faults_than_a_file_can_list() {
-    let key = MessageKey { from: HostId(1), to: HostId(2), kind: MessageKind::Vote, n: 1 };
+    let key = MessageKey {
+        from: HostId(1),
+        to: HostId(2),
+        kind: MessageKind::Vote,
+        n: 1,
+    };
     let mut run = fixtures::passing_run();
-    run.message_faults = vec![MessageFault { key, action: MessageFaultKind::Lose, us: 0 }; MAX_MESSAGE_FAULTS + 1];
+    run.message_faults = vec![
+        MessageFault {
+            key,
+            action: MessageFaultKind::Lose,
+            us: 0
+        };
+        MAX_MESSAGE_FAULTS + 1
+    ];
 
     Recording::parse("recording", &run.to_recording().to_toml()).unwrap();
 }
@@ -190,5 +211,8 @@ fn recording_with_the_faults_of_a_scenario_is_refused() {
     let mut text = Recording::parse("old", VERSION_1).unwrap().to_toml();
     text.push_str("[[faults]]\nat_ms = 500\nfault = 'crash'\ntarget = 'n2'\n");
 
-    assert_eq!(Recording::parse("new", &text).unwrap_err().problem, "unknown field `faults`");
+    assert_eq!(
+        Recording::parse("new", &text).unwrap_err().problem,
+        "unknown field `faults`"
+    );
 }

@@ -25,10 +25,20 @@ fn verdict_and_reasons(required: &str, at_ms: u64, system: System) -> (Verdict, 
 #[test]
 fn run_is_inconclusive_unless_the_required_node_leads() {
     for (required, system) in [("n1", RAFT), ("a", RAFT), ("b", QUORUM)] {
-        assert_eq!(verdict_and_reasons(required, 2000, system), (Verdict::Pass, String::new()), "{required}");
+        assert_eq!(
+            verdict_and_reasons(required, 2000, system),
+            (Verdict::Pass, String::new()),
+            "{required}"
+        );
     }
-    for (required, at_ms, expected) in [("b", 2000, "to be b, but n1 was"), ("n1", 1, "to be n1, but no node was")] {
+    for (required, at_ms, expected) in [
+        ("b", 2000, "to be b, but n1 was"),
+        ("n1", 1, "to be n1, but no node was"),
+    ] {
         let (verdict, reasons) = verdict_and_reasons(required, at_ms, RAFT);
-        assert!(verdict == Verdict::Inconclusive && reasons.contains(expected), "{reasons}");
+        assert!(
+            verdict == Verdict::Inconclusive && reasons.contains(expected),
+            "{reasons}"
+        );
     }
 }

@@ -26,7 +26,9 @@ fn valid_file_is_accepted() {
 /// add such a line and run the test with `SNAPSHOTS=overwrite`.
 #[test]
 fn errors_show_location_and_allowed_values() {
-    let cases = include_str!("scenario_errors/mistakes.txt").lines().filter_map(|line| line.strip_prefix("replace "));
+    let cases = include_str!("scenario_errors/mistakes.txt")
+        .lines()
+        .filter_map(|line| line.strip_prefix("replace "));
     let error = |case: &str| {
         let [from, to]: [String; 2] = serde_json::from_str(case).unwrap();
         format!("replace {case}\n{}\n", error_after_replacing(&from, &to))
@@ -38,12 +40,21 @@ fn errors_show_location_and_allowed_values() {
 #[test]
 fn line_endings_change_neither_errors_nor_values() {
     let error = |ending| {
-        let text = Vec::from_iter(VALID.lines()).join(ending).replace("version = 1", "version = 3");
+        let text = Vec::from_iter(VALID.lines())
+            .join(ending)
+            .replace("version = 1", "version = 3");
         Recording::parse("lesson.toml", &text).unwrap_err().to_plain_text()
     };
     assert_eq!(error("\r\n"), error("\n"));
     let text = VALID.replace("\"A lesson\"", "'''\r\nA lesson'''\r\ndescription = '''a\r\nb'''");
-    assert_eq!(Recording::parse("lesson.toml", &text).unwrap().spec.settings.description, "a\nb");
+    assert_eq!(
+        Recording::parse("lesson.toml", &text)
+            .unwrap()
+            .spec
+            .settings
+            .description,
+        "a\nb"
+    );
 }
 
 #[test]
@@ -57,27 +68,52 @@ fn file_is_loaded_by_path() {
     let path = dir.path().join("lesson.toml");
     std::fs::write(&path, VALID).unwrap();
     assert_eq!(load_recording(&path).unwrap().spec.settings.name, "lesson");
-    assert_eq!(load(path.to_str().unwrap()).unwrap_err().problem, "the file is a recording");
+    assert_eq!(
+        load(path.to_str().unwrap()).unwrap_err().problem,
+        "the file is a recording"
+    );
 
     std::fs::write(&path, VALID.split_once("[explicit]").unwrap().0).unwrap();
     assert_eq!(load(path.to_str().unwrap()).unwrap().settings.name, "lesson");
-    assert_eq!(load_recording(&path).unwrap_err().problem, "the file is not a recording");
+    assert_eq!(
+        load_recording(&path).unwrap_err().problem,
+        "the file is not a recording"
+    );
 
     std::fs::write(&path, b"\xff").unwrap();
-    assert!(load(path.to_str().unwrap()).unwrap_err().to_plain_text().contains("cannot read"));
+    assert!(
+        load(path.to_str().unwrap())
+            .unwrap_err()
+            .to_plain_text()
+            .contains("cannot read")
+    );
     std::fs::write(&path, "").unwrap();
     assert_eq!(load(path.to_str().unwrap()).unwrap_err().problem, "the file is empty");
     for mistake in ["lesson", "leson.toml"] {
-        let help = load(dir.path().join(mistake).to_str().unwrap()).unwrap_err().help.unwrap();
-        assert!(help.starts_with("did you mean") && help.ends_with("lesson.toml`?"), "{help}");
+        let help = load(dir.path().join(mistake).to_str().unwrap())
+            .unwrap_err()
+            .help
+            .unwrap();
+        assert!(
+            help.starts_with("did you mean") && help.ends_with("lesson.toml`?"),
+            "{help}"
+        );
     }
 }
 
 #[test]
 fn errors_state_the_exceeded_limit() {
     for (from, to, expected) in [
-        ("name = \"east\"\n", &format!("name = \"{}\"\n", "e".repeat(65)), "invalid site name"),
-        ("title = \"A lesson\"", &format!("title = \"{}\"", "a".repeat(201)), "title is too long (201 characters)"),
+        (
+            "name = \"east\"\n",
+            &format!("name = \"{}\"\n", "e".repeat(65)),
+            "invalid site name",
+        ),
+        (
+            "title = \"A lesson\"",
+            &format!("title = \"{}\"", "a".repeat(201)),
+            "title is too long (201 characters)",
+        ),
         (
             "fault = \"crash\"\ntarget = \"n2\"",
             &format!("fault = \"hold\"\na = [{}]\nb = [\"n2\"]", "\"n1\",".repeat(100)),
@@ -85,7 +121,10 @@ fn errors_state_the_exceeded_limit() {
         ),
         (
             "fault = \"crash\"\ntarget = \"n2\"",
-            &format!("fault = \"messages\"\nloss_ppm = 1\nkinds = [{}]", "\"vote\",".repeat(100)),
+            &format!(
+                "fault = \"messages\"\nloss_ppm = 1\nkinds = [{}]",
+                "\"vote\",".repeat(100)
+            ),
             "100 message kinds",
         ),
     ] {
@@ -94,7 +133,10 @@ fn errors_state_the_exceeded_limit() {
     }
     let fault = "[[faults]]\nat_ms = 6000\nfault = \"crash\"\ntarget = \"n2\"\n";
     let error = error_after_replacing(fault, &fault.repeat(2_000));
-    assert!(error.contains("too many faults (2001)") && error.contains("allowed: 2000"), "{error}");
+    assert!(
+        error.contains("too many faults (2001)") && error.contains("allowed: 2000"),
+        "{error}"
+    );
     // Flapping every millisecond is allowed for 14 seconds, but not for two minutes.
     let flapping = "fault = \"flapping\"\ngroups = [[\"n1\"], [\"n2\"]]\ndown_ms = 1\nup_ms = 1";
     let text = VALID.replacen("fault = \"crash\"\ntarget = \"n2\"", flapping, 1);
@@ -117,7 +159,10 @@ fn oversized_file_is_rejected_before_parsing() {
 
 #[test]
 fn overlong_line_is_omitted_from_error() {
-    let error = error_after_replacing("title = \"A lesson\"", &format!("title = \"{}\"", "a".repeat(1_000_000)));
+    let error = error_after_replacing(
+        "title = \"A lesson\"",
+        &format!("title = \"{}\"", "a".repeat(1_000_000)),
+    );
     assert_eq!(
         error,
         "lesson.toml:3:9: title is too long (1000000 characters)\nhelp: allowed: up to 200 characters; put longer text in `description`"

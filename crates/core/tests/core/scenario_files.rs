@@ -48,23 +48,41 @@ fn builtin_scenarios() -> impl Iterator<Item = (&'static str, Scenario)> {
 
 #[test]
 fn builtin_scenarios_have_descriptions_and_expectations() {
-    assert_eq!(builtin_scenarios().map(|(_, scenario)| scenario).collect::<Vec<_>>(), built_in_scenarios());
+    assert_eq!(
+        builtin_scenarios().map(|(_, scenario)| scenario).collect::<Vec<_>>(),
+        built_in_scenarios()
+    );
     assert_eq!(builtin_scenarios().count(), 28);
     for (name, scenario) in builtin_scenarios() {
         assert_eq!(scenario.settings.name, name);
-        assert!(scenario.settings.description.lines().count() >= 8, "{name} needs a description");
-        assert!(scenario.settings.description.contains("Watch for"), "{name} should say what to watch for");
+        assert!(
+            scenario.settings.description.lines().count() >= 8,
+            "{name} needs a description"
+        );
+        assert!(
+            scenario.settings.description.contains("Watch for"),
+            "{name} should say what to watch for"
+        );
         assert!(
             scenario.settings.expect.contains_key("dual-primary") || WITHOUT_DUAL_PRIMARY.contains(&name),
             "{name} should have an expectation for dual-primary"
         );
-        assert!(scenario.settings.expect.len() >= 2, "{name} should compare at least two systems");
+        assert!(
+            scenario.settings.expect.len() >= 2,
+            "{name} should compare at least two systems"
+        );
         for (system, expectation) in &scenario.settings.expect {
-            assert!(expectation.because.ends_with('.'), "{name} should explain the behaviour of {system}");
+            assert!(
+                expectation.because.ends_with('.'),
+                "{name} should explain the behaviour of {system}"
+            );
         }
         assert_eq!(scenario.settings.expect["raft"].safety, ExpectedSafety::Holds);
         // `registers` shows what is possible without consensus, so it has no compare-and-swap.
-        assert!((scenario.workload.cas > 0) != (name == "registers"), "only `registers` should lack cas: {name}");
+        assert!(
+            (scenario.workload.cas > 0) != (name == "registers"),
+            "only `registers` should lack cas: {name}"
+        );
         assert!(scenario.workload.get > 0, "{name} should have reads");
         assert_eq!(load(name).unwrap(), scenario);
     }
@@ -89,7 +107,10 @@ fn sims_directory_matches_builtin_scenarios() {
         .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
         .map(|path| path.file_stem().unwrap().to_str().unwrap().to_string())
         .collect();
-    assert_eq!(files, built_in_sources().iter().map(|(name, _)| name.to_string()).collect());
+    assert_eq!(
+        files,
+        built_in_sources().iter().map(|(name, _)| name.to_string()).collect()
+    );
 }
 
 #[test]
@@ -128,7 +149,10 @@ fn materialization_is_deterministic_and_fits_topology() {
             }
             assert_eq!(active, idle, "{name} should be healthy after its last fault");
         }
-        assert_ne!(scenario.generate(1).unwrap().script, scenario.generate(2).unwrap().script);
+        assert_ne!(
+            scenario.generate(1).unwrap().script,
+            scenario.generate(2).unwrap().script
+        );
     }
 }
 
@@ -136,8 +160,12 @@ fn materialization_is_deterministic_and_fits_topology() {
 fn partitions_in_main_scenarios_outlast_takeover() {
     for name in ["split-brain", "split-brain-witness", "five-data-centres"] {
         let scenario = load(name).unwrap();
-        let longest =
-            scenario.faults.iter().filter(|fault| fault.kind.is_partition()).filter_map(|fault| fault.for_ms).max();
+        let longest = scenario
+            .faults
+            .iter()
+            .filter(|fault| fault.kind.is_partition())
+            .filter_map(|fault| fault.for_ms)
+            .max();
         assert!(longest.unwrap() > 3 * scenario.settings.takeover_timeout_ms(), "{name}");
     }
 }
@@ -149,7 +177,9 @@ fn chaos_scenario_has_documented_size() {
     assert!(chaos.settings.timing.duration_ms >= 60_000 && chaos.workload.operations >= 5_000);
     for seed in 0..50 {
         let faults = chaos.generate(seed).unwrap().faults;
-        let process_or_link = faults.iter().filter(|fault| !matches!(fault.kind, FaultKind::Messages { .. }));
+        let process_or_link = faults
+            .iter()
+            .filter(|fault| !matches!(fault.kind, FaultKind::Messages { .. }));
         assert!(process_or_link.count() >= 8);
     }
 }
@@ -161,8 +191,14 @@ fn large_recording_is_readable_and_round_trips() {
     let recording = Recording::without_result(spec.with_seed(u64::MAX), "raft");
 
     let text = recording.to_toml();
-    assert!(text.lines().all(|line| line.len() <= 400), "no line should exceed 400 bytes");
-    let rows = text.lines().filter(|line| line.starts_with("  [") && line.len() < 60).count();
+    assert!(
+        text.lines().all(|line| line.len() <= 400),
+        "no line should exceed 400 bytes"
+    );
+    let rows = text
+        .lines()
+        .filter(|line| line.starts_with("  [") && line.len() < 60)
+        .count();
     assert!(rows >= operations, "expected one short line per operation");
     assert_eq!(Recording::parse("chaos", &text).unwrap(), recording);
 
@@ -191,15 +227,22 @@ fn latency_lookup_is_by_site_and_symmetric() {
 }
 
 fn any_chaos() -> impl Strategy<Value = MessageChaos> {
-    (0u32..=1_000_000, 0u32..=1_000_000, 1u64..500, 0u32..=1_000_000, 1u64..50).prop_map(
-        |(loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms)| MessageChaos {
-            loss_ppm,
-            reorder_ppm,
-            reorder_ms,
-            duplicate_ppm,
-            jitter_ms,
-        },
+    (
+        0u32..=1_000_000,
+        0u32..=1_000_000,
+        1u64..500,
+        0u32..=1_000_000,
+        1u64..50,
     )
+        .prop_map(
+            |(loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms)| MessageChaos {
+                loss_ppm,
+                reorder_ppm,
+                reorder_ms,
+                duplicate_ppm,
+                jitter_ms,
+            },
+        )
 }
 
 fn targets(names: &[&str]) -> Vec<Target> {
@@ -208,7 +251,12 @@ fn targets(names: &[&str]) -> Vec<Target> {
 
 /// Returns the topology of [`any_scenario`].
 fn test_topology() -> Topology {
-    let site = |name: &str, nodes, has_clients| SiteSpec { name: name.into(), nodes, has_clients, is_witness: false };
+    let site = |name: &str, nodes, has_clients| SiteSpec {
+        name: name.into(),
+        nodes,
+        has_clients,
+        is_witness: false,
+    };
     Topology::from_sites([site("a", 3, true), site("b", 3, true), site("c", 1, false)])
 }
 
@@ -217,13 +265,20 @@ fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
     let numbers = prop::collection::vec((any::<i64>(), 0..64u32), 8);
     (prop::sample::select(FaultKindId::ALL), any::<u64>(), numbers).prop_map(|(kind, seed, numbers)| {
         let sites = test_topology();
-        let mut kind =
-            FaultKind::sample(kind, &mut FaultParameterSampler::new(&sites, &NemesisRanges::default(), seed));
+        let mut kind = FaultKind::sample(
+            kind,
+            &mut FaultParameterSampler::new(&sites, &NemesisRanges::default(), seed),
+        );
         for (field, (number, shift)) in kind.descriptor().fields.iter().zip(numbers) {
             let mut object = serde_json::to_value(&kind).unwrap();
             object[field.name] = (number >> shift).into();
-            let Ok(changed) = serde_json::from_value::<FaultKind>(object) else { continue };
-            let check = TargetValidator { topology: &sites, kinds_with_roles: &[] };
+            let Ok(changed) = serde_json::from_value::<FaultKind>(object) else {
+                continue;
+            };
+            let check = TargetValidator {
+                topology: &sites,
+                kinds_with_roles: &[],
+            };
             if changed.validate(&check).is_ok() {
                 kind = changed;
             }
@@ -235,7 +290,13 @@ fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
 /// Generates faults for a 20 s run with sites `a` and `b` (three nodes and clients each) and `c` (one node).
 fn any_fault() -> impl Strategy<Value = Fault> {
     let pair = || (Just(targets(&["a"])), Just(targets(&["b", "n2"])));
-    let groups = || Just(vec![targets(&["n1", "b.clients"]), targets(&["n2", "n6"]), targets(&["a.clients"])]);
+    let groups = || {
+        Just(vec![
+            targets(&["n1", "b.clients"]),
+            targets(&["n2", "n6"]),
+            targets(&["a.clients"]),
+        ])
+    };
     let kinds = prop::sample::subsequence(MessageKind::ALL.to_vec(), 0..5);
     let kind = prop_oneof![
         6 => any_generated_fault(),
@@ -250,32 +311,64 @@ fn any_fault() -> impl Strategy<Value = Fault> {
 }
 
 fn any_script() -> impl Strategy<Value = Vec<ScriptedOp>> {
-    let op = (0u32..9, 0u8..4, prop::option::of(any::<u64>()), any::<bool>(), 0u32..4, 0u64..1000);
+    let op = (
+        0u32..9,
+        0u8..4,
+        prop::option::of(any::<u64>()),
+        any::<bool>(),
+        0u32..4,
+        0u64..1000,
+    );
     prop::collection::vec(op, 0..30).prop_map(|ops| {
         let mut at_us = 0;
-        let ops = ops.into_iter().enumerate().map(|(index, (key, verb, expected, fixed, client, gap))| {
-            at_us += gap;
-            let (key, value) = (Key(key), index as u64 + 1);
-            let op = match verb {
-                0 => Op::Get { key },
-                1 => Op::Put { key, value },
-                2 => Op::Delete { key },
-                _ => Op::Cas { key, expected, new: value },
-            };
-            let fixed_expectation = fixed && verb == 3;
-            ScriptedOp { id: index as u32 * 2, client, at_us, op, fixed_expectation, node: None }
-        });
+        let ops = ops
+            .into_iter()
+            .enumerate()
+            .map(|(index, (key, verb, expected, fixed, client, gap))| {
+                at_us += gap;
+                let (key, value) = (Key(key), index as u64 + 1);
+                let op = match verb {
+                    0 => Op::Get { key },
+                    1 => Op::Put { key, value },
+                    2 => Op::Delete { key },
+                    _ => Op::Cas {
+                        key,
+                        expected,
+                        new: value,
+                    },
+                };
+                let fixed_expectation = fixed && verb == 3;
+                ScriptedOp {
+                    id: index as u32 * 2,
+                    client,
+                    at_us,
+                    op,
+                    fixed_expectation,
+                    node: None,
+                }
+            });
         ops.collect()
     })
 }
 
 fn any_message_fault() -> impl Strategy<Value = MessageFault> {
     let kind = prop::sample::select(MessageKind::ALL.to_vec());
-    let n = prop_oneof![0u64..100_000, (any::<u32>(), 0u64..9).prop_map(|(op, attempt)| u64::from(op) << 32 | attempt)];
-    let action =
-        prop::sample::select(vec![MessageFaultKind::Lose, MessageFaultKind::Delay, MessageFaultKind::Duplicate]);
+    let n = prop_oneof![
+        0u64..100_000,
+        (any::<u32>(), 0u64..9).prop_map(|(op, attempt)| u64::from(op) << 32 | attempt)
+    ];
+    let action = prop::sample::select(vec![
+        MessageFaultKind::Lose,
+        MessageFaultKind::Delay,
+        MessageFaultKind::Duplicate,
+    ]);
     (1u16..=8, 1u16..=8, kind, n, action, 1u64..1_000_000).prop_map(|(from, to, kind, n, action, us)| MessageFault {
-        key: MessageKey { from: HostId(from), to: HostId(to), kind, n },
+        key: MessageKey {
+            from: HostId(from),
+            to: HostId(to),
+            kind,
+            n,
+        },
         action,
         us: if action == MessageFaultKind::Lose { 0 } else { us },
     })
@@ -327,22 +420,29 @@ prop_compose! {
 }
 
 fn any_nemesis() -> impl Strategy<Value = Nemesis> {
-    (1u32..20, prop::sample::subsequence(FaultKindId::ALL[..13].to_vec(), 0..5)).prop_map(|(faults, kinds)| Nemesis {
-        excluded_kinds: Vec::new(),
-        faults,
-        start_ms: 999,
-        until_ms: 19_999,
-        min_ms: 1,
-        max_ms: 19_000,
-        // Cover both the default value, which is omitted from the file, and another.
-        ranges: NemesisRanges { drift_ppm: 600_000 - u64::from(faults % 2), ..NemesisRanges::default() },
-        triggered_percent: 30,
-        correlated_percent: u64::from(faults % 3),
-        torn_percent: u64::from(faults % 5),
-        failover_ms: u64::from(faults % 2),
-        patterns: Vec::new(),
-        kinds,
-    })
+    (
+        1u32..20,
+        prop::sample::subsequence(FaultKindId::ALL[..13].to_vec(), 0..5),
+    )
+        .prop_map(|(faults, kinds)| Nemesis {
+            excluded_kinds: Vec::new(),
+            faults,
+            start_ms: 999,
+            until_ms: 19_999,
+            min_ms: 1,
+            max_ms: 19_000,
+            // Cover both the default value, which is omitted from the file, and another.
+            ranges: NemesisRanges {
+                drift_ppm: 600_000 - u64::from(faults % 2),
+                ..NemesisRanges::default()
+            },
+            triggered_percent: 30,
+            correlated_percent: u64::from(faults % 3),
+            torn_percent: u64::from(faults % 5),
+            failover_ms: u64::from(faults % 2),
+            patterns: Vec::new(),
+            kinds,
+        })
 }
 
 prop_compose! {
@@ -452,20 +552,30 @@ fn docs_list_every_fault_trigger_event_and_coverage_point() {
     let names: Vec<&str> = FaultKind::NAMES.iter().copied().chain(events).chain(points).collect();
     assert_eq!(rows, names);
     for event in TriggerEvent::ALL {
-        assert!(document.contains(&format!("| `{}` | {}", event.name(), event.description())), "{}", event.name());
+        assert!(
+            document.contains(&format!("| `{}` | {}", event.name(), event.description())),
+            "{}",
+            event.name()
+        );
     }
 }
 
 /// Returns the field names of a scenario table, taken from its unknown-field error.
 fn fields<T: serde::de::DeserializeOwned>() -> BTreeSet<String> {
-    let error = toml::from_str::<T>("no_such_field = 1").err().expect("unknown fields should be rejected").to_string();
+    let error = toml::from_str::<T>("no_such_field = 1")
+        .err()
+        .expect("unknown fields should be rejected")
+        .to_string();
     let (_, expected) = error.split_once("expected ").unwrap_or_else(|| panic!("{error}"));
     expected.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
 /// Like [`fields`], for the top level of a scenario, whose fields only the parser knows.
 fn top_level_fields() -> BTreeSet<String> {
-    let help = Scenario::parse("unknown", "version = 1\nno_such_field = 1").unwrap_err().help.unwrap();
+    let help = Scenario::parse("unknown", "version = 1\nno_such_field = 1")
+        .unwrap_err()
+        .help
+        .unwrap();
     let (_, allowed) = help.split_once("allowed: ").unwrap_or_else(|| panic!("{help}"));
     allowed.split(", ").map(str::to_owned).collect()
 }
@@ -477,15 +587,33 @@ fn fault_reference_documents_every_field() {
     let (_, file) = rest.split_once("```toml\n").unwrap();
     let (file, _) = file.split_once("```").unwrap();
     let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
-    let defaults =
-        Scenario::parse("docs/reference/faults.md", &file.lines().take(9).collect::<Vec<_>>().join("\n")).unwrap();
-    let TimingConfig { takeover_after_ms, failover_ms, response_ms, late_refusal_ms, .. } = shown.settings.timing;
+    let defaults = Scenario::parse(
+        "docs/reference/faults.md",
+        &file.lines().take(9).collect::<Vec<_>>().join("\n"),
+    )
+    .unwrap();
+    let TimingConfig {
+        takeover_after_ms,
+        failover_ms,
+        response_ms,
+        late_refusal_ms,
+        ..
+    } = shown.settings.timing;
     assert_eq!(
         shown.settings.timing,
-        TimingConfig { takeover_after_ms, failover_ms, response_ms, late_refusal_ms, ..defaults.settings.timing },
+        TimingConfig {
+            takeover_after_ms,
+            failover_ms,
+            response_ms,
+            late_refusal_ms,
+            ..defaults.settings.timing
+        },
         "the documented values should be the defaults"
     );
-    assert_eq!((shown.workload, shown.settings.messages), (defaults.workload, defaults.settings.messages));
+    assert_eq!(
+        (shown.workload, shown.settings.messages),
+        (defaults.workload, defaults.settings.messages)
+    );
     let tables = [
         top_level_fields(),
         fields::<SiteConfig>(),
@@ -500,6 +628,9 @@ fn fault_reference_documents_every_field() {
     ]);
     let identifiers: BTreeSet<&str> = page.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
     for field in tables.flatten() {
-        assert!(identifiers.contains(field.as_str()), "docs/reference/faults.md does not mention `{field}`");
+        assert!(
+            identifiers.contains(field.as_str()),
+            "docs/reference/faults.md does not mention `{field}`"
+        );
     }
 }

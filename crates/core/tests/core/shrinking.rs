@@ -38,8 +38,14 @@ fn probes_that_expose_a_stale_read_become_operations() {
 
 /// Shrinks a run, and checks that the file lists the operations of its certificate, with small values.
 fn assert_cited_operations_are_listed(spec: &RunSpec, system: System, check: CheckName) {
-    let runner = InProcessRunner { system, options: RunOptions::default() };
-    let limits = ShrinkLimits { jobs: 1, simulated_ms: 500_000 };
+    let runner = InProcessRunner {
+        system,
+        options: RunOptions::default(),
+    };
+    let limits = ShrinkLimits {
+        jobs: 1,
+        simulated_ms: 500_000,
+    };
     let shrinker = Shrinker::new(&runner, system.name(), spec).unwrap();
     let shrunk = shrinker.minimize(Failure::Check(check), &limits).unwrap();
 
@@ -49,7 +55,10 @@ fn assert_cited_operations_are_listed(spec: &RunSpec, system: System, check: Che
 
     let script = &replayed.plan.load.script;
     for id in &replayed.outcome.violations[0].certificate.operations {
-        let listed = script.iter().find(|op| op.id == *id).expect("the file should list each cited operation");
+        let listed = script
+            .iter()
+            .find(|op| op.id == *id)
+            .expect("the file should list each cited operation");
         assert!(listed.op.written_value() <= Some(script.len() as u64), "{script:?}");
     }
 }

@@ -17,7 +17,13 @@ use std::collections::BTreeMap;
 const SIMULATORS: [SimulatorKind; 2] = [SimulatorKind::Turmoil, SimulatorKind::Fast];
 
 fn run_on(simulator: SimulatorKind, scenario: &Scenario, system: System, seed: u64) -> CompletedRun {
-    let run = run(&scenario.clone().with_simulator(simulator), system, seed, &RunOptions::default()).unwrap();
+    let run = run(
+        &scenario.clone().with_simulator(simulator),
+        system,
+        seed,
+        &RunOptions::default(),
+    )
+    .unwrap();
     assert_eq!(run.outcome.sim, Some(simulator));
     run
 }
@@ -27,7 +33,10 @@ fn assert_simulators_agree(system: System) {
     let seeds = SeedRange::from_env(1).expect("SCHISM_SEEDS should be a range or a count");
     let scenarios = built_in_scenarios();
     let run_seeds = |scenario| -> Vec<[RunOutcome; 2]> {
-        seeds.iter().map(|seed| SIMULATORS.map(|simulator| run_on(simulator, scenario, system, seed).outcome)).collect()
+        seeds
+            .iter()
+            .map(|seed| SIMULATORS.map(|simulator| run_on(simulator, scenario, system, seed).outcome))
+            .collect()
     };
     let results: Vec<_> = scenarios.par_iter().with_max_len(1).map(run_seeds).collect();
 
@@ -42,11 +51,24 @@ fn assert_simulators_agree(system: System) {
                 // tolerates it.
                 if expected.safety == ExpectedSafety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none()
                 {
-                    problems.extend(outcome.inconclusive.iter().map(|reason| format!("inconclusive: {reason}")));
+                    problems.extend(
+                        outcome
+                            .inconclusive
+                            .iter()
+                            .map(|reason| format!("inconclusive: {reason}")),
+                    );
                 }
-                errors.extend(problems.iter().map(|problem| format!("{problem}\n{}", reproduce_hint(&outcome))));
+                errors.extend(
+                    problems
+                        .iter()
+                        .map(|problem| format!("{problem}\n{}", reproduce_hint(&outcome))),
+                );
             }
-            let OperationCounts { offered, served_in_time, .. } = outcome.operation_counts("run");
+            let OperationCounts {
+                offered,
+                served_in_time,
+                ..
+            } = outcome.operation_counts("run");
             100.0 * served_in_time as f64 / offered as f64
         };
         let difference = |[on_turmoil, on_fast]: [RunOutcome; 2]| served_percent(on_turmoil) - served_percent(on_fast);
@@ -67,11 +89,22 @@ fn assert_simulators_agree(system: System) {
     }
     assert!(errors.is_empty(), "{}", errors.join("\n"));
     let close = gaps.iter().filter(|gap| **gap <= 1.0).count();
-    assert!(3 * close >= 2 * gaps.len(), "availability is within one point in only {close} scenarios: {gaps:.1?}");
+    assert!(
+        3 * close >= 2 * gaps.len(),
+        "availability is within one point in only {close} scenarios: {gaps:.1?}"
+    );
 }
 
 /// Returns a line with the command that repeats a run of a built-in scenario.
-fn reproduce_hint(RunOutcome { scenario, system, seed, sim, .. }: &RunOutcome) -> String {
+fn reproduce_hint(
+    RunOutcome {
+        scenario,
+        system,
+        seed,
+        sim,
+        ..
+    }: &RunOutcome,
+) -> String {
     let sim = sim.expect("a store should run on a simulator");
     format!("reproduce: `cargo run -- run {scenario} --system {system} --seed {seed} --sim {sim}`")
 }
@@ -101,14 +134,19 @@ fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
     for simulator in SIMULATORS {
         let raft = run_on(simulator, &scenario, RAFT, 7);
         let site_sizes_of_leaders = |t_ns: u64| -> Vec<u16> {
-            let leaders =
-                tenures(&raft.trace).into_iter().filter(|tenure| (tenure.from_ns..tenure.until_ns).contains(&t_ns));
+            let leaders = tenures(&raft.trace)
+                .into_iter()
+                .filter(|tenure| (tenure.from_ns..tenure.until_ns).contains(&t_ns));
             leaders
                 .map(|tenure| scenario.settings.sites[raft.plan.spec.topology.site_index(tenure.node).unwrap()].nodes)
                 .collect()
         };
         assert_eq!(site_sizes_of_leaders(from_ns), [2]);
-        assert_eq!(site_sizes_of_leaders(until_ns - 1), [2, 3], "expected a stale leader and a new one");
+        assert_eq!(
+            site_sizes_of_leaders(until_ns - 1),
+            [2, 3],
+            "expected a stale leader and a new one"
+        );
         assert_eq!(raft.outcome.two_writers_s, 0.0);
         let two_writers_s = run_on(simulator, &scenario, DUAL_PRIMARY, 7).outcome.two_writers_s;
         assert!((10.0..12.0).contains(&two_writers_s), "{two_writers_s}");
@@ -139,11 +177,18 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
     let mut sent_ns = BTreeMap::new();
     let mut delivered = 0;
     // Earlier messages also wait for their connection.
-    for event in run.trace.events.iter().filter(|event| (3_000_000_000..6_000_000_000).contains(&event.t_ns)) {
+    for event in run
+        .trace
+        .events
+        .iter()
+        .filter(|event| (3_000_000_000..6_000_000_000).contains(&event.t_ns))
+    {
         match event.kind {
             EventKind::Send { message, .. } => drop(sent_ns.insert(message, event.t_ns)),
             EventKind::Deliver { from, message, .. } if sent_ns.contains_key(&message) => {
-                let latency_ns = scenario.settings.one_way_latency_ns(&run.plan.spec.topology, from, event.host);
+                let latency_ns = scenario
+                    .settings
+                    .one_way_latency_ns(&run.plan.spec.topology, from, event.host);
                 assert_eq!(event.t_ns - sent_ns[&message], latency_ns, "{event:?}");
                 delivered += 1;
             }
@@ -172,7 +217,11 @@ fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
                 {
                     assert_ne!((sender, event.host), (from, to), "{event:?}");
                 }
-                EventKind::Drop { to: receiver, reason: DropReason::Partition, .. } => {
+                EventKind::Drop {
+                    to: receiver,
+                    reason: DropReason::Partition,
+                    ..
+                } => {
                     assert_eq!((event.host, receiver), (from, to), "{event:?}");
                     dropped += 1;
                 }

@@ -30,7 +30,14 @@ const UNTIL_MS: u64 = 10_000;
 fn teacher_faults() -> [(u64, u64, FaultKind); 3] {
     let site = |name: &str| vec![Target::from(name)];
     [
-        (2000, 7000, Partition { groups: vec![site("east"), site("west")] }.into()),
+        (
+            2000,
+            7000,
+            Partition {
+                groups: vec![site("east"), site("west")],
+            }
+            .into(),
+        ),
         // Never repaired explicitly; the fault ends with the workload.
         (3000, UNTIL_MS, Crash { target: "n2".into() }.into()),
         (8000, 8300, Pause { target: "n1".into() }.into()),
@@ -52,7 +59,10 @@ impl InteractiveCustomers for SimulatedClass {
         }
         let random = rng::hash(self.seed, &[now_ms]);
         let buys = |slot: u64| (random >> (slot * 8) & 0xff < 3).then_some(((random >> slot) % 6) as u32);
-        (0..4).filter_map(buys).map(|client| (client, Key((now_ms / 500) as u32))).collect()
+        (0..4)
+            .filter_map(buys)
+            .map(|client| (client, Key((now_ms / 500) as u32)))
+            .collect()
     }
 
     fn on_purchase_completed(&self, operation: &Operation) {
@@ -64,9 +74,20 @@ impl InteractiveCustomers for SimulatedClass {
 
 fn run_with_class(system: System, seed: u64) -> (CompletedRun, Rc<SimulatedClass>) {
     let mut scenario = find_built_in("seat-14c").expect("the scenario should be built in");
-    (scenario.faults, scenario.workload.keys, scenario.settings.timing.duration_ms) = (Vec::new(), 20, UNTIL_MS);
-    let class = Rc::new(SimulatedClass { seed, active_faults: RefCell::default(), receipts: RefCell::default() });
-    let hooks = RunHooks { customers: Some(class.clone()), ..RunHooks::default() };
+    (
+        scenario.faults,
+        scenario.workload.keys,
+        scenario.settings.timing.duration_ms,
+    ) = (Vec::new(), 20, UNTIL_MS);
+    let class = Rc::new(SimulatedClass {
+        seed,
+        active_faults: RefCell::default(),
+        receipts: RefCell::default(),
+    });
+    let hooks = RunHooks {
+        customers: Some(class.clone()),
+        ..RunHooks::default()
+    };
 
     let spec = scenario.generate(seed).unwrap();
     let run = execute_with_hooks(&spec, system, &RunOptions::default(), hooks).expect("the run should complete");
@@ -78,14 +99,23 @@ fn interactive_run_replays_identically() {
     for system in [DUAL_PRIMARY, RAFT] {
         for seed in 0..10 {
             let (live, class) = run_with_class(system, seed);
-            assert!(live.plan.load.script.len() > 50, "too few purchases: {}", live.plan.load.script.len());
+            assert!(
+                live.plan.load.script.len() > 50,
+                "too few purchases: {}",
+                live.plan.load.script.len()
+            );
             assert_eq!(live.plan.faults().len(), 3);
             let replayed = replay(&live, system);
             assert_eq!(replayed.outcome.digest, live.outcome.digest, "{system} {seed}");
             // The responses that the customers received match the history.
             let sold = |run: &CompletedRun| {
-                let sold = run.history.operations.iter().filter(|op| op.outcome() == Some(Response::Swapped));
-                sold.map(|op| (op.client, op.key())).collect::<std::collections::BTreeSet<_>>()
+                let sold = run
+                    .history
+                    .operations
+                    .iter()
+                    .filter(|op| op.outcome() == Some(Response::Swapped));
+                sold.map(|op| (op.client, op.key()))
+                    .collect::<std::collections::BTreeSet<_>>()
             };
             assert_eq!(sold(&replayed), class.receipts.borrow().iter().copied().collect());
         }

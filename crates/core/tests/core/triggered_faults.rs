@@ -25,7 +25,10 @@ fn small_scenario(faults: Vec<Fault>) -> Scenario {
 }
 
 fn triggered_fault(at_ms: u64, (event, delay_ms): (TriggerEvent, u64), kind: impl Into<FaultKind>) -> Fault {
-    Fault { when: Some(Trigger { event, delay_ms }), ..Fault::new(at_ms, Some(600), kind) }
+    Fault {
+        when: Some(Trigger { event, delay_ms }),
+        ..Fault::new(at_ms, Some(600), kind)
+    }
 }
 
 fn trigger_host() -> Target {
@@ -39,32 +42,75 @@ fn run_raft(scenario: &Scenario, seed: u64) -> CompletedRun {
 #[test]
 fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
     let kinds = vec![];
-    let chaos = MessageChaos { loss_ppm: 300_000, ..MessageChaos::NONE };
+    let chaos = MessageChaos {
+        loss_ppm: 300_000,
+        ..MessageChaos::NONE
+    };
     let faults = vec![
         // Listed out of order on purpose: the recording is sorted by start time.
         triggered_fault(
             1500,
             (TriggerEvent::Candidacy, 10),
-            Clock { target: trigger_host(), drift_ppm: 200_000, offset_ms: 0 },
+            Clock {
+                target: trigger_host(),
+                drift_ppm: 200_000,
+                offset_ms: 0,
+            },
         ),
         triggered_fault(
             1400,
             (TriggerEvent::CommandAcknowledged, 7),
-            PowerLoss { target: trigger_host(), torn: true, at_operation: Some(3), from_seek: false },
+            PowerLoss {
+                target: trigger_host(),
+                torn: true,
+                at_operation: Some(3),
+                from_seek: false,
+            },
         ),
-        triggered_fault(1500, (TriggerEvent::Restarted, 0), Isolate { target: trigger_host(), from_clients: false }),
-        triggered_fault(0, (TriggerEvent::LeaderElected, 0), Messages { from: vec![], to: vec![], kinds, chaos }),
-        triggered_fault(2000, (TriggerEvent::SnapshotInstalled, 0), Crash { target: trigger_host() }),
+        triggered_fault(
+            1500,
+            (TriggerEvent::Restarted, 0),
+            Isolate {
+                target: trigger_host(),
+                from_clients: false,
+            },
+        ),
+        triggered_fault(
+            0,
+            (TriggerEvent::LeaderElected, 0),
+            Messages {
+                from: vec![],
+                to: vec![],
+                kinds,
+                chaos,
+            },
+        ),
+        triggered_fault(
+            2000,
+            (TriggerEvent::SnapshotInstalled, 0),
+            Crash { target: trigger_host() },
+        ),
     ];
     let scenario = small_scenario(faults);
-    let simulators = [(SimulatorKind::Turmoil, scenario.settings.timing.tick_ms), (SimulatorKind::Fast, 1)];
-    for ((simulator, tick_ms), seed) in
-        simulators.into_iter().flat_map(|simulator| [0, 1, 2].map(|seed| (simulator, seed)))
+    let simulators = [
+        (SimulatorKind::Turmoil, scenario.settings.timing.tick_ms),
+        (SimulatorKind::Fast, 1),
+    ];
+    for ((simulator, tick_ms), seed) in simulators
+        .into_iter()
+        .flat_map(|simulator| [0, 1, 2].map(|seed| (simulator, seed)))
     {
         let first = run_raft(&scenario.clone().with_simulator(simulator), seed);
         let fired = first.plan.faults();
-        assert!((2..5).contains(&fired.len()), "the last fault should never fire: {fired:?}");
-        assert!(fired.iter().all(|fault| fault.when.is_none() && !fault.kind.targets_trigger_node()));
+        assert!(
+            (2..5).contains(&fired.len()),
+            "the last fault should never fire: {fired:?}"
+        );
+        assert!(
+            fired
+                .iter()
+                .all(|fault| fault.when.is_none() && !fault.kind.targets_trigger_node())
+        );
         assert!(fired.is_sorted_by_key(|fault| fault.at_ms));
         // The fault starts at the first tick after the event.
         let elected = first
@@ -74,12 +120,19 @@ fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
             .find(|event| TriggerEvent::LeaderElected.firing_host(event).is_some())
             .unwrap()
             .t_ns;
-        assert_eq!(fired[0].at_ms, (elected / 1_000_000 + 1).next_multiple_of(tick_ms), "{fired:?}");
+        assert_eq!(
+            fired[0].at_ms,
+            (elected / 1_000_000 + 1).next_multiple_of(tick_ms),
+            "{fired:?}"
+        );
         let starts = first.trace.events.iter().filter_map(|event| match event.kind {
             EventKind::FaultStart { fault, resolved } => Some((fault, resolved)),
             _ => None,
         });
-        assert_eq!(starts.collect::<Vec<_>>(), (0..fired.len() as u32).map(|fault| (fault, None)).collect::<Vec<_>>());
+        assert_eq!(
+            starts.collect::<Vec<_>>(),
+            (0..fired.len() as u32).map(|fault| (fault, None)).collect::<Vec<_>>()
+        );
         let text = first.to_recording().to_toml();
         let replayed = replay(&first, RAFT);
         assert_eq!(replayed.outcome, first.outcome);
@@ -90,19 +143,31 @@ fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
 
 #[test]
 fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
-    let mut scenario = Scenario { swarm: None, ..load("service").unwrap() };
+    let mut scenario = Scenario {
+        swarm: None,
+        ..load("service").unwrap()
+    };
     (scenario.settings.timing.duration_ms, scenario.workload.operations) = (10_000, 200);
     let nemesis = scenario.nemesis.as_mut().unwrap();
     (nemesis.faults, nemesis.until_ms) = (0, 9_003);
     for (simulator, seed) in [(SimulatorKind::Turmoil, 0), (SimulatorKind::Fast, 1)] {
         let first = run_raft(&scenario.clone().with_simulator(simulator), seed);
         let faults = first.plan.faults();
-        assert!(faults.len() > 3 && faults.iter().all(|fault| fault.end_ms().unwrap() <= 9_003), "{faults:?}");
+        assert!(
+            faults.len() > 3 && faults.iter().all(|fault| fault.end_ms().unwrap() <= 9_003),
+            "{faults:?}"
+        );
         let replayed = replay(&first, RAFT);
         assert_eq!(replayed.outcome, first.outcome);
     }
     scenario.settings.sites.truncate(1);
-    assert!(scenario.validate().unwrap_err().to_string().contains("patterns need at least three nodes"));
+    assert!(
+        scenario
+            .validate()
+            .unwrap_err()
+            .to_string()
+            .contains("patterns need at least three nodes")
+    );
 }
 
 /// The recording omits the fault, so its replay has no admin client.
@@ -130,7 +195,10 @@ fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
         scenario.workload.operations,
     ) = (2000, 3000, 100);
 
-    let runner = InProcessRunner { system: RAFT, options: RunOptions::default() };
+    let runner = InProcessRunner {
+        system: RAFT,
+        options: RunOptions::default(),
+    };
     let cluster = RAFT.instantiate(&scenario.settings).cluster;
     let generator = create_generator(scenario.into(), &*cluster, &runner).unwrap();
     let profile = generator.profile().unwrap();
@@ -141,7 +209,10 @@ fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
     for seed in 1..=8 {
         let first = runner.execute(&generator.generate(seed).unwrap()).unwrap();
         let replayed = replay(&first, RAFT);
-        assert_eq!((replayed.outcome.digest, first.outcome.safety_violations().count()), (first.outcome.digest, 0));
+        assert_eq!(
+            (replayed.outcome.digest, first.outcome.safety_violations().count()),
+            (first.outcome.digest, 0)
+        );
     }
 }
 
@@ -151,14 +222,40 @@ fn every_trigger_event_is_reachable() {
     let unreached = |events: Vec<TriggerEvent>, system| {
         let mut scenario = load("every-fault").unwrap();
         scenario.settings.timing.duration_ms = 12_000;
-        let slow = schism_core::fault::kinds::SlowDisk { target: Target("n1".into()), extra_ms: 100 };
+        let slow = schism_core::fault::kinds::SlowDisk {
+            target: Target("n1".into()),
+            extra_ms: 100,
+        };
         let timed = |at_ms, for_ms, kind: FaultKind| Fault::new(at_ms, Some(for_ms), kind);
         scenario.nemesis = None;
         scenario.faults = vec![
             timed(1500, 2000, slow.into()),
-            timed(2000, 4000, Isolate { target: Target("n3".into()), from_clients: true }.into()),
-            timed(5000, 1300, Isolate { target: Target("@leader".into()), from_clients: false }.into()),
-            timed(8000, 500, Crash { target: Target("n2".into()) }.into()),
+            timed(
+                2000,
+                4000,
+                Isolate {
+                    target: Target("n3".into()),
+                    from_clients: true,
+                }
+                .into(),
+            ),
+            timed(
+                5000,
+                1300,
+                Isolate {
+                    target: Target("@leader".into()),
+                    from_clients: false,
+                }
+                .into(),
+            ),
+            timed(
+                8000,
+                500,
+                Crash {
+                    target: Target("n2".into()),
+                }
+                .into(),
+            ),
             timed(
                 9000,
                 2000,
@@ -172,7 +269,11 @@ fn every_trigger_event_is_reachable() {
             extra_ms: 1,
         };
         let trigger_on = |event: &TriggerEvent| {
-            triggered_fault(1000, (*event, if *event == TriggerEvent::LeaderSilence { 150 } else { 0 }), harmless())
+            triggered_fault(
+                1000,
+                (*event, if *event == TriggerEvent::LeaderSilence { 150 } else { 0 }),
+                harmless(),
+            )
         };
         scenario.faults.extend(events.iter().map(trigger_on));
         scenario.validate().unwrap();
@@ -181,7 +282,12 @@ fn every_trigger_event_is_reachable() {
     };
     let unreached_alone = |event: &TriggerEvent| unreached(vec![*event], RAFT) > 0;
     // The tests of system files cover the events that only programs have.
-    let events = Vec::from_iter(TriggerEvent::ALL.iter().copied().filter(|event| *event < TriggerEvent::FileRenamed));
+    let events = Vec::from_iter(
+        TriggerEvent::ALL
+            .iter()
+            .copied()
+            .filter(|event| *event < TriggerEvent::FileRenamed),
+    );
     if unreached(events.clone(), RAFT) > 0 {
         let never: Vec<&TriggerEvent> = events.iter().filter(|event| unreached_alone(event)).collect();
         panic!("these trigger events never occur: {never:?}");
@@ -211,7 +317,10 @@ fn invalid_triggers_are_rejected() {
         scenario.validate().unwrap_err().to_string()
     };
     let crash = || Crash { target: trigger_host() };
-    let untriggered = Fault { when: None, ..triggered_fault(1000, (TriggerEvent::Candidacy, 0), crash()) };
+    let untriggered = Fault {
+        when: None,
+        ..triggered_fault(1000, (TriggerEvent::Candidacy, 0), crash())
+    };
     assert!(error_for(untriggered).contains("only valid in a triggered fault"));
     assert!(error_for(triggered_fault(1000, (TriggerEvent::Candidacy, 4001), crash())).contains("longer than the run"));
     assert!(
@@ -222,5 +331,8 @@ fn invalid_triggers_are_rejected() {
         .to_toml()
         .replace("candidacy", "candidate");
     let error = Scenario::parse("file", &text).unwrap_err().to_plain_text();
-    assert!(error.contains("unknown name `candidate`") && error.contains("candidacy"), "{error}");
+    assert!(
+        error.contains("unknown name `candidate`") && error.contains("candidacy"),
+        "{error}"
+    );
 }

@@ -33,7 +33,10 @@ fn leader_completeness_holds_only_after_a_re_election() {
         passing_outcome(&faults, RAFT).properties.0[&CheckName::LeaderCompleteness].clone()
     };
 
-    assert!(matches!(status_after_crash("@follower"), PropertyStatus::NoEvidence { .. }));
+    assert!(matches!(
+        status_after_crash("@follower"),
+        PropertyStatus::NoEvidence { .. }
+    ));
     assert!(matches!(status_after_crash("@leader"), PropertyStatus::Held { .. }));
 }
 
@@ -50,7 +53,10 @@ fn pass_names_a_generated_kind_that_did_nothing() {
     let untested = passing_outcome(nemesis, RAFT_MEMORY).untested_faults;
 
     assert_eq!(untested.len(), 1, "{untested:?}");
-    assert!(untested[&FaultKindId::SlowDisk].contains("no node stores data"), "{untested:?}");
+    assert!(
+        untested[&FaultKindId::SlowDisk].contains("no node stores data"),
+        "{untested:?}"
+    );
 }
 
 /// Returns an outcome that has tested neither of two checks, and neither of two kinds of fault.
@@ -70,7 +76,13 @@ fn untested_outcome(seed: u64) -> RunOutcome {
 fn one_seed_is_enough_to_test_an_item_in_any_order() {
     let mut outcomes = [0, 1, 2].map(untested_outcome);
     outcomes[1].untested_faults.remove(&FaultKindId::Crash);
-    outcomes[1].properties.0.insert(CheckName::ReadIndex, PropertyStatus::Held { count: 1, unit: "read".into() });
+    outcomes[1].properties.0.insert(
+        CheckName::ReadIndex,
+        PropertyStatus::Held {
+            count: 1,
+            unit: "read".into(),
+        },
+    );
 
     for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
         let mut untested = Untested::default();
@@ -87,7 +99,11 @@ fn one_seed_is_enough_to_test_an_item_in_any_order() {
 fn run_that_ends_early_tests_no_fault() {
     let mut untested = Untested::default();
     untested.add(&untested_outcome(0));
-    untested.add(&RunOutcome { ended_early: true, untested_faults: [].into(), ..untested_outcome(1) });
+    untested.add(&RunOutcome {
+        ended_early: true,
+        untested_faults: [].into(),
+        ..untested_outcome(1)
+    });
 
     assert_eq!(untested.describe_faults().len(), 2);
 }

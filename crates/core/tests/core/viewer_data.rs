@@ -16,7 +16,9 @@ use std::io::Read;
 
 fn decode(text: &str) -> Value {
     let mut uncompressed = String::new();
-    ZlibDecoder::new(&STANDARD.decode(text).unwrap()[..]).read_to_string(&mut uncompressed).unwrap();
+    ZlibDecoder::new(&STANDARD.decode(text).unwrap()[..])
+        .read_to_string(&mut uncompressed)
+        .unwrap();
     serde_json::from_str(&uncompressed).unwrap()
 }
 
@@ -26,7 +28,12 @@ fn delta_decode(column: &Value) -> Vec<Option<i64>> {
         last += delta;
         last
     };
-    column.as_array().unwrap().iter().map(|delta| delta.as_i64().map(&mut add)).collect()
+    column
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|delta| delta.as_i64().map(&mut add))
+        .collect()
 }
 
 #[test]
@@ -36,8 +43,14 @@ fn all_trace_events_are_embedded() {
     for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
         let embedded = &system["events"];
         let unit = embedded["unit_ns"].as_i64().unwrap();
-        let times: Vec<_> = delta_decode(&embedded["t"]).into_iter().map(|t| (t.unwrap() * unit) as u64).collect();
-        assert_eq!(times, run.trace.events.iter().map(|event| event.t_ns).collect::<Vec<_>>());
+        let times: Vec<_> = delta_decode(&embedded["t"])
+            .into_iter()
+            .map(|t| (t.unwrap() * unit) as u64)
+            .collect();
+        assert_eq!(
+            times,
+            run.trace.events.iter().map(|event| event.t_ns).collect::<Vec<_>>()
+        );
         let mut next: BTreeMap<&str, usize> = BTreeMap::new();
         for (index, event) in run.trace.events.iter().enumerate() {
             assert_eq!(embedded["host"][index], event.host.0);
@@ -64,7 +77,10 @@ fn unfinished_operation_has_no_end_time() {
     let mut runs = [fixtures::passing_run()];
     runs[0].history.operations[1].end_ns = u64::MAX;
     let ends = delta_decode(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
-    assert_eq!((ends[0], ends[1]), (Some(runs[0].history.operations[0].end_ns as i64), None));
+    assert_eq!(
+        (ends[0], ends[1]),
+        (Some(runs[0].history.operations[0].end_ns as i64), None)
+    );
 }
 
 #[test]
@@ -83,7 +99,10 @@ fn all_history_operations_are_embedded() {
             _ => None,
         });
         assert_eq!(embedded("found"), found);
-        assert_eq!(embedded("by"), recorded(|operation| operation.acknowledger().map(|by| i64::from(by.node.0))));
+        assert_eq!(
+            embedded("by"),
+            recorded(|operation| operation.acknowledger().map(|by| i64::from(by.node.0)))
+        );
         assert_eq!(system["outcome"], serde_json::to_value(&run.outcome).unwrap());
     }
     // The spans of each operation add up to its latency.
@@ -91,9 +110,18 @@ fn all_history_operations_are_embedded() {
         let rows = system["spans"]["rows"].as_array().unwrap();
         assert_eq!(rows.len(), run.history.operations.len());
         for (row, operation) in rows.iter().zip(&run.history.operations) {
-            let row: Vec<u64> = row.as_array().unwrap().iter().map(|field| field.as_i64().unwrap() as u64).collect();
+            let row: Vec<u64> = row
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|field| field.as_i64().unwrap() as u64)
+                .collect();
             assert_eq!((row[0], row[1]), (operation.planned_ns / 1000, operation.end_ns / 1000));
-            assert_eq!(row[3..].chunks(2).map(|span| span[1]).sum::<u64>(), row[1] - row[0], "{operation:?}");
+            assert_eq!(
+                row[3..].chunks(2).map(|span| span[1]).sum::<u64>(),
+                row[1] - row[0],
+                "{operation:?}"
+            );
         }
     }
     assert_eq!(

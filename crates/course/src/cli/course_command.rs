@@ -58,12 +58,18 @@ impl ListArgs {
     fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let course = self.course_dir.read()?;
         let selected = self.step.as_deref().map(|name| find_step(&course, name)).transpose()?;
-        let steps = course.steps.iter().filter(|step| selected.is_none_or(|selected| selected.name == step.name));
+        let steps = course
+            .steps
+            .iter()
+            .filter(|step| selected.is_none_or(|selected| selected.name == step.name));
         if terminal.json {
             for step in steps.clone() {
                 terminal.line(&json_lines::to_json_line("step", step));
             }
-            terminal.line(&json_lines::to_json_line("steps", serde_json::json!({ "steps": steps.count() })));
+            terminal.line(&json_lines::to_json_line(
+                "steps",
+                serde_json::json!({ "steps": steps.count() }),
+            ));
             return Ok(CommandStatus::Expected);
         }
         let style = terminal.style;
@@ -76,11 +82,19 @@ impl ListArgs {
             let points: u32 = step.trials.iter().map(|trial| trial.points).sum();
             let trials: Vec<&str> = step.trials.iter().map(|trial| trial.name.as_str()).collect();
             let details = format!("step {}, {points} points, trials {}", step.name, trials.join(", "));
-            text.push_str(&format!("{}\n", wrap_with_prefix(&format!("{number}. "), &step.title, 3)));
+            text.push_str(&format!(
+                "{}\n",
+                wrap_with_prefix(&format!("{number}. "), &step.title, 3)
+            ));
             text.push_str(&format!("{}\n", wrap_with_prefix("   ", &details, 3)));
         }
-        let command = self.course_dir.format_command(&format!("list {}", course.steps[0].name));
-        terminal.print(&format!("{}\nTo show one step:\n  {command}\n", style.replace_unsupported_chars(&text)));
+        let command = self
+            .course_dir
+            .format_command(&format!("list {}", course.steps[0].name));
+        terminal.print(&format!(
+            "{}\nTo show one step:\n  {command}\n",
+            style.replace_unsupported_chars(&text)
+        ));
         Ok(CommandStatus::Expected)
     }
 }
@@ -89,14 +103,29 @@ impl ListArgs {
 fn format_step(step: &CourseStep) -> String {
     let mut text = format!("{}\n", wrap_text(&step.title, LINE_WIDTH, 2));
     for paragraph in step.build.trim().split("\n\n") {
-        text.push_str(&format!("\n{}\n", wrap_text(&paragraph.replace('\n', " "), LINE_WIDTH, 0)));
+        text.push_str(&format!(
+            "\n{}\n",
+            wrap_text(&paragraph.replace('\n', " "), LINE_WIDTH, 0)
+        ));
     }
     text.push_str(&format!("\nService: {}\n\nTrials\n", step.service.name()));
     for trial in &step.trials {
-        text.push_str(&format!("\n{}\n", wrap_with_prefix("  ", &format!("{}: {}", trial.name, trial.describe()), 4)));
-        let Trial { points, practice, held_out, scenario, .. } = trial;
+        text.push_str(&format!(
+            "\n{}\n",
+            wrap_with_prefix("  ", &format!("{}: {}", trial.name, trial.describe()), 4)
+        ));
+        let Trial {
+            points,
+            practice,
+            held_out,
+            scenario,
+            ..
+        } = trial;
         let seeds = format!("practice seeds {practice}, held-out seeds {held_out}; {points} points for each set");
-        text.push_str(&format!("{}\n", wrap_with_prefix("    ", &format!("{scenario}; {seeds}"), 4)));
+        text.push_str(&format!(
+            "{}\n",
+            wrap_with_prefix("    ", &format!("{scenario}; {seeds}"), 4)
+        ));
     }
     text
 }

@@ -47,8 +47,15 @@ impl CourseDirArg {
         for name in steps {
             find_step(course, name)?;
         }
-        let steps = course.steps.iter().filter(|step| steps.is_empty() || steps.contains(&step.name));
-        let known: BTreeSet<&str> = steps.clone().flat_map(|step| &step.trials).map(|trial| &*trial.name).collect();
+        let steps = course
+            .steps
+            .iter()
+            .filter(|step| steps.is_empty() || steps.contains(&step.name));
+        let known: BTreeSet<&str> = steps
+            .clone()
+            .flat_map(|step| &step.trials)
+            .map(|trial| &*trial.name)
+            .collect();
         if let Some(name) = trials.iter().find(|name| !known.contains(name.as_str())) {
             return Err(unknown_name_error("trial", name, known.into_iter()));
         }
@@ -59,7 +66,12 @@ impl CourseDirArg {
         };
         let mut loaded = Vec::new();
         for step in steps {
-            let trials: Vec<_> = step.trials.iter().filter(is_selected).map(load).collect::<Result<_, CliError>>()?;
+            let trials: Vec<_> = step
+                .trials
+                .iter()
+                .filter(is_selected)
+                .map(load)
+                .collect::<Result<_, CliError>>()?;
             loaded.extend((!trials.is_empty()).then_some(LoadedStep { step, trials }));
         }
         Ok(loaded)
@@ -88,10 +100,17 @@ pub(crate) fn quote_path(path: &Path) -> String {
 /// Returns the step with the given name, or a usage error.
 pub(crate) fn find_step<'a>(course: &'a Course, name: &str) -> Result<&'a CourseStep, CliError> {
     let names = || course.steps.iter().map(|step| step.name.as_str());
-    course.steps.iter().find(|step| step.name == name).ok_or_else(|| unknown_name_error("step", name, names()))
+    course
+        .steps
+        .iter()
+        .find(|step| step.name == name)
+        .ok_or_else(|| unknown_name_error("step", name, names()))
 }
 
 /// Returns the usage error for a name that is not one of `names`.
 pub(crate) fn unknown_name_error<'a>(kind: &str, name: &str, names: impl Iterator<Item = &'a str>) -> CliError {
-    CliError::Usage(format!("unknown {kind} `{name}`; {}", allowed_names_help(name, names.collect())))
+    CliError::Usage(format!(
+        "unknown {kind} `{name}`; {}",
+        allowed_names_help(name, names.collect())
+    ))
 }

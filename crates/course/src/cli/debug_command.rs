@@ -58,14 +58,23 @@ impl DebugArgs {
     /// Runs the seed as `course grade` does, in the same sandbox, and prints the minimized failure.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let course = self.course_dir.read()?;
-        let loaded = self.course_dir.load_steps(&course, from_ref(&self.step), from_ref(&self.trial))?.remove(0);
+        let loaded = self
+            .course_dir
+            .load_steps(&course, from_ref(&self.step), from_ref(&self.trial))?
+            .remove(0);
         let (step, (trial, scenario)) = (loaded.step, &loaded.trials[0]);
         let submission = find_single_submission(&self.dir)?;
         let to_error = |(_, reason)| CliError::input(format!("{}: {reason}", self.dir.display()));
         let system = submission.system_for(step).map_err(to_error)?;
-        let setup = self.grader.prepare(&[&self.dir, &self.course_dir.course])?.with_submission(&submission);
+        let setup = self
+            .grader
+            .prepare(&[&self.dir, &self.course_dir.course])?
+            .with_submission(&submission);
         let mut grader = Grader::start(&setup).map_err(to_error)?;
-        grader.check_starts(system).map_err(to_error)?.map_err(CliError::input)?;
+        grader
+            .check_starts(system)
+            .map_err(to_error)?
+            .map_err(CliError::input)?;
 
         let command = format_debug_command(&self.course_dir, &submission, step, trial);
         let spec = TrialSpec::new(system, step, trial, scenario, Some(command));
@@ -85,10 +94,22 @@ impl DebugArgs {
         };
         // Without the salt, any other seed may be a held-out one.
         let is_practice = trial.practice_seeds().is_ok_and(|seeds| seeds.contains(&self.seed));
-        let set = if is_practice { SeedSet::Practice } else { SeedSet::HeldOut };
-        let report =
-            write_report(&failed, &format!("{}-{}-{}", step.name, trial.name, self.seed), set, &submission, &[]);
-        let feedback = Feedback { report, ..Feedback::new(&failed, &course, step, trial) };
+        let set = if is_practice {
+            SeedSet::Practice
+        } else {
+            SeedSet::HeldOut
+        };
+        let report = write_report(
+            &failed,
+            &format!("{}-{}-{}", step.name, trial.name, self.seed),
+            set,
+            &submission,
+            &[],
+        );
+        let feedback = Feedback {
+            report,
+            ..Feedback::new(&failed, &course, step, trial)
+        };
         terminal.print_report(&DebugReport { feedback, minimized });
         Ok(match failed.diagnosis.reason {
             FailureReason::Inconclusive(_) => CommandStatus::Inconclusive,
@@ -104,9 +125,21 @@ impl Report for DebugReport {
         if self.feedback.reason.is_none() {
             return text.line("The seed passes.");
         }
-        if let Some(Reduction { before, after, faults, finished }) = &self.minimized {
-            text.line(format!("Original:  {}\nMinimized: {}", format_size(before), format_size(after)));
-            faults.iter().for_each(|fault| text.prefixed_paragraph(None, "  ", fault, 4));
+        if let Some(Reduction {
+            before,
+            after,
+            faults,
+            finished,
+        }) = &self.minimized
+        {
+            text.line(format!(
+                "Original:  {}\nMinimized: {}",
+                format_size(before),
+                format_size(after)
+            ));
+            faults
+                .iter()
+                .for_each(|fault| text.prefixed_paragraph(None, "  ", fault, 4));
             if !finished {
                 text.line("A larger --budget may give a smaller run.");
             }
@@ -117,8 +150,19 @@ impl Report for DebugReport {
     }
 }
 
-fn format_size(&RunSize { faults, message_faults, operations, duration_ms }: &RunSize) -> String {
-    let counts = [(faults, "fault"), (message_faults, "message fault"), (operations, "operation")];
+fn format_size(
+    &RunSize {
+        faults,
+        message_faults,
+        operations,
+        duration_ms,
+    }: &RunSize,
+) -> String {
+    let counts = [
+        (faults, "fault"),
+        (message_faults, "message fault"),
+        (operations, "operation"),
+    ];
     let counts = counts.map(|(count, noun)| pluralize(count as u64, noun));
     format!("{} in {}", counts.join(", "), format_seconds(duration_ms * 1_000_000))
 }

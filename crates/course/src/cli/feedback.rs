@@ -61,24 +61,40 @@ impl Feedback {
 
     /// Returns only the parts that reveal nothing about the seed.
     pub(crate) fn redact(self) -> Feedback {
-        Feedback { reason: self.reason, hint: self.hint, ..Feedback::default() }
+        Feedback {
+            reason: self.reason,
+            hint: self.hint,
+            ..Feedback::default()
+        }
     }
 
     fn paragraphs(&self) -> impl Iterator<Item = String> {
         let seed = self.seed.map_or(String::new(), |seed| format!("seed {seed}, "));
-        let failure: Vec<&str> =
-            self.reason.map(FailureReason::name).into_iter().chain(self.message.as_deref()).collect();
+        let failure: Vec<&str> = self
+            .reason
+            .map(FailureReason::name)
+            .into_iter()
+            .chain(self.message.as_deref())
+            .collect();
         let failure = (!failure.is_empty()).then(|| seed + &failure.join(": "));
         let symptom = self.symptom.as_ref().map(|symptom| format!("Clients saw {symptom}"));
-        [failure, symptom, self.hint.as_ref().map(|hint| format!("Hint: {hint}"))].into_iter().flatten()
+        [failure, symptom, self.hint.as_ref().map(|hint| format!("Hint: {hint}"))]
+            .into_iter()
+            .flatten()
     }
 
     /// Returns the link and the command, each with its label.
     fn pasteable_lines(&self) -> impl Iterator<Item = (&str, &String)> {
         let is_violation = matches!(self.reason, Some(FailureReason::Check(_)));
-        let command_label = if is_violation { "Minimize the run:" } else { "Repeat and view the run:" };
+        let command_label = if is_violation {
+            "Minimize the run:"
+        } else {
+            "Repeat and view the run:"
+        };
         let lines = [("View the run:", &self.report), (command_label, &self.reproduce)];
-        lines.into_iter().filter_map(|(label, line)| Some((label, line.as_ref()?)))
+        lines
+            .into_iter()
+            .filter_map(|(label, line)| Some((label, line.as_ref()?)))
     }
 
     /// Formats the feedback for a terminal, indented by `indent` columns.
@@ -95,8 +111,13 @@ impl Feedback {
 
     /// Formats the feedback as unwrapped lines with control characters escaped.
     pub(crate) fn to_plain_text(&self) -> String {
-        let lines = self.paragraphs().chain(self.pasteable_lines().map(|(label, line)| format!("{label} {line}")));
-        lines.map(|line| escape_control_chars(&line).into_owned()).collect::<Vec<_>>().join("\n")
+        let lines = self
+            .paragraphs()
+            .chain(self.pasteable_lines().map(|(label, line)| format!("{label} {line}")));
+        lines
+            .map(|line| escape_control_chars(&line).into_owned())
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 }
 

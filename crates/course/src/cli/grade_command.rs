@@ -50,7 +50,11 @@ impl GradeArgs {
         // Hide the salt file from the sandbox only if it is a regular file, because a pipe has no path to hide. Resolve
         // the path before reading the salt, because a path such as `/dev/fd/3` is valid only while the descriptor is
         // open.
-        let salt_file = self.salt_file.as_ref().filter(|file| file.is_file()).and_then(|file| file.canonicalize().ok());
+        let salt_file = self
+            .salt_file
+            .as_ref()
+            .filter(|file| file.is_file())
+            .and_then(|file| file.canonicalize().ok());
         let salt = load_salt(self.salt_file.as_deref())?;
         let course = self.course_dir.read()?;
         let steps = self.course_dir.load_steps(&course, &self.step, &self.trial)?;
@@ -58,19 +62,39 @@ impl GradeArgs {
             true => vec![find_single_submission(&self.dir)?],
             false => find_submissions(&self.dir)?,
         };
-        let scenarios = course.steps.iter().flat_map(|step| &step.trials).map(|trial| trial.scenario.as_str());
-        let course_files = scenarios.chain([COURSE_FILE]).map(|name| self.course_dir.course.join(name));
-        let inputs = course_files.chain(submissions.iter().flat_map(Submission::files)).chain(salt_file.clone());
+        let scenarios = course
+            .steps
+            .iter()
+            .flat_map(|step| &step.trials)
+            .map(|trial| trial.scenario.as_str());
+        let course_files = scenarios
+            .chain([COURSE_FILE])
+            .map(|name| self.course_dir.course.join(name));
+        let inputs = course_files
+            .chain(submissions.iter().flat_map(Submission::files))
+            .chain(salt_file.clone());
         self.outputs.ensure_no_overwrite(inputs.collect())?;
-        let secret_paths: Vec<&PathBuf> = [&self.dir, &self.course_dir.course].into_iter().chain(&salt_file).collect();
+        let secret_paths: Vec<&PathBuf> = [&self.dir, &self.course_dir.course]
+            .into_iter()
+            .chain(&salt_file)
+            .collect();
         let setup = self.grader.prepare(&secret_paths)?;
-        let settings = GradebookSettings { has_held_out: salt.is_some(), is_sandboxed: setup.use_sandbox };
+        let settings = GradebookSettings {
+            has_held_out: salt.is_some(),
+            is_sandboxed: setup.use_sandbox,
+        };
         let mut gradebook = Gradebook::new(&self.outputs, settings, &steps, terminal)?;
         for submission in &submissions {
             gradebook.start_student(&submission.student);
             let setup = setup.clone().with_submission(submission);
-            let student =
-                StudentGrading { args: self, course: &course, submission, class: &submissions, setup, grader: None };
+            let student = StudentGrading {
+                args: self,
+                course: &course,
+                submission,
+                class: &submissions,
+                setup,
+                grader: None,
+            };
             student.grade(&steps, salt.as_deref(), &mut gradebook)?;
             gradebook.finish_student()?;
         }
@@ -94,8 +118,10 @@ impl StudentGrading<'_> {
     fn grade(mut self, loaded: &[LoadedStep], salt: Option<&str>, gradebook: &mut Gradebook) -> Result<(), CliError> {
         for loaded in loaded {
             let step = loaded.step;
-            let startup =
-                self.submission.system_for(step).and_then(|system| self.check_starts(system).map(|()| system));
+            let startup = self
+                .submission
+                .system_for(step)
+                .and_then(|system| self.check_starts(system).map(|()| system));
             match startup {
                 Ok(system) => self.grade_step(loaded, system, salt, gradebook)?,
                 Err((state, reason)) => {
@@ -121,7 +147,8 @@ impl StudentGrading<'_> {
 
     fn check_starts(&mut self, system: System) -> Result<(), GraderFailure> {
         let result = self.grader()?.check_starts(system);
-        self.discard_grader_on_error(result)?.map_err(|reason| ("does_not_start", reason))
+        self.discard_grader_on_error(result)?
+            .map_err(|reason| ("does_not_start", reason))
     }
 
     /// Discards the grader process if `result` is an error, so that the next request starts a new one.
@@ -196,13 +223,25 @@ impl StudentGrading<'_> {
         if set == SeedSet::HeldOut && !self.args.reveal {
             return feedback.redact();
         }
-        let report = write_report(failed, &format!("{}-{}", step.name, trial.name), set, self.submission, self.class);
-        Feedback { report, reproduce: Some(format!("{command} {}", failed.seed)), ..feedback }
+        let report = write_report(
+            failed,
+            &format!("{}-{}", step.name, trial.name),
+            set,
+            self.submission,
+            self.class,
+        );
+        Feedback {
+            report,
+            reproduce: Some(format!("{command} {}", failed.seed)),
+            ..feedback
+        }
     }
 }
 
 /// Returns the seed sets to run. An empty set would earn points for nothing, and the held-out set requires a salt.
 fn seed_sets(trial: &Trial, salt: Option<&str>) -> impl Iterator<Item = SeedSet> + use<> {
     let practice = (!trial.practice.is_empty()).then_some(SeedSet::Practice);
-    practice.into_iter().chain((salt.is_some() && trial.held_out > 0).then_some(SeedSet::HeldOut))
+    practice
+        .into_iter()
+        .chain((salt.is_some() && trial.held_out > 0).then_some(SeedSet::HeldOut))
 }

@@ -43,7 +43,11 @@ struct StudentTotal<'a> {
 impl<'a> StudentTotal<'a> {
     fn from_rows(student: &'a str, rows: &[GradeRow]) -> StudentTotal<'a> {
         let sum = |field: fn(&GradeRow) -> u32| rows.iter().map(field).sum();
-        StudentTotal { student, points: sum(|row| row.points), max_points: sum(|row| row.max_points) }
+        StudentTotal {
+            student,
+            points: sum(|row| row.points),
+            max_points: sum(|row| row.max_points),
+        }
     }
 }
 
@@ -122,7 +126,11 @@ impl<'a> Gradebook<'a> {
         } else {
             self.print_table_row(&row);
         }
-        self.students.last_mut().expect("`start_student` is called first").1.push(row);
+        self.students
+            .last_mut()
+            .expect("`start_student` is called first")
+            .1
+            .push(row);
         self.terminal.flush();
         Ok(())
     }
@@ -141,15 +149,24 @@ impl<'a> Gradebook<'a> {
             true => format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(student))),
             false => self.take_omitted_rows(),
         };
-        let highlight = if row.points == row.max_points { Highlight::Good } else { Highlight::Bad };
+        let highlight = if row.points == row.max_points {
+            Highlight::Good
+        } else {
+            Highlight::Bad
+        };
         let summary = match row.feedback.reason {
             Some(reason) if is_repeated => format!("{} again", reason.name()),
             _ => row.summary(),
         };
-        let (summary, points) =
-            (style.paint(highlight, &summary), format!("{:>2} of {:<2}", row.points, row.max_points));
+        let (summary, points) = (
+            style.paint(highlight, &summary),
+            format!("{:>2} of {:<2}", row.points, row.max_points),
+        );
         let ((step, trial), seed_set) = (self.widths, row.seed_set_label());
-        text += &format!("  {:step$}  {:trial$}  {seed_set:8}  {points}  {summary}\n", row.step, row.trial);
+        text += &format!(
+            "  {:step$}  {:trial$}  {seed_set:8}  {points}  {summary}\n",
+            row.step, row.trial
+        );
         self.terminal.print(&style.replace_unsupported_chars(&text));
         if !is_repeated {
             self.terminal.print(&row.feedback.to_terminal_text(style, 6));
@@ -173,18 +190,28 @@ impl<'a> Gradebook<'a> {
         if self.terminal.json && !self.outputs.csv {
             self.terminal.line(&json_lines::to_json_line("student", total));
         } else if !self.outputs.csv {
-            let total_line =
-                format!("{}: {} of {} points", escape_control_chars(student), total.points, total.max_points);
+            let total_line = format!(
+                "{}: {} of {} points",
+                escape_control_chars(student),
+                total.points,
+                total.max_points
+            );
             let style = self.terminal.style;
             self.terminal.print(
                 &style.replace_unsupported_chars(&format!("{}\n\n", style.paint(Highlight::Strong, &total_line))),
             );
         }
         let files = [
-            (&self.outputs.gradescope, format_gradescope_results as fn(&Gradebook) -> String),
+            (
+                &self.outputs.gradescope,
+                format_gradescope_results as fn(&Gradebook) -> String,
+            ),
             (&self.outputs.junit, format_junit_report),
         ];
-        for (path, text) in files.into_iter().filter_map(|(path, text)| Some((path.as_ref()?, text))) {
+        for (path, text) in files
+            .into_iter()
+            .filter_map(|(path, text)| Some((path.as_ref()?, text)))
+        {
             let written = write_atomic(path, text(self)).map_err(CliError::from);
             self.write_errors.warn_on_error(written, "choose a different file")?;
         }
@@ -193,12 +220,20 @@ impl<'a> Gradebook<'a> {
 
     /// Prints the summary. The exit code is 0 if every student has full marks, and 1 otherwise.
     pub(crate) fn finish(self) -> Result<CommandStatus, CliError> {
-        let GradebookSettings { has_held_out, is_sandboxed } = self.settings;
+        let GradebookSettings {
+            has_held_out,
+            is_sandboxed,
+        } = self.settings;
         let has_full_marks = |rows: &[GradeRow]| rows.iter().all(|row| row.points == row.max_points);
         let complete = self.students.iter().filter(|(_, rows)| has_full_marks(rows)).count();
         let students = self.students.len();
         if self.terminal.json && !self.outputs.csv {
-            let summary = CourseSummary { students, complete, held_out: has_held_out, sandboxed: is_sandboxed };
+            let summary = CourseSummary {
+                students,
+                complete,
+                held_out: has_held_out,
+                sandboxed: is_sandboxed,
+            };
             self.terminal.line(&json_lines::to_json_line("course", summary));
         } else if !self.outputs.csv {
             if !has_held_out {
@@ -235,7 +270,9 @@ impl GradeOutputArgs {
 fn csv_record(cells: [String; COLUMNS.len()]) -> Result<String, CliError> {
     let to_error = |error: &dyn std::fmt::Display| CliError::Harness(error.to_string());
     let mut writer = csv::Writer::from_writer(Vec::new());
-    writer.write_record(cells.map(|text| escape_spreadsheet_cell(&text))).map_err(|error| to_error(&error))?;
+    writer
+        .write_record(cells.map(|text| escape_spreadsheet_cell(&text)))
+        .map_err(|error| to_error(&error))?;
     let bytes = writer.into_inner().map_err(|error| to_error(&error))?;
     String::from_utf8(bytes).map_err(|error| to_error(&error))
 }
@@ -248,7 +285,11 @@ fn format_gradescope_results(gradebook: &Gradebook) -> String {
             let GradeRow { step, trial, .. } = row;
             format!("schism course debug . --course {STARTER_COURSE_DIR} --step {step} --trial {trial} --seed {seed}")
         });
-        let feedback = Feedback { report: None, reproduce, ..row.feedback.clone() };
+        let feedback = Feedback {
+            report: None,
+            reproduce,
+            ..row.feedback.clone()
+        };
         json!({
             "name": format!("{}: {} ({})", row.step, row.trial, row.seed_set_label()),
             "score": row.points,
@@ -261,7 +302,10 @@ fn format_gradescope_results(gradebook: &Gradebook) -> String {
     let tests: Vec<Value> = gradebook.students.iter().flat_map(|(_, rows)| rows).map(test).collect();
     // Students do not see the extra data.
     let results = json!({ "tests": tests, "extra_data": { "sandboxed": gradebook.settings.is_sandboxed } });
-    format!("{}\n", serde_json::to_string_pretty(&results).expect("JSON values serialize"))
+    format!(
+        "{}\n",
+        serde_json::to_string_pretty(&results).expect("JSON values serialize")
+    )
 }
 
 fn format_junit_report(gradebook: &Gradebook) -> String {

@@ -72,7 +72,14 @@ impl GradeRow {
 
     /// Fills in the reason why the program could not be run.
     pub(crate) fn with_problem(self, state: &'static str, message: &str) -> GradeRow {
-        GradeRow { state, feedback: Feedback { message: Some(message.to_owned()), ..Feedback::default() }, ..self }
+        GradeRow {
+            state,
+            feedback: Feedback {
+                message: Some(message.to_owned()),
+                ..Feedback::default()
+            },
+            ..self
+        }
     }
 
     /// Fills in the result of the runs. `feedback` is empty unless one failed. Points are awarded only if every seed
@@ -84,7 +91,15 @@ impl GradeRow {
             None if run as u64 == self.seeds => ("passed", self.max_points),
             None => ("not_run", 0),
         };
-        GradeRow { state, points, run, redrawn, failed: feedback.reason.iter().len(), feedback, ..self }
+        GradeRow {
+            state,
+            points,
+            run,
+            redrawn,
+            failed: feedback.reason.iter().len(),
+            feedback,
+            ..self
+        }
     }
 
     /// Returns `true` if both rows have the same state and reason.
@@ -96,7 +111,9 @@ impl GradeRow {
     /// Returns `true` if the row passed, or failed for a reason that [concerns the
     /// algorithm](FailureReason::concerns_algorithm).
     pub(crate) fn concerns_algorithm(&self) -> bool {
-        self.feedback.reason.map_or(self.state == "passed", FailureReason::concerns_algorithm)
+        self.feedback
+            .reason
+            .map_or(self.state == "passed", FailureReason::concerns_algorithm)
     }
 
     /// Returns `true` if the feedback of `earlier` already tells the student what to do about this row. A program that

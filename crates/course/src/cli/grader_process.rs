@@ -39,8 +39,16 @@ const MAX_MEMORY_MB: u64 = 4096;
 const OVERHEAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// The environment variables that are passed into the sandbox. Graded programs cannot see any other variables.
 #[cfg(target_os = "linux")]
-const ALLOWED_ENV_VARS: [&str; 8] =
-    ["JAVA_HOME", "LANG", "LC_ALL", "LD_LIBRARY_PATH", "PATH", "SCHISM_LOG", "SCHISM_NODES_TIMEOUT", "TZ"];
+const ALLOWED_ENV_VARS: [&str; 8] = [
+    "JAVA_HOME",
+    "LANG",
+    "LC_ALL",
+    "LD_LIBRARY_PATH",
+    "PATH",
+    "SCHISM_LOG",
+    "SCHISM_NODES_TIMEOUT",
+    "TZ",
+];
 
 /// The options of the commands that start a grader.
 #[derive(Args)]
@@ -67,7 +75,10 @@ impl GraderArgs {
         }
         Ok(GraderSetup {
             submission: None,
-            hidden: secret_paths.iter().map(|path| path.canonicalize()).collect::<Result<_, _>>()?,
+            hidden: secret_paths
+                .iter()
+                .map(|path| path.canonicalize())
+                .collect::<Result<_, _>>()?,
             home: std::env::home_dir(),
             use_sandbox: sandbox.is_ok(),
             jobs: self.jobs.count(),
@@ -96,7 +107,10 @@ pub(crate) struct GraderSetup {
 impl GraderSetup {
     /// Selects the submission to grade.
     pub(crate) fn with_submission(self, submission: &Submission) -> GraderSetup {
-        GraderSetup { submission: Some(submission.dir.clone()), ..self }
+        GraderSetup {
+            submission: Some(submission.dir.clone()),
+            ..self
+        }
     }
 }
 
@@ -120,7 +134,13 @@ impl TrialSpec {
         debug_command: Option<String>,
     ) -> TrialSpec {
         let (service, limits) = (step.service, trial.limits.clone());
-        TrialSpec { system: system.name().to_owned(), scenario: scenario.to_toml(), service, limits, debug_command }
+        TrialSpec {
+            system: system.name().to_owned(),
+            scenario: scenario.to_toml(),
+            service,
+            limits,
+            debug_command,
+        }
     }
 }
 
@@ -132,7 +152,11 @@ enum GraderRequest {
     /// Runs the program with the given seeds, stopping at the first failure.
     RunSeeds { trial: TrialSpec, seeds: Vec<u64> },
     /// Runs the program with one seed, and minimizes the failure.
-    Minimize { trial: TrialSpec, seed: u64, budget_ms: u64 },
+    Minimize {
+        trial: TrialSpec,
+        seed: u64,
+        budget_ms: u64,
+    },
 }
 
 /// The response to the setup message and to a start check: success, or the reason for the failure.
@@ -159,16 +183,22 @@ impl Grader {
     pub(crate) fn start(setup: &GraderSetup) -> Result<Grader, GraderFailure> {
         let command = grader_process_command(setup.use_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;
         let worker = WorkerProcess::spawn(command, |line| warn(line.trim_end()));
-        let mut grader =
-            Grader { worker: worker.map_err(|error| ("grader_ended", error.to_string()))?, limit: setup.limit };
+        let mut grader = Grader {
+            worker: worker.map_err(|error| ("grader_ended", error.to_string()))?,
+            limit: setup.limit,
+        };
         grader.worker.send(setup);
-        grader.receive::<StartResponse>()?.map_err(|reason| ("unreadable", reason))?;
+        grader
+            .receive::<StartResponse>()?
+            .map_err(|reason| ("unreadable", reason))?;
         Ok(grader)
     }
 
     /// Checks whether a program starts.
     pub(crate) fn check_starts(&mut self, system: System) -> Result<StartResponse, GraderFailure> {
-        self.worker.send(&GraderRequest::CheckStart { system: system.name().to_owned() });
+        self.worker.send(&GraderRequest::CheckStart {
+            system: system.name().to_owned(),
+        });
         self.receive()
     }
 
@@ -179,7 +209,13 @@ impl Grader {
         seeds: &[u64],
         on_run: impl Fn(),
     ) -> Result<Result<SeedSetResult, String>, GraderFailure> {
-        self.request_trial(&GraderRequest::RunSeeds { trial, seeds: seeds.to_vec() }, on_run)
+        self.request_trial(
+            &GraderRequest::RunSeeds {
+                trial,
+                seeds: seeds.to_vec(),
+            },
+            on_run,
+        )
     }
 
     /// Runs a program with one seed, and minimizes the failure as [`minimize`] does. Calls `on_run` after each run.
@@ -212,13 +248,23 @@ impl Grader {
         let timeout =
             2 * (self.limit + response_timeout().map_err(|reason| ("grader_ended", reason))?) + OVERHEAD_TIMEOUT;
         self.worker.receive(timeout).map_err(|error| match error {
-            WorkerError::TimedOut => {
-                ("too_slow", format!("the grader did not respond for {} s and was terminated", timeout.as_secs()))
-            }
+            WorkerError::TimedOut => (
+                "too_slow",
+                format!(
+                    "the grader did not respond for {} s and was terminated",
+                    timeout.as_secs()
+                ),
+            ),
             _ => {
                 // Students see this message, so omit the grader's standard error, which may reveal a held-out seed.
-                let status = self.worker.kill().map_or_else(|error| error.to_string(), |status| status.to_string());
-                ("grader_ended", format!("the grader process exited ({status}); it may have run out of memory"))
+                let status = self
+                    .worker
+                    .kill()
+                    .map_or_else(|error| error.to_string(), |status| status.to_string());
+                (
+                    "grader_ended",
+                    format!("the grader process exited ({status}); it may have run out of memory"),
+                )
             }
         })
     }
@@ -228,7 +274,11 @@ impl Grader {
 fn check_sandbox() -> Result<(), String> {
     let worker = WorkerProcess::spawn(grader_process_command(true).map_err(|error| error.to_string())?, |_| ());
     let mut worker = worker.map_err(|error| format!("cannot run `setpriv`: {error}"))?;
-    worker.send(&GraderSetup { use_sandbox: true, jobs: 1, ..GraderSetup::default() });
+    worker.send(&GraderSetup {
+        use_sandbox: true,
+        jobs: 1,
+        ..GraderSetup::default()
+    });
     match worker.receive::<StartResponse>(OVERHEAD_TIMEOUT) {
         Ok(ready) => ready.map_err(|reason| format!("{reason} {}", worker.stderr_tail()).trim().to_owned()),
         Err(_) => Err(worker.stderr_tail()),
@@ -247,7 +297,11 @@ fn grader_process_command(use_sandbox: bool) -> io::Result<Command> {
     {
         let mut command = crate::sandbox::grader_command(&program, GRADER_SUBCOMMAND);
         command.env_clear().env("HOME", "/tmp");
-        command.envs(ALLOWED_ENV_VARS.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+        command.envs(
+            ALLOWED_ENV_VARS
+                .into_iter()
+                .filter_map(|name| Some((name, std::env::var_os(name)?))),
+        );
         Ok(command)
     }
     #[cfg(not(target_os = "linux"))]
@@ -298,7 +352,9 @@ fn serve_trial<T: Serialize>(
         // If the parent has stopped reading, it is about to terminate this process.
         on_run: &|| drop(worker_process::send_reply(&TrialResponse::<()>::None)),
     };
-    Ok(worker_process::send_reply(&Some(work(&runner).map_err(|error| error.to_string())))?)
+    Ok(worker_process::send_reply(&Some(
+        work(&runner).map_err(|error| error.to_string()),
+    ))?)
 }
 
 /// Enters the submission's directory, inside a sandbox if one was requested.
@@ -321,7 +377,9 @@ fn enter_submission_dir(setup: &GraderSetup) -> io::Result<()> {
         .enter()?;
         limit_memory(Some(MAX_MEMORY_MB * setup.jobs as u64))
             .map_err(|error| io::Error::other(error.into_message()))?;
-        let prefix = [crate::sandbox::SELF_EXE, ISOLATED_NODE_SUBCOMMAND].map(str::to_owned).to_vec();
+        let prefix = [crate::sandbox::SELF_EXE, ISOLATED_NODE_SUBCOMMAND]
+            .map(str::to_owned)
+            .to_vec();
         let probe = spawn(std::process::Command::new(&prefix[0]).arg(&prefix[1]))?.wait()?;
         set_launcher(SandboxLauncher { prefix, spawn });
         if !probe.success() {

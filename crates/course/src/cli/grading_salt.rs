@@ -19,7 +19,8 @@ const MAX_SALT_BYTES: usize = 1024;
 pub(crate) fn load_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
     let salt = read_salt(file)?;
     #[cfg(target_os = "linux")]
-    file.into_iter().for_each(crate::sandbox::inherited_descriptors::close_named);
+    file.into_iter()
+        .for_each(crate::sandbox::inherited_descriptors::close_named);
     Ok(salt)
 }
 
@@ -27,12 +28,18 @@ fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
     let variable = std::env::var_os(SALT_VAR);
     if variable.as_deref() == Some(OsStr::new(STDIN_NAME)) {
         let text = std::io::read_to_string(std::io::stdin())?;
-        return if text.is_empty() { Ok(None) } else { parse_salt(&text, SALT_VAR).map(Some) };
+        return if text.is_empty() {
+            Ok(None)
+        } else {
+            parse_salt(&text, SALT_VAR).map(Some)
+        };
     }
     let salt = match (file, &variable) {
         (None, None) => None,
         (None, Some(text)) => {
-            let text = text.to_str().ok_or_else(|| CliError::Usage(format!("{SALT_VAR} is not valid UTF-8")))?;
+            let text = text
+                .to_str()
+                .ok_or_else(|| CliError::Usage(format!("{SALT_VAR} is not valid UTF-8")))?;
             Some(parse_salt(text, SALT_VAR)?)
         }
         (Some(path), _) if path == Path::new(STDIN_NAME) => {
@@ -40,7 +47,10 @@ fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
         }
         (Some(path), _) => {
             let to_error = |error| CliError::input(format!("cannot read {}: {error}", path.display()));
-            Some(parse_salt(&std::fs::read_to_string(path).map_err(to_error)?, &path.display().to_string())?)
+            Some(parse_salt(
+                &std::fs::read_to_string(path).map_err(to_error)?,
+                &path.display().to_string(),
+            )?)
         }
     };
     if variable.is_some() || file == Some(Path::new(STDIN_NAME)) {
@@ -71,7 +81,11 @@ fn reexec(salt: &str) -> Result<(), CliError> {
     drop(writer);
     let mut arguments = std::env::args_os();
     let mut command = std::process::Command::new(std::env::current_exe()?);
-    command.arg0(arguments.next().unwrap_or_default()).args(arguments).env(SALT_VAR, STDIN_NAME).stdin(reader);
+    command
+        .arg0(arguments.next().unwrap_or_default())
+        .args(arguments)
+        .env(SALT_VAR, STDIN_NAME)
+        .stdin(reader);
     Err(command.exec().into())
 }
 

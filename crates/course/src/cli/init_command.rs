@@ -39,16 +39,28 @@ impl InitArgs {
         let unknown = || unknown_name_error("language", &self.lang, starter.languages.keys().map(String::as_str));
         let language = starter.languages.get(&self.lang).ok_or_else(unknown)?;
         let files = self.collect_files(&course, &starter, language)?;
-        if let Some(path) = files.keys().map(|name| self.dir.join(name)).find(|path| path.symlink_metadata().is_ok()) {
-            return Err(CliError::Usage(format!("{} already exists; choose another directory", path.display())));
+        if let Some(path) = files
+            .keys()
+            .map(|name| self.dir.join(name))
+            .find(|path| path.symlink_metadata().is_ok())
+        {
+            return Err(CliError::Usage(format!(
+                "{} already exists; choose another directory",
+                path.display()
+            )));
         }
         for (name, text) in files {
             write_atomic(&self.dir.join(name), text)?;
         }
         let dir = quote_path(&self.dir);
-        let build = language.build.as_ref().map_or(String::new(), |build| format!("  (cd {dir} && {build})\n"));
-        let grade = CourseDirArg { course: self.dir.join(STARTER_COURSE_DIR) }
-            .format_command(&format!("grade {dir} --step {}", course.steps[0].name));
+        let build = language
+            .build
+            .as_ref()
+            .map_or(String::new(), |build| format!("  (cd {dir} && {build})\n"));
+        let grade = CourseDirArg {
+            course: self.dir.join(STARTER_COURSE_DIR),
+        }
+        .format_command(&format!("grade {dir} --step {}", course.steps[0].name));
         terminal.print_note(&format!(
             "Created {dir}.\nIts README.md has the assignments and the messages. To grade the first step:\n\
              {build}  {grade}"
@@ -70,19 +82,31 @@ impl InitArgs {
     ) -> Result<BTreeMap<PathBuf, String>, CliError> {
         let read = |path: &Path| read_text(&self.starter_path(path));
         let readme = starter.format_readme(course, &read(&starter.introduction)?, &read(&starter.reference)?);
-        let mut files =
-            BTreeMap::from([("README.md".into(), readme), (MANIFEST_FILE.into(), language.format_manifest())]);
+        let mut files = BTreeMap::from([
+            ("README.md".into(), readme),
+            (MANIFEST_FILE.into(), language.format_manifest()),
+        ]);
         for path in &language.files {
             files.insert(path.file_name().unwrap_or_default().into(), read(path)?);
         }
-        let scenarios = course.steps.iter().flat_map(|step| &step.trials).map(|trial| trial.scenario.as_str());
+        let scenarios = course
+            .steps
+            .iter()
+            .flat_map(|step| &step.trials)
+            .map(|trial| trial.scenario.as_str());
         for name in scenarios.chain([COURSE_FILE]) {
-            if !Path::new(name).components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
+            if !Path::new(name)
+                .components()
+                .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+            {
                 return Err(CliError::input(format!(
                     "cannot copy the scenario {name}; move it into the course directory"
                 )));
             }
-            files.insert(Path::new(STARTER_COURSE_DIR).join(name), read_text(&self.course_dir.course.join(name))?);
+            files.insert(
+                Path::new(STARTER_COURSE_DIR).join(name),
+                read_text(&self.course_dir.course.join(name))?,
+            );
         }
         Ok(files)
     }

@@ -22,15 +22,24 @@ pub(crate) fn write_report(
     class: &[Submission],
 ) -> Option<String> {
     let html = failed.html.as_ref()?;
-    let subdir = if set == SeedSet::Practice { "course" } else { "course-private" };
+    let subdir = if set == SeedSet::Practice {
+        "course"
+    } else {
+        "course-private"
+    };
     let write = || -> io::Result<String> {
-        let dir = std::env::current_dir()?.join(RECORDINGS_DIR).join(subdir).join(&submission.student);
+        let dir = std::env::current_dir()?
+            .join(RECORDINGS_DIR)
+            .join(subdir)
+            .join(&submission.student);
         let path = dir.join(format!("{name}.html"));
         check_destination(&path, submission, class)?;
         write_atomic(&path, html)?;
         Ok(format_file_url(&path) + &failed.diagnosis.fragment)
     };
-    write().inspect_err(|error| warn(&format!("warning: no report was written: {error}"))).ok()
+    write()
+        .inspect_err(|error| warn(&format!("warning: no report was written: {error}")))
+        .ok()
 }
 
 /// Checks that `path` is not in another student's submission, and that this student cannot redirect the write. Both
@@ -38,7 +47,9 @@ pub(crate) fn write_report(
 fn check_destination(path: &Path, submission: &Submission, class: &[Submission]) -> io::Result<()> {
     for part in path.ancestors() {
         let problem = if part.starts_with(&submission.root) {
-            let is_special = part.symlink_metadata().is_ok_and(|entry| !entry.is_dir() && !entry.is_file());
+            let is_special = part
+                .symlink_metadata()
+                .is_ok_and(|entry| !entry.is_dir() && !entry.is_file());
             is_special.then_some("is a link or a special file")
         } else {
             let is_other = class.iter().any(|other| other.root == part)
@@ -46,7 +57,10 @@ fn check_destination(path: &Path, submission: &Submission, class: &[Submission])
             is_other.then_some("is another submission")
         };
         if let Some(problem) = problem {
-            return Err(io::Error::other(format!("{} {problem}; use another working directory", part.display())));
+            return Err(io::Error::other(format!(
+                "{} {problem}; use another working directory",
+                part.display()
+            )));
         }
     }
     Ok(())

@@ -46,16 +46,30 @@ impl Submission {
     /// Returns the system whose nodes are the student's program for `step`.
     pub(crate) fn system_for(&self, step: &CourseStep) -> Result<System, SubmissionProblem> {
         let (manifest, name) = (self.manifest.as_ref().map_err(Clone::clone)?, &step.name);
-        let missing = || ("not_handed_in", format!("{MANIFEST_FILE} names no program for the step `{name}`"));
-        let command = manifest.steps.get(name).or(manifest.node.as_ref()).ok_or_else(missing)?;
+        let missing = || {
+            (
+                "not_handed_in",
+                format!("{MANIFEST_FILE} names no program for the step `{name}`"),
+            )
+        };
+        let command = manifest
+            .steps
+            .get(name)
+            .or(manifest.node.as_ref())
+            .ok_or_else(missing)?;
         program_system::from_command(command, step.service, NodeProtocol::Lockstep)
             .map_err(|error| ("unreadable", format!("{MANIFEST_FILE}, step `{name}`: {error}")))
     }
 
     /// Returns the manifest and the paths that its command lines may refer to.
     pub(crate) fn files(&self) -> impl Iterator<Item = PathBuf> {
-        let commands = self.manifest.iter().flat_map(|manifest| manifest.steps.values().chain(&manifest.node));
-        let words = commands.filter_map(|command| schism_viewer::split_command(command)).flatten();
+        let commands = self
+            .manifest
+            .iter()
+            .flat_map(|manifest| manifest.steps.values().chain(&manifest.node));
+        let words = commands
+            .filter_map(|command| schism_viewer::split_command(command))
+            .flatten();
         words.chain([MANIFEST_FILE.to_owned()]).map(|name| self.dir.join(name))
     }
 }
@@ -92,7 +106,11 @@ fn list_subdirs(dir: &Path) -> Vec<PathBuf> {
         let has_reports = Path::new(RECORDINGS_DIR).starts_with(&*name) && !has_manifest(path);
         name.starts_with('.') || name == "__MACOSX" || has_reports
     };
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let entries = std::fs::read_dir(dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
     let mut subdirs: Vec<PathBuf> = entries.filter(|path| path.is_dir() && !is_ignored(path)).collect();
     subdirs.sort();
     subdirs
@@ -106,24 +124,41 @@ fn has_manifest(dir: &Path) -> bool {
 fn find_manifest_dirs(root: &Path) -> Vec<PathBuf> {
     match has_manifest(root) {
         true => vec![root.to_owned()],
-        false => list_subdirs(root).into_iter().filter(|subdir| has_manifest(subdir)).collect(),
+        false => list_subdirs(root)
+            .into_iter()
+            .filter(|subdir| has_manifest(subdir))
+            .collect(),
     }
 }
 
 fn read_submission(given_path: PathBuf, root: PathBuf) -> Submission {
-    let name =
-        |dir: &PathBuf| dir.file_name().map_or_else(|| "/".to_owned(), |name| name.to_string_lossy().into_owned());
+    let name = |dir: &PathBuf| {
+        dir.file_name()
+            .map_or_else(|| "/".to_owned(), |name| name.to_string_lossy().into_owned())
+    };
     let candidates = find_manifest_dirs(&root);
     let dir = candidates.first().unwrap_or(&root).clone();
     let manifest = if root.is_symlink() || dir.is_symlink() {
-        Err(("link", "the directory is a symbolic link, which may point to another student's submission".to_owned()))
+        Err((
+            "link",
+            "the directory is a symbolic link, which may point to another student's submission".to_owned(),
+        ))
     } else if let [first, second, ..] = &candidates[..] {
         let (first, second) = (name(first), name(second));
-        Err(("ambiguous", format!("both `{first}` and `{second}` contain a {MANIFEST_FILE}; submit only one of them")))
+        Err((
+            "ambiguous",
+            format!("both `{first}` and `{second}` contain a {MANIFEST_FILE}; submit only one of them"),
+        ))
     } else {
         read_manifest(&dir.join(MANIFEST_FILE))
     };
-    Submission { student: name(&root), given_path, root, dir, manifest }
+    Submission {
+        student: name(&root),
+        given_path,
+        root,
+        dir,
+        manifest,
+    }
 }
 
 fn read_manifest(path: &Path) -> Result<SubmissionManifest, SubmissionProblem> {
@@ -148,8 +183,10 @@ fn read_manifest(path: &Path) -> Result<SubmissionManifest, SubmissionProblem> {
     let unreadable = |reason: String| ("unreadable", format!("{MANIFEST_FILE}: {reason}"));
     let file = std::fs::File::open(path).map_err(|error| unreadable(error.to_string()))?;
     let mut text = String::new();
-    let length =
-        file.take(MAX_MANIFEST_BYTES + 1).read_to_string(&mut text).map_err(|error| unreadable(error.to_string()))?;
+    let length = file
+        .take(MAX_MANIFEST_BYTES + 1)
+        .read_to_string(&mut text)
+        .map_err(|error| unreadable(error.to_string()))?;
     if length as u64 > MAX_MANIFEST_BYTES {
         return Err((
             "too_large",

@@ -31,8 +31,15 @@ pub(crate) enum FailureReason {
 
 impl FailureReason {
     /// The names of the reasons that are not checks.
-    pub(crate) const NON_CHECK_NAMES: &'static [&'static str] =
-        &["over_limit", "no_leader", "unserved", "inconclusive", "nondeterministic", "no_response", "too_slow"];
+    pub(crate) const NON_CHECK_NAMES: &'static [&'static str] = &[
+        "over_limit",
+        "no_leader",
+        "unserved",
+        "inconclusive",
+        "nondeterministic",
+        "no_response",
+        "too_slow",
+    ];
 
     /// Returns the name used in files: the name of a check or one of [`Self::NON_CHECK_NAMES`].
     pub(crate) fn name(self) -> &'static str {
@@ -59,7 +66,10 @@ impl FailureReason {
         match self {
             FailureReason::Check(check) => !matches!(check, CheckName::Panic | CheckName::ReportedState),
             reason => {
-                matches!(reason, FailureReason::Inconclusive(_) | FailureReason::OverLimit | FailureReason::NoLeader)
+                matches!(
+                    reason,
+                    FailureReason::Inconclusive(_) | FailureReason::OverLimit | FailureReason::NoLeader
+                )
             }
         }
     }
@@ -109,19 +119,27 @@ pub(crate) struct Diagnosis {
 impl Diagnosis {
     /// Creates a diagnosis that does not refer to a time in the run.
     fn new(reason: FailureReason, message: String) -> Diagnosis {
-        Diagnosis { reason, message, rule: None, symptom: None, fragment: String::new() }
+        Diagnosis {
+            reason,
+            message,
+            rule: None,
+            symptom: None,
+            fragment: String::new(),
+        }
     }
 
     /// Returns the diagnosis of a run that ended with `error`, or `None` if the error is not a timeout.
     pub(crate) fn from_timeout(error: &RunError) -> Option<Diagnosis> {
         match error.class {
             ErrorClass::UnusableSystem => Some(Diagnosis::new(FailureReason::NoResponse, error.message.clone())),
-            ErrorClass::Cancelled => {
-                Some(Diagnosis::new(FailureReason::TooSlow, "the run exceeded its time limit".to_owned()))
-            }
-            ErrorClass::TooManyEvents => {
-                Some(Diagnosis::new(FailureReason::TooSlow, "the run exceeded the limit on events".to_owned()))
-            }
+            ErrorClass::Cancelled => Some(Diagnosis::new(
+                FailureReason::TooSlow,
+                "the run exceeded its time limit".to_owned(),
+            )),
+            ErrorClass::TooManyEvents => Some(Diagnosis::new(
+                FailureReason::TooSlow,
+                "the run exceeded the limit on events".to_owned(),
+            )),
             _ => None,
         }
     }
@@ -141,15 +159,22 @@ impl Diagnosis {
                 return Some(diagnosis);
             }
         }
-        let Some(Violation { check, certificate }) = cause.or(symptom) else { return diagnose_inconclusive(run) };
+        let Some(Violation { check, certificate }) = cause.or(symptom) else {
+            return diagnose_inconclusive(run);
+        };
         // A process that has ended serves no client, which needs no explanation.
         let symptom = symptom.filter(|_| cause.is_some() && *check != CheckName::Panic);
         Some(Diagnosis {
             reason: FailureReason::Check(*check),
             message: certificate.to_string(),
             rule: certificate.finding.rule().map(str::to_owned),
-            symptom: symptom
-                .map(|symptom| format!("{}: {}", symptom.check.name(), abbreviate(&symptom.certificate.to_string()))),
+            symptom: symptom.map(|symptom| {
+                format!(
+                    "{}: {}",
+                    symptom.check.name(),
+                    abbreviate(&symptom.certificate.to_string())
+                )
+            }),
             fragment: format_fragment(run, certificate).unwrap_or_default(),
         })
     }
@@ -169,7 +194,10 @@ fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Opti
     // Whether a wrong result also proves a lost write depends on the seed, and a trial's hint must not.
     let is_nonlinearizable = violations.iter().any(|violation| violation.check == Linearizability);
     let mut symptoms = violations.iter().filter(is_symptom);
-    (cause, symptoms.find(|symptom| !(is_nonlinearizable && symptom.check == LostWrite)))
+    (
+        cause,
+        symptoms.find(|symptom| !(is_nonlinearizable && symptom.check == LostWrite)),
+    )
 }
 
 /// Explains a run in which clients gave up on operations, and none was acknowledged.
@@ -197,18 +225,36 @@ fn diagnose_unserved(run: &CompletedRun) -> Option<Diagnosis> {
 }
 
 fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
-    if let Some(divergence) = run.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::Determinism) {
-        return Some(Diagnosis::new(FailureReason::Nondeterministic, divergence.message.clone()));
+    if let Some(divergence) = run
+        .reasons
+        .iter()
+        .find(|reason| reason.requirement == UnmetRequirement::Determinism)
+    {
+        return Some(Diagnosis::new(
+            FailureReason::Nondeterministic,
+            divergence.message.clone(),
+        ));
     }
-    let reasons = run.reasons.iter().map(|reason| (Responsibility::from_requirement(reason.requirement), reason));
+    let reasons = run
+        .reasons
+        .iter()
+        .map(|reason| (Responsibility::from_requirement(reason.requirement), reason));
     let (responsibility, reason) = reasons.rev().max_by_key(|(responsibility, _)| *responsibility)?;
-    Some(Diagnosis::new(FailureReason::Inconclusive(responsibility), reason.message.clone()))
+    Some(Diagnosis::new(
+        FailureReason::Inconclusive(responsibility),
+        reason.message.clone(),
+    ))
 }
 
 fn format_fragment(run: &CompletedRun, certificate: &Certificate) -> Option<String> {
     let at_ns = certificate.at_ns?;
     // Several nodes may act at the same instant.
-    let mut hosts = run.trace.events.iter().filter(|event| event.t_ns == at_ns).map(|event| event.host);
+    let mut hosts = run
+        .trace
+        .events
+        .iter()
+        .filter(|event| event.t_ns == at_ns)
+        .map(|event| event.host);
     let node = hosts.rfind(|host| certificate.nodes.contains(host));
     let node = node.map_or(String::new(), |node| format!("&node={node}"));
     Some(format!("#view=raft&t={}{node}", at_ns as f64 / 1e9))
@@ -223,7 +269,10 @@ mod tests {
     fn find(violations: &[(CheckName, u64)]) -> (Option<CheckName>, Option<CheckName>) {
         let violation = |&(check, at_ns): &(CheckName, u64)| Violation {
             check,
-            certificate: Certificate { at_ns: Some(at_ns), ..Certificate::default() },
+            certificate: Certificate {
+                at_ns: Some(at_ns),
+                ..Certificate::default()
+            },
         };
         let violations: Vec<Violation> = violations.iter().map(violation).collect();
         let (cause, symptom) = find_cause_and_symptom(&violations);
@@ -232,8 +281,15 @@ mod tests {
 
     #[test]
     fn exceeding_the_event_limit_fails_only_the_run() {
-        let error = SimulationError::TooManyEvents { after_s: 1, duration_s: 4 }.into();
-        assert_eq!(Diagnosis::from_timeout(&error).map(|diagnosis| diagnosis.reason), Some(FailureReason::TooSlow));
+        let error = SimulationError::TooManyEvents {
+            after_s: 1,
+            duration_s: 4,
+        }
+        .into();
+        assert_eq!(
+            Diagnosis::from_timeout(&error).map(|diagnosis| diagnosis.reason),
+            Some(FailureReason::TooSlow)
+        );
     }
 
     #[test]
@@ -248,7 +304,13 @@ mod tests {
 
     #[test]
     fn earliest_violation_inside_the_nodes_is_the_cause() {
-        let violations = [(LostWrite, 1), (LogMatching, 5), (CommitQuorum, 3), (Panic, 4), (Liveness, 9)];
+        let violations = [
+            (LostWrite, 1),
+            (LogMatching, 5),
+            (CommitQuorum, 3),
+            (Panic, 4),
+            (Liveness, 9),
+        ];
         assert_eq!(find(&violations), (Some(CommitQuorum), Some(LostWrite)));
         assert_eq!(find(&[(LogMatching, 5), (Panic, 4)]), (Some(Panic), None));
         assert_eq!(find(&[(SplitBrain, 5), (Liveness, 4)]), (None, Some(SplitBrain)));

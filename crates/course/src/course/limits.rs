@@ -40,7 +40,11 @@ impl Resource {
             outage_ns = outage_ns.max(event.t_ns - served_ns);
             match event.kind {
                 EventKind::Ok { .. } => served_ns = event.t_ns,
-                EventKind::Role { role: Role::Leader, term, .. } => drop(terms.insert(term)),
+                EventKind::Role {
+                    role: Role::Leader,
+                    term,
+                    ..
+                } => drop(terms.insert(term)),
                 EventKind::Append { at, .. } => last_index = at.index.max(last_index),
                 EventKind::Send { .. } if !is_node(event.host) => requests += 1,
                 EventKind::Send { to, .. } if is_node(to) => messages += 1,
@@ -77,7 +81,11 @@ impl Limits {
 
     /// Returns a sentence that states the trial's own limits, if it has any.
     pub(crate) fn describe(&self) -> Option<String> {
-        let limits: Vec<_> = self.0.iter().map(|(resource, limit)| format!("{limit} {}", resource.unit())).collect();
+        let limits: Vec<_> = self
+            .0
+            .iter()
+            .map(|(resource, limit)| format!("{limit} {}", resource.unit()))
+            .collect();
         (!limits.is_empty()).then(|| format!("Limits: {}.", limits.join(", ")))
     }
 }

@@ -29,8 +29,21 @@ pub(crate) struct RunSize {
 }
 
 impl From<shrink::RunSize> for RunSize {
-    fn from(shrink::RunSize { faults, message_faults, operations, duration_ms, .. }: shrink::RunSize) -> RunSize {
-        RunSize { faults, message_faults, operations, duration_ms }
+    fn from(
+        shrink::RunSize {
+            faults,
+            message_faults,
+            operations,
+            duration_ms,
+            ..
+        }: shrink::RunSize,
+    ) -> RunSize {
+        RunSize {
+            faults,
+            message_faults,
+            operations,
+            duration_ms,
+        }
     }
 }
 
@@ -56,13 +69,25 @@ pub(crate) type MinimizedFailure = (FailedRun, Option<Reduction>);
 /// # Errors
 /// Returns an error if the scenario cannot be run.
 pub(crate) fn minimize(runner: &TrialRunner, seed: u64, budget_ms: u64) -> Result<Option<MinimizedFailure>, RunError> {
-    let Some((diagnosis, run)) = runner.diagnose(seed, &|| true)? else { return Ok(None) };
-    let minimized = run.as_ref().filter(|_| budget_ms > 0).and_then(|run| reduce(runner, run, &diagnosis, budget_ms));
+    let Some((diagnosis, run)) = runner.diagnose(seed, &|| true)? else {
+        return Ok(None);
+    };
+    let minimized = run
+        .as_ref()
+        .filter(|_| budget_ms > 0)
+        .and_then(|run| reduce(runner, run, &diagnosis, budget_ms));
     let (diagnosis, run, reduction) = match minimized {
         Some((diagnosis, run, reduction)) => (diagnosis, Some(run), Some(reduction)),
         None => (diagnosis, run, None),
     };
-    Ok(Some((FailedRun { seed, diagnosis, html: run.and_then(|run| runner.render_report(&run)) }, reduction)))
+    Ok(Some((
+        FailedRun {
+            seed,
+            diagnosis,
+            html: run.and_then(|run| runner.render_report(&run)),
+        },
+        reduction,
+    )))
 }
 
 fn reduce(
@@ -71,24 +96,52 @@ fn reduce(
     original: &Diagnosis,
     budget_ms: u64,
 ) -> Option<(Diagnosis, CompletedRun, Reduction)> {
-    let FailureReason::Check(check) = original.reason else { return None };
+    let FailureReason::Check(check) = original.reason else {
+        return None;
+    };
     let recording = run.to_recording();
     let nodes = run.outcome.nodes;
     let max_events = count_events_until(run, check);
-    let oracle = SameCauseOracle { runner, original, check, nodes, max_events, has_timed_out: AtomicBool::new(false) };
-    let limits = ShrinkLimits { jobs: runner.jobs, simulated_ms: budget_ms };
+    let oracle = SameCauseOracle {
+        runner,
+        original,
+        check,
+        nodes,
+        max_events,
+        has_timed_out: AtomicBool::new(false),
+    };
+    let limits = ShrinkLimits {
+        jobs: runner.jobs,
+        simulated_ms: budget_ms,
+    };
     let shrunk = shrink::shrink(&recording, Failure::Check(check), &oracle, &limits).ok()?;
     let run = runner.run(&shrunk.recording.spec, &|| true).ok()?;
     let diagnosis = Diagnosis::from_run(&run, &runner.limits).filter(|diagnosis| diagnosis.has_same_cause(original))?;
     let faults = run.plan.faults().iter().map(ToString::to_string).collect();
     let (before, after) = (shrunk.before.into(), shrunk.after.into());
-    Some((diagnosis, run, Reduction { before, after, faults, finished: shrunk.finished }))
+    Some((
+        diagnosis,
+        run,
+        Reduction {
+            before,
+            after,
+            faults,
+            finished: shrunk.finished,
+        },
+    ))
 }
 
 /// Returns the number of events up to the first violation of `check`, or in the whole run if that has no time.
 fn count_events_until(run: &CompletedRun, check: CheckName) -> usize {
-    let violations = run.outcome.violations.iter().filter(|violation| violation.check == check);
-    let at_ns = violations.filter_map(|violation| violation.certificate.at_ns).min().unwrap_or(u64::MAX);
+    let violations = run
+        .outcome
+        .violations
+        .iter()
+        .filter(|violation| violation.check == check);
+    let at_ns = violations
+        .filter_map(|violation| violation.certificate.at_ns)
+        .min()
+        .unwrap_or(u64::MAX);
     run.trace.events.partition_point(|event| event.t_ns <= at_ns)
 }
 
@@ -114,7 +167,8 @@ impl ShrinkOracle for SameCauseOracle<'_> {
         let run = match self.runner.run(candidate, &|| true) {
             Ok(run) => run,
             Err(error) => {
-                self.has_timed_out.fetch_or(Diagnosis::from_timeout(&error).is_some(), Ordering::Relaxed);
+                self.has_timed_out
+                    .fetch_or(Diagnosis::from_timeout(&error).is_some(), Ordering::Relaxed);
                 return TrialResult::default();
             }
         };

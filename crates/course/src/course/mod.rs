@@ -135,10 +135,16 @@ impl Course {
                     .and_then(|_| validate_hints(&trial.hints))
                     .map_err(|reason| in_step(format!("trial `{}`: {reason}", trial.name)))?;
                 if trial.points > MAX_POINTS {
-                    return Err(in_step(format!("trial `{}`: at most {MAX_POINTS} points can be awarded", trial.name)));
+                    return Err(in_step(format!(
+                        "trial `{}`: at most {MAX_POINTS} points can be awarded",
+                        trial.name
+                    )));
                 }
                 if trial.held_out > MAX_SEEDS {
-                    return Err(in_step(format!("trial `{}`: at most {MAX_SEEDS} seeds can be held out", trial.name)));
+                    return Err(in_step(format!(
+                        "trial `{}`: at most {MAX_SEEDS} seeds can be held out",
+                        trial.name
+                    )));
                 }
             }
         }
@@ -147,16 +153,27 @@ impl Course {
 
     /// Returns the most specific hint for a failure in `trial` of `step`.
     pub(crate) fn hint<'a>(&'a self, step: &'a CourseStep, trial: &'a Trial, failure: &Diagnosis) -> Option<&'a str> {
-        let by_cause = self.cause_hints.iter().find(|(phrase, _)| failure.message.contains(*phrase));
+        let by_cause = self
+            .cause_hints
+            .iter()
+            .find(|(phrase, _)| failure.message.contains(*phrase));
         let by_reason = [&trial.hints, &step.hints, &self.hints].map(|hints| hints.get(failure.reason.name()));
-        by_cause.map(|(_, hint)| hint).or(by_reason.into_iter().flatten().next()).map(String::as_str)
+        by_cause
+            .map(|(_, hint)| hint)
+            .or(by_reason.into_iter().flatten().next())
+            .map(String::as_str)
     }
 }
 
 impl Trial {
     /// Describes the faults and the limits, on one line.
     pub(crate) fn describe(&self) -> String {
-        Vec::from_iter([self.faults.trim().replace('\n', " ")].into_iter().chain(self.limits.describe())).join(" ")
+        Vec::from_iter(
+            [self.faults.trim().replace('\n', " ")]
+                .into_iter()
+                .chain(self.limits.describe()),
+        )
+        .join(" ")
     }
 
     /// Returns the practice seeds.
@@ -167,10 +184,15 @@ impl Trial {
         if self.practice.is_empty() {
             return Ok(Vec::new());
         }
-        let seeds: SeedRange =
-            self.practice.parse().map_err(|error| format!("practice = \"{}\": {error}", self.practice))?;
+        let seeds: SeedRange = self
+            .practice
+            .parse()
+            .map_err(|error| format!("practice = \"{}\": {error}", self.practice))?;
         if seeds.count() > MAX_SEEDS {
-            return Err(format!("practice = \"{}\": at most {MAX_SEEDS} seeds are allowed", self.practice));
+            return Err(format!(
+                "practice = \"{}\": at most {MAX_SEEDS} seeds are allowed",
+                self.practice
+            ));
         }
         Ok(seeds.iter().collect())
     }
@@ -183,7 +205,9 @@ impl Trial {
                 hasher.update((part.len() as u64).to_le_bytes());
                 hasher.update(part);
             }
-            let prefix: [u8; 8] = hasher.finalize()[..8].try_into().expect("a SHA-256 digest has 32 bytes");
+            let prefix: [u8; 8] = hasher.finalize()[..8]
+                .try_into()
+                .expect("a SHA-256 digest has 32 bytes");
             u64::from_le_bytes(prefix) >> (u64::BITS - SEED_BITS)
         };
         (0..self.held_out).map(seed).collect()
@@ -194,7 +218,10 @@ impl Trial {
 pub(crate) fn format_toml_error(text: &str, error: &toml::de::Error) -> String {
     let before = error.span().and_then(|span| text.get(..span.start));
     let message = error.message();
-    before.map_or_else(|| message.to_owned(), |before| format!("line {}: {message}", before.matches('\n').count() + 1))
+    before.map_or_else(
+        || message.to_owned(),
+        |before| format!("line {}: {message}", before.matches('\n').count() + 1),
+    )
 }
 
 /// A step with its scenarios loaded.
@@ -211,20 +238,33 @@ fn validate_names<'a>(kind: &str, names: impl Iterator<Item = &'a str>) -> Resul
     for name in names {
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if name.is_empty() || !name.chars().all(is_allowed) {
-            return Err(format!("invalid {kind} name `{name}`: use only lowercase letters, digits and hyphens"));
+            return Err(format!(
+                "invalid {kind} name `{name}`: use only lowercase letters, digits and hyphens"
+            ));
         }
         if !seen.insert(name) {
             return Err(format!("duplicate {kind} `{name}`"));
         }
     }
-    if seen.is_empty() { Err(format!("expected at least one {kind}")) } else { Ok(()) }
+    if seen.is_empty() {
+        Err(format!("expected at least one {kind}"))
+    } else {
+        Ok(())
+    }
 }
 
 /// Checks that every hint is keyed by a known failure reason.
 fn validate_hints(hints: &BTreeMap<String, String>) -> Result<(), String> {
-    let known: Vec<&str> = CheckName::VARIANTS.iter().chain(FailureReason::NON_CHECK_NAMES).copied().collect();
+    let known: Vec<&str> = CheckName::VARIANTS
+        .iter()
+        .chain(FailureReason::NON_CHECK_NAMES)
+        .copied()
+        .collect();
     match hints.keys().find(|name| !known.contains(&name.as_str())) {
-        Some(name) => Err(format!("unknown failure reason `{name}` in [hints]; expected one of {}", known.join(", "))),
+        Some(name) => Err(format!(
+            "unknown failure reason `{name}` in [hints]; expected one of {}",
+            known.join(", ")
+        )),
         None => Ok(()),
     }
 }
@@ -263,7 +303,10 @@ held_out = 4
         assert_eq!(seeds, trial.held_out_seeds(step, "a salt"));
         assert_eq!(seeds, PINNED_SEEDS);
         assert_ne!(seeds, trial.held_out_seeds(step, "another"));
-        let other = CourseStep { name: "two".into(), ..step.clone() };
+        let other = CourseStep {
+            name: "two".into(),
+            ..step.clone()
+        };
         assert_ne!(seeds, trial.held_out_seeds(&other, "a salt"));
     }
 
@@ -282,6 +325,10 @@ held_out = 4
         assert!(error_with("linearizability", "linearisability").contains("expected one of linearizability"));
         assert!(error_with("name = \"calm\"", "name = \"Calm\"").contains("lowercase"));
         assert!(error_with("title = \"One\"", "titel = \"One\"").contains("unknown field"));
-        assert!(Course::parse("version = 1\ntitle = \"x\"\nsteps = []").unwrap_err().contains("at least one step"));
+        assert!(
+            Course::parse("version = 1\ntitle = \"x\"\nsteps = []")
+                .unwrap_err()
+                .contains("at least one step")
+        );
     }
 }

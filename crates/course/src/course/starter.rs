@@ -62,7 +62,10 @@ impl Starter {
         let mut is_omitted = false;
         for line in reference.lines() {
             if line.starts_with("##") {
-                is_omitted = self.omitted_sections.iter().any(|title| title == line.trim_start_matches(['#', ' ']));
+                is_omitted = self
+                    .omitted_sections
+                    .iter()
+                    .any(|title| title == line.trim_start_matches(['#', ' ']));
             }
             if !is_omitted {
                 text += &format!("{}\n", remove_local_links(line));
@@ -74,7 +77,9 @@ impl Starter {
 
 /// Replaces each Markdown link that does not point to the web with its text, because its target is not copied.
 fn remove_local_links(line: &str) -> String {
-    let link = line.split_once("](").and_then(|(before, after)| before.rsplit_once('[').zip(after.split_once(')')));
+    let link = line
+        .split_once("](")
+        .and_then(|(before, after)| before.rsplit_once('[').zip(after.split_once(')')));
     match link {
         None => line.to_owned(),
         Some(((before, text), (url, after))) if url.starts_with("http") => {

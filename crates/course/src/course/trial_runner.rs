@@ -89,7 +89,9 @@ impl TrialRunner<'_> {
             loop {
                 let index = next.fetch_add(1, Ordering::Relaxed);
                 let is_needed = || index < first_failed.load(Ordering::Relaxed);
-                let Some(seed) = seeds.get(index).filter(|_| is_needed()) else { return };
+                let Some(seed) = seeds.get(index).filter(|_| is_needed()) else {
+                    return;
+                };
                 let result = self.run_until_conclusive(*seed, &is_needed);
                 if !matches!(result, Ok((_, None))) {
                     first_failed.fetch_min(index, Ordering::Relaxed);
@@ -101,7 +103,11 @@ impl TrialRunner<'_> {
         let mut set = SeedSetResult::default();
         for result in std::mem::take(&mut *lock(&results)).into_values() {
             let (redrawn, failed) = result?;
-            set = SeedSetResult { run: set.run + 1, redrawn: set.redrawn + redrawn, failed };
+            set = SeedSetResult {
+                run: set.run + 1,
+                redrawn: set.redrawn + redrawn,
+                failed,
+            };
             if set.failed.is_some() {
                 break;
             }
@@ -118,7 +124,9 @@ impl TrialRunner<'_> {
     ) -> Result<(u64, Option<FailedRun>), RunError> {
         let (mut seed, mut redrawn, mut counts) = (first_seed, 0, BTreeMap::new());
         loop {
-            let Some((mut diagnosis, run)) = self.diagnose(seed, is_needed)? else { return Ok((redrawn, None)) };
+            let Some((mut diagnosis, run)) = self.diagnose(seed, is_needed)? else {
+                return Ok((redrawn, None));
+            };
             if let FailureReason::Inconclusive(responsibility) = diagnosis.reason {
                 let count = counts.entry(responsibility).or_insert(0);
                 *count += 1;
@@ -131,7 +139,9 @@ impl TrialRunner<'_> {
                     diagnosis.message += &format!("; the {redrawn} seeds tried before this one were inconclusive too");
                 }
             }
-            let html = run.filter(|_| diagnosis.reason.concerns_algorithm()).and_then(|run| self.render_report(&run));
+            let html = run
+                .filter(|_| diagnosis.reason.concerns_algorithm())
+                .and_then(|run| self.render_report(&run));
             return Ok((redrawn, Some(FailedRun { seed, diagnosis, html })));
         }
     }
@@ -153,11 +163,16 @@ impl TrialRunner<'_> {
         let started = Instant::now();
         let should_continue = || started.elapsed() < self.timeout && is_needed();
         let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());
-        let (limits, is_store, is_required) =
-            (self.limits.clone(), self.service == NodeService::LinKv, spec.settings.requires_raft_state);
+        let (limits, is_store, is_required) = (
+            self.limits.clone(),
+            self.service == NodeService::LinKv,
+            spec.settings.requires_raft_state,
+        );
         let has_failed = move |progress: &SimProgress<'_>, history: &History, _| {
             let trace = &progress.trace();
-            limits.find_excess(trace, progress.sim_state.network().bytes_between_nodes()).is_some()
+            limits
+                .find_excess(trace, progress.sim_state.network().bytes_between_nodes())
+                .is_some()
                 || check_reported(trace, is_store.then_some(history), is_required).is_some()
         };
         let hooks = RunHooks {

@@ -15,12 +15,31 @@ pub(crate) const SUBMISSION_DIR: &str = "/submission";
 /// needs.
 const STAGING_ROOT: &str = "/sys";
 /// The directories with system-wide software.
-const SYSTEM_DIRS: [&str; 9] =
-    ["/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32", "/nix/store", "/gnu/store"];
+const SYSTEM_DIRS: [&str; 9] = [
+    "/usr",
+    "/bin",
+    "/sbin",
+    "/lib",
+    "/lib32",
+    "/lib64",
+    "/libx32",
+    "/nix/store",
+    "/gnu/store",
+];
 /// The entries of an installation prefix that its software needs at run time. For each directory on `PATH`, these
 /// entries of its parent directory are also exposed.
-const PREFIX_ENTRIES: [&str; 10] =
-    ["bin", "conf", "lib", "lib64", "libexec", "pyvenv.cfg", "release", "shims", "version", "versions"];
+const PREFIX_ENTRIES: [&str; 10] = [
+    "bin",
+    "conf",
+    "lib",
+    "lib64",
+    "libexec",
+    "pyvenv.cfg",
+    "release",
+    "shims",
+    "version",
+    "versions",
+];
 /// The entries of `/etc` that programs need. Java's configuration is copied as well.
 const ETC_ENTRIES: [&str; 10] = [
     "alternatives",
@@ -73,9 +92,13 @@ impl FileSystemView<'_> {
         for device in DEVICES {
             expose(&Path::new("/dev").join(device))?;
         }
-        for (name, target) in
-            [("fd", "/proc/self/fd"), ("shm", "/tmp"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")]
-        {
+        for (name, target) in [
+            ("fd", "/proc/self/fd"),
+            ("shm", "/tmp"),
+            ("stdin", "fd/0"),
+            ("stdout", "fd/1"),
+            ("stderr", "fd/2"),
+        ] {
             symlink(target, root.join("dev").join(name))?;
         }
         // These may already exist if a PATH directory is below them.
@@ -92,7 +115,13 @@ impl FileSystemView<'_> {
         remount_read_only()?;
         self.mask_hidden()?;
         expose(Path::new("/proc"))?;
-        mount(NONE, root, NONE, MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY | base_flags, NONE)?;
+        mount(
+            NONE,
+            root,
+            NONE,
+            MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY | base_flags,
+            NONE,
+        )?;
         chdir(root)?;
         pivot_root(".", ".")?;
         umount2(".", MntFlags::MNT_DETACH)?;
@@ -161,7 +190,9 @@ fn staged_path(path: &Path) -> PathBuf {
 /// exposed. If the path is a symbolic link directly under `/`, recreates the link instead of mounting it.
 fn expose(path: &Path) -> io::Result<()> {
     let staged = staged_path(path);
-    let (Ok(metadata), Some(parent)) = (path.symlink_metadata(), staged.parent()) else { return Ok(()) };
+    let (Ok(metadata), Some(parent)) = (path.symlink_metadata(), staged.parent()) else {
+        return Ok(());
+    };
     if staged.symlink_metadata().is_ok() {
         return Ok(());
     }
@@ -207,8 +238,13 @@ fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
 /// Remounts everything below the new root as read-only, including mounts nested in exposed directories.
 fn remount_read_only() -> io::Result<()> {
     for line in fs::read_to_string("/proc/self/mountinfo")?.lines() {
-        let Some(path) = line.split(' ').nth(4).map(|path| path.replace("\\040", " ")) else { continue };
-        if Path::new(&path).parent().is_none_or(|parent| !parent.starts_with(STAGING_ROOT)) {
+        let Some(path) = line.split(' ').nth(4).map(|path| path.replace("\\040", " ")) else {
+            continue;
+        };
+        if Path::new(&path)
+            .parent()
+            .is_none_or(|parent| !parent.starts_with(STAGING_ROOT))
+        {
             continue;
         }
         // Mounts hidden by the new root are still listed.
@@ -225,8 +261,14 @@ fn remount_read_only() -> io::Result<()> {
             (StatVfsMountFlags::RELATIME, MsFlags::MS_RELATIME),
         ];
         let current = statvfs(path.as_str())?.f_flag;
-        let preserved = preserved.into_iter().filter(|(flag, _)| current.contains(*flag)).map(|(_, flag)| flag);
-        let flags = preserved.fold(MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY, |all, flag| all | flag);
+        let preserved = preserved
+            .into_iter()
+            .filter(|(flag, _)| current.contains(*flag))
+            .map(|(_, flag)| flag);
+        let flags = preserved.fold(
+            MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY,
+            |all, flag| all | flag,
+        );
         mount(NONE, path.as_str(), NONE, flags, NONE).map_err(|error| with_context(&path, &error))?;
     }
     Ok(())

@@ -139,15 +139,35 @@ fn confine() -> io::Result<()> {
     // Raise the task limit by the number of existing tasks, because kernels before 5.14 count all of the user's tasks
     // on the machine towards the limit.
     let load = fs::read_to_string("/proc/loadavg")?;
-    let running_tasks = load.split(['/', ' ']).nth(4).and_then(|tasks| tasks.parse().ok()).unwrap_or(0);
-    let limit = [(Resource::Data, MAX_DATA_BYTES), (Resource::Nproc, MAX_TASKS + running_tasks), (Resource::Core, 0)];
+    let running_tasks = load
+        .split(['/', ' '])
+        .nth(4)
+        .and_then(|tasks| tasks.parse().ok())
+        .unwrap_or(0);
+    let limit = [
+        (Resource::Data, MAX_DATA_BYTES),
+        (Resource::Nproc, MAX_TASKS + running_tasks),
+        (Resource::Core, 0),
+    ];
     for (resource, limit) in limit {
         let limit = getrlimit(resource).maximum.map_or(limit, |maximum| maximum.min(limit));
-        setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) })?;
+        setrlimit(
+            resource,
+            Rlimit {
+                current: Some(limit),
+                maximum: Some(limit),
+            },
+        )?;
     }
     // Lift the grader's own address space limit, which is too low for some runtimes.
     let maximum = getrlimit(Resource::As).maximum;
-    setrlimit(Resource::As, Rlimit { current: maximum, maximum })?;
+    setrlimit(
+        Resource::As,
+        Rlimit {
+            current: maximum,
+            maximum,
+        },
+    )?;
     // Do not grant capabilities to UID 0.
     set_capabilities_secure_bits(CapabilitiesSecureBits::NO_ROOT | CapabilitiesSecureBits::NO_ROOT_LOCKED)?;
     seccomp_filters::install_filters()

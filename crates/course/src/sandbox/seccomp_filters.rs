@@ -11,7 +11,11 @@ use std::io;
 
 /// The architecture that the filters accept. Processes of any other architecture are killed, so the sandbox is
 /// unavailable on other platforms.
-const ARCHITECTURE: TargetArch = if cfg!(target_arch = "aarch64") { TargetArch::aarch64 } else { TargetArch::x86_64 };
+const ARCHITECTURE: TargetArch = if cfg!(target_arch = "aarch64") {
+    TargetArch::aarch64
+} else {
+    TargetArch::x86_64
+};
 
 /// The number of `cachestat` (Linux 6.5), which is the same on all architectures.
 const SYS_CACHESTAT: i64 = 451;
@@ -23,14 +27,23 @@ const SYS_CACHESTAT: i64 = 451;
 pub(crate) fn install_filters() -> io::Result<()> {
     // Ignore file locks, because a lock on a file that all cells can read would be visible to all of them. The calls
     // report success instead of failing, because programs also lock their own files.
-    let locks = [libc::F_SETLK, libc::F_SETLKW, libc::F_OFD_SETLK, libc::F_OFD_SETLKW, libc::F_SETLEASE];
+    let locks = [
+        libc::F_SETLK,
+        libc::F_SETLKW,
+        libc::F_OFD_SETLK,
+        libc::F_OFD_SETLKW,
+        libc::F_SETLEASE,
+    ];
     // Ignore page cache advice too, because its effect is visible to every reader of the file.
     let page_advice = [libc::MADV_COLD, libc::MADV_PAGEOUT];
     let no_ops = [
         (libc::SYS_flock, Vec::new()),
         (libc::SYS_fcntl, locks.map(|lock| arg_equals(1, lock)).into()),
         (libc::SYS_fadvise64, Vec::new()),
-        (libc::SYS_madvise, page_advice.map(|advice| arg_equals(2, advice)).into()),
+        (
+            libc::SYS_madvise,
+            page_advice.map(|advice| arg_equals(2, advice)).into(),
+        ),
     ];
     install_filter(no_ops, 0)?;
     // Deny the calls through which cells could communicate:
@@ -58,7 +71,13 @@ pub(crate) fn install_filters() -> io::Result<()> {
         (libc::SYS_fcntl, vec![arg_equals(1, libc::F_NOTIFY)]),
         (libc::SYS_preadv2, vec![arg_has_flag(5, libc::RWF_NOWAIT)]),
     ];
-    install_filter(denied.map(|call| (call, Vec::new())).into_iter().chain(denied_by_argument), libc::EPERM)
+    install_filter(
+        denied
+            .map(|call| (call, Vec::new()))
+            .into_iter()
+            .chain(denied_by_argument),
+        libc::EPERM,
+    )
 }
 
 /// Returns a rule that matches calls whose argument equals `value`.

@@ -39,7 +39,9 @@ pub(crate) struct NodeStates<S> {
 impl<S: RowBackedState> NodeStates<S> {
     /// Creates an empty state for each of `nodes`.
     pub(crate) fn new(nodes: &[HostId]) -> NodeStates<S> {
-        NodeStates { latest: nodes.iter().map(|node| (*node, Rc::default())).collect() }
+        NodeStates {
+            latest: nodes.iter().map(|node| (*node, Rc::default())).collect(),
+        }
     }
 
     /// Returns a process that opens a database in the given format and loads the node's state from it. The process
@@ -51,12 +53,15 @@ impl<S: RowBackedState> NodeStates<S> {
         node: impl Fn(&Host, Database, SharedNodeState<S>) -> Rc<N> + 'static,
     ) -> ProcessFuture {
         let latest = self.latest[&host.id()].clone();
-        Box::pin(supervise(host, async move |host: &Host| -> Result<Rc<N>, DatabaseOpenError> {
-            let database = Database::open(host.disk(), format)?;
-            let state = Rc::new(RefCell::new(S::load(&typed_rows::load_rows(&database)?)?));
-            *latest.borrow_mut() = state.clone();
-            Ok(node(host, database, state))
-        }))
+        Box::pin(supervise(
+            host,
+            async move |host: &Host| -> Result<Rc<N>, DatabaseOpenError> {
+                let database = Database::open(host.disk(), format)?;
+                let state = Rc::new(RefCell::new(S::load(&typed_rows::load_rows(&database)?)?));
+                *latest.borrow_mut() = state.clone();
+                Ok(node(host, database, state))
+            },
+        ))
     }
 
     /// Returns a node's current key-value map, whether or not its process is running.

@@ -12,8 +12,13 @@ use std::collections::BTreeMap;
 const ENGINES: [System; 2] = [systems::RAFT_RS, systems::OMNIPAXOS];
 
 fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {
-    run(&load(scenario).expect("the scenario should be embedded"), system, seed, &RunOptions::default())
-        .expect("the run should be valid")
+    run(
+        &load(scenario).expect("the scenario should be embedded"),
+        system,
+        seed,
+        &RunOptions::default(),
+    )
+    .expect("the run should be valid")
 }
 
 #[test]
@@ -21,11 +26,24 @@ fn partitions_and_crashes_lose_no_writes_and_runs_replay() {
     for system in ENGINES {
         for scenario in ["split-brain", "power-loss"] {
             let outcome = run_scenario(scenario, system, 3).outcome;
-            assert_eq!(outcome.verdict, Verdict::Pass, "{scenario} under {system}: {:?}", outcome.violations);
-            assert!(outcome.acked > 0 && outcome.converged == Some(true), "{scenario} under {system}");
+            assert_eq!(
+                outcome.verdict,
+                Verdict::Pass,
+                "{scenario} under {system}: {:?}",
+                outcome.violations
+            );
+            assert!(
+                outcome.acked > 0 && outcome.converged == Some(true),
+                "{scenario} under {system}"
+            );
         }
         let [first, second] = [(); 2].map(|()| run_scenario("failover", system, 5).outcome);
-        assert_eq!((first.verdict, first.digest), (Verdict::Pass, second.digest), "{system}: {:?}", first.violations);
+        assert_eq!(
+            (first.verdict, first.digest),
+            (Verdict::Pass, second.digest),
+            "{system}: {:?}",
+            first.violations
+        );
         assert!(first.acked > 0 && first.converged == Some(true), "{system}");
     }
 }
@@ -38,19 +56,37 @@ fn has_event(run: &CompletedRun, predicate: fn(&EventKind) -> bool) -> bool {
 fn assert_raft_checks_apply(run: &CompletedRun) {
     assert_eq!(run.outcome.failed_checks(), []);
     assert_eq!(run.outcome.properties.has_held(CheckName::LogMatching), Some(true));
-    assert!(has_event(run, |kind| matches!(kind, EventKind::Vote { committed: true, .. })));
-    assert!(has_event(run, |kind| matches!(kind, EventKind::Role { role: Role::Leader, .. })));
-    assert!(has_event(run, |kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)));
+    assert!(has_event(run, |kind| matches!(
+        kind,
+        EventKind::Vote { committed: true, .. }
+    )));
+    assert!(has_event(run, |kind| matches!(
+        kind,
+        EventKind::Role { role: Role::Leader, .. }
+    )));
+    assert!(has_event(
+        run,
+        |kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)
+    ));
     assert!(has_event(run, |kind| matches!(kind, EventKind::Commit { .. })));
     assert!(has_event(run, |kind| matches!(kind, EventKind::Members { .. })));
-    assert!(has_event(run, |kind| matches!(kind, EventKind::SnapshotBuilt { payload: Some(_), .. })));
+    assert!(has_event(run, |kind| matches!(
+        kind,
+        EventKind::SnapshotBuilt { payload: Some(_), .. }
+    )));
 }
 
 #[test]
 fn raft_rs_records_every_event_needed_by_raft_checks() {
     let run = run_scenario("chaos", systems::RAFT_RS, 1);
     assert_raft_checks_apply(&run);
-    assert!(has_event(&run, |kind| matches!(kind, EventKind::Send { class: MessageKind::Heartbeat, .. })));
+    assert!(has_event(&run, |kind| matches!(
+        kind,
+        EventKind::Send {
+            class: MessageKind::Heartbeat,
+            ..
+        }
+    )));
     let lacks_leader = |kind: &EventKind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 == 0);
     assert!(!has_event(&run, lacks_leader), "entries should record their leader");
 }
@@ -61,15 +97,28 @@ fn openraft_records_every_event_needed_by_raft_checks() {
     let run = run_scenario("every-fault", RAFT, 2);
     assert_raft_checks_apply(&run);
     assert!(has_event(&run, |kind| matches!(kind, EventKind::Purge { .. })));
-    assert!(has_event(&run, |kind| matches!(kind, EventKind::SnapshotInstalled { .. })));
-    assert!(has_event(&run, |kind| matches!(kind, EventKind::Members { joint, .. } if !joint.is_empty())));
-    assert!(run.outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", run.outcome.coverage);
+    assert!(has_event(&run, |kind| matches!(
+        kind,
+        EventKind::SnapshotInstalled { .. }
+    )));
+    assert!(has_event(
+        &run,
+        |kind| matches!(kind, EventKind::Members { joint, .. } if !joint.is_empty())
+    ));
+    assert!(
+        run.outcome.coverage.contains_key(&CoveragePoint::MembersChanged),
+        "{:?}",
+        run.outcome.coverage
+    );
 }
 
 #[test]
 fn raft_log_checks_are_inapplicable_to_omnipaxos() {
     let run = run_scenario("failover", systems::OMNIPAXOS, 1);
-    assert_eq!(run.outcome.properties.0[&CheckName::LogMatching].name(), "not_applicable");
+    assert_eq!(
+        run.outcome.properties.0[&CheckName::LogMatching].name(),
+        "not_applicable"
+    );
     assert_eq!(run.outcome.properties.has_held(CheckName::Linearizability), Some(true));
     assert!(has_event(&run, |kind| matches!(kind, EventKind::ApplyEntry { .. })));
     assert!(has_event(&run, |kind| matches!(kind, EventKind::Vote { .. })));
@@ -88,26 +137,52 @@ fn reads_without_read_index_are_detected() {
 #[test]
 fn raft_paper_passes_under_faults_and_votes_once_per_term() {
     let run = run_scenario("power-loss", systems::RAFT_PAPER, 3);
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
+    assert_eq!(
+        run.outcome.verdict,
+        Verdict::Pass,
+        "{:?} {:?}",
+        run.outcome.violations,
+        run.outcome.inconclusive
+    );
     let mut votes = BTreeMap::new();
     for event in &run.trace.events {
         if let EventKind::Vote { term, candidate, .. } = event.kind
             && candidate != HostId::WORLD
         {
-            assert_eq!(*votes.entry((event.host, term)).or_insert(candidate), candidate, "{event:?}");
+            assert_eq!(
+                *votes.entry((event.host, term)).or_insert(candidate),
+                candidate,
+                "{event:?}"
+            );
         }
     }
-    assert!(votes.keys().any(|(_, term)| *term > 1), "there should have been a second election");
-    assert!(has_event(&run, |kind| matches!(kind, EventKind::ElectionTimer { after_ns: Some(_) })));
-    assert!(has_event(&run, |kind| matches!(kind, EventKind::Progress { match_index: 1.., .. })));
+    assert!(
+        votes.keys().any(|(_, term)| *term > 1),
+        "there should have been a second election"
+    );
+    assert!(has_event(&run, |kind| matches!(
+        kind,
+        EventKind::ElectionTimer { after_ns: Some(_) }
+    )));
+    assert!(has_event(&run, |kind| matches!(
+        kind,
+        EventKind::Progress { match_index: 1.., .. }
+    )));
 }
 
 #[test]
 fn message_fields_are_recorded_on_request_and_leave_the_digest_unchanged() {
     let scenario = load("raft-basics").unwrap();
     for system in [RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
-        let [plain, described] = [false, true]
-            .map(|is_on| run(&scenario, system, 0, &RunOptions::default().with_message_descriptions(is_on)).unwrap());
+        let [plain, described] = [false, true].map(|is_on| {
+            run(
+                &scenario,
+                system,
+                0,
+                &RunOptions::default().with_message_descriptions(is_on),
+            )
+            .unwrap()
+        });
         assert!(plain.trace.message_fields.is_empty());
         assert_eq!(plain.outcome.digest, described.outcome.digest);
         for (kind, field) in [
@@ -140,27 +215,63 @@ fn election_faults_start_an_election_or_are_reported_as_ineffective() {
             workload = {{ operations = 30, start_ms = 500, keys = 1 }}
             faults = [{{ fault = "{kind}", at_ms = 2000, {faults} }}]"#
         );
-        run(&Scenario::parse("timeout", &text).unwrap(), system, 0, &RunOptions::default()).unwrap()
+        run(
+            &Scenario::parse("timeout", &text).unwrap(),
+            system,
+            0,
+            &RunOptions::default(),
+        )
+        .unwrap()
     };
     for system in [RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
         let outcome = run_with(system, transfer, r#"target = "@follower""#).outcome;
-        assert_eq!((outcome.verdict, outcome.leader_changes), (Verdict::Pass, 1), "{system}");
+        assert_eq!(
+            (outcome.verdict, outcome.leader_changes),
+            (Verdict::Pass, 1),
+            "{system}"
+        );
         let run = run_with(system, timeout, r#"target = "n2""#);
-        assert_eq!(run.outcome.verdict, Verdict::Pass, "{system}: {:?}", run.outcome.inconclusive);
+        assert_eq!(
+            run.outcome.verdict,
+            Verdict::Pass,
+            "{system}: {:?}",
+            run.outcome.inconclusive
+        );
         let mut at_n2 = run.trace.events.iter().filter(|event| event.host == HostId(2));
-        let campaign = at_n2.find(|event| matches!(event.kind, EventKind::Role { role: Role::Candidate, .. }));
+        let campaign = at_n2.find(|event| {
+            matches!(
+                event.kind,
+                EventKind::Role {
+                    role: Role::Candidate,
+                    ..
+                }
+            )
+        });
         assert_eq!(campaign.map(|event| event.t_ns / 100_000_000), Some(20), "{system}");
     }
     let crashed = r#"target = "n2" }, { fault = "crash", target = "n2", at_ms = 1500, for_ms = 1000"#;
     for (system, kind, faults, reason) in [
         (RAFT, transfer, r#"target = "@leader""#, "it is already the leader"),
         (systems::OMNIPAXOS, transfer, r#"target = "n2""#, "a way to request one"),
-        (systems::RAFT_PAPER, timeout, r#"target = "@leader""#, "a leader has no election timer"),
+        (
+            systems::RAFT_PAPER,
+            timeout,
+            r#"target = "@leader""#,
+            "a leader has no election timer",
+        ),
         (systems::RAFT_PAPER, timeout, crashed, "the node is down"),
-        (systems::OMNIPAXOS, timeout, r#"target = "n2""#, "access to its election timer"),
+        (
+            systems::OMNIPAXOS,
+            timeout,
+            r#"target = "n2""#,
+            "access to its election timer",
+        ),
     ] {
         let reasons = run_with(system, kind, faults).outcome.inconclusive;
-        assert!(reasons.iter().any(|found| found.contains(reason)), "{reason}: {reasons:?}");
+        assert!(
+            reasons.iter().any(|found| found.contains(reason)),
+            "{reason}: {reasons:?}"
+        );
     }
 }
 
@@ -169,7 +280,11 @@ fn election_faults_start_an_election_or_are_reported_as_ineffective() {
 fn joining_raft_rs_node_receives_snapshot_that_includes_it() {
     let run = run_scenario("every-fault", systems::RAFT_RS, 111);
     assert_eq!(run.outcome.failed_checks(), []);
-    assert!(run.outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", run.outcome.coverage);
+    assert!(
+        run.outcome.coverage.contains_key(&CoveragePoint::MembersChanged),
+        "{:?}",
+        run.outcome.coverage
+    );
 }
 
 /// A scenario that removes members while their leader is isolated.
@@ -215,7 +330,13 @@ for_ms = 1500
 #[test]
 fn removed_node_does_not_redirect_to_removed_leader() {
     let scenario = Scenario::parse("removed.toml", REMOVED_MEMBERS_SCENARIO).unwrap();
-    let outcome = run(&scenario, systems::RAFT_RS, 6, &RunOptions::default()).unwrap().outcome;
+    let outcome = run(&scenario, systems::RAFT_RS, 6, &RunOptions::default())
+        .unwrap()
+        .outcome;
     assert_eq!(outcome.failed_checks(), []);
-    assert!(outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", outcome.coverage);
+    assert!(
+        outcome.coverage.contains_key(&CoveragePoint::MembersChanged),
+        "{:?}",
+        outcome.coverage
+    );
 }

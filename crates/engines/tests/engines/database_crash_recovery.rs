@@ -41,7 +41,9 @@ impl StorageBackend for SimulatedBackend {
 
 /// Increments a start counter in the database and returns its previous value.
 fn increment_start_count(host: &Host) -> Result<u32, redb::Error> {
-    let database = Database::builder().set_cache_size(1 << 20).create_with_backend(SimulatedBackend(host.disk()))?;
+    let database = Database::builder()
+        .set_cache_size(1 << 20)
+        .create_with_backend(SimulatedBackend(host.disk()))?;
     let transaction = database.begin_write()?;
     let count = {
         let mut table = transaction.open_table(ROWS)?;
@@ -101,8 +103,14 @@ const TORN_POWER_LOSS: &str = r#"{ fault = "power_loss", at_ms = 3000, for_ms = 
 
 #[test]
 fn synced_data_survives_crash_and_power_loss() {
-    assert_eq!(start_counts(&[CRASH, TORN_POWER_LOSS].join(", ")), [Some(0), Some(1), Some(2)]);
-    assert_eq!(start_counts(&[POWER_LOSS, TORN_POWER_LOSS].join(", ")), [Some(0), Some(1), Some(2)]);
+    assert_eq!(
+        start_counts(&[CRASH, TORN_POWER_LOSS].join(", ")),
+        [Some(0), Some(1), Some(2)]
+    );
+    assert_eq!(
+        start_counts(&[POWER_LOSS, TORN_POWER_LOSS].join(", ")),
+        [Some(0), Some(1), Some(2)]
+    );
 }
 
 #[test]
@@ -111,7 +119,10 @@ fn unsynced_data_survives_crash_but_not_power_loss() {
     assert_eq!(start_counts(&[no_sync, CRASH].join(", ")), [Some(0), Some(1)]);
     assert_eq!(start_counts(&[no_sync, POWER_LOSS].join(", ")), [Some(0), Some(0)]);
     // After the crash, the row is only in the page cache, so a later power loss can discard it.
-    assert_eq!(start_counts(&[no_sync, CRASH, TORN_POWER_LOSS].join(", "))[..2], [Some(0), Some(1)]);
+    assert_eq!(
+        start_counts(&[no_sync, CRASH, TORN_POWER_LOSS].join(", "))[..2],
+        [Some(0), Some(1)]
+    );
 }
 
 #[test]
@@ -125,7 +136,10 @@ fn commit_is_atomic_under_power_loss() {
         let counts = start_counts(&faults);
         // The first commit completed. The second may have been interrupted.
         assert_eq!(counts[0], Some(0), "operation {n}: {counts:?}");
-        let last = counts.last().unwrap().unwrap_or_else(|| panic!("operation {n}: unreadable, {counts:?}"));
+        let last = counts
+            .last()
+            .unwrap()
+            .unwrap_or_else(|| panic!("operation {n}: unreadable, {counts:?}"));
         let commits = counts.len() as u32 - 1;
         assert!((commits - 1..=commits).contains(&last), "operation {n}: {counts:?}");
     }

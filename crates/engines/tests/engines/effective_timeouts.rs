@@ -20,8 +20,19 @@ const SCENARIO: &str = r#"
 "#;
 
 fn run_crash(system: System, seed: u64) -> CompletedRun {
-    let run = run(&Scenario::parse("crash", SCENARIO).unwrap(), system, seed, &RunOptions::default()).unwrap();
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{system}, seed {seed}: {:?}", run.outcome.inconclusive);
+    let run = run(
+        &Scenario::parse("crash", SCENARIO).unwrap(),
+        system,
+        seed,
+        &RunOptions::default(),
+    )
+    .unwrap();
+    assert_eq!(
+        run.outcome.verdict,
+        Verdict::Pass,
+        "{system}, seed {seed}: {:?}",
+        run.outcome.inconclusive
+    );
     run
 }
 
@@ -33,7 +44,13 @@ fn engines_detect_a_crashed_leader_after_the_same_time() {
             let mut at_followers = events.iter().filter(|event| event.host != HostId(1));
             let election = at_followers.find(|event| {
                 event.t_ns > 4_000_000_000
-                    && matches!(event.kind, EventKind::Role { role: Role::Candidate | Role::Leader, .. })
+                    && matches!(
+                        event.kind,
+                        EventKind::Role {
+                            role: Role::Candidate | Role::Leader,
+                            ..
+                        }
+                    )
             });
             election.expect("a follower should start an election").t_ns / 1_000_000 - 4000
         };
@@ -42,7 +59,10 @@ fn engines_detect_a_crashed_leader_after_the_same_time() {
     let expected_ms = mean_ms(RAFT);
     for system in [RAFT_RS, OMNIPAXOS] {
         let actual_ms = mean_ms(system);
-        assert!(actual_ms.abs_diff(expected_ms) <= expected_ms / 8, "{system}: {actual_ms}, not {expected_ms}");
+        assert!(
+            actual_ms.abs_diff(expected_ms) <= expected_ms / 8,
+            "{system}: {actual_ms}, not {expected_ms}"
+        );
     }
 }
 
@@ -50,11 +70,13 @@ fn engines_detect_a_crashed_leader_after_the_same_time() {
 fn raft_engines_send_heartbeats_at_the_same_rate() {
     for system in [RAFT, RAFT_RS] {
         let events = run_crash(system, 0).trace.events;
-        let idle = events.iter().filter(|event| (1_000_000_000..4_000_000_000).contains(&event.t_ns));
+        let idle = events
+            .iter()
+            .filter(|event| (1_000_000_000..4_000_000_000).contains(&event.t_ns));
         let heartbeats = idle.filter(|event| match event.kind {
-            EventKind::Send { to: HostId(2), class, .. } => {
-                [MessageKind::Heartbeat, MessageKind::AppendEntries].contains(&class)
-            }
+            EventKind::Send {
+                to: HostId(2), class, ..
+            } => [MessageKind::Heartbeat, MessageKind::AppendEntries].contains(&class),
             _ => false,
         });
         let count = heartbeats.count();
@@ -68,7 +90,16 @@ fn engines_replace_a_leader_that_reaches_only_one_follower() {
     scenario.workload.operations = 200;
     for system in [RAFT, RAFT_RS, OMNIPAXOS] {
         let outcome = run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome;
-        assert_eq!(outcome.verdict, Verdict::Pass, "{system}: {:?} {:?}", outcome.violations, outcome.inconclusive);
-        assert!(outcome.outages[0].during_ms > 1200, "{system} should have had to fail over");
+        assert_eq!(
+            outcome.verdict,
+            Verdict::Pass,
+            "{system}: {:?} {:?}",
+            outcome.violations,
+            outcome.inconclusive
+        );
+        assert!(
+            outcome.outages[0].during_ms > 1200,
+            "{system} should have had to fail over"
+        );
     }
 }

@@ -36,7 +36,13 @@ fn obvious_bugs_are_detected_and_correct_system_passes() {
     }
     for seed in 0..6 {
         let outcome = run_seed(RAFT, seed);
-        assert_eq!(outcome.verdict, Verdict::Pass, "seed {seed}: {:?} {:?}", outcome.violations, outcome.inconclusive);
+        assert_eq!(
+            outcome.verdict,
+            Verdict::Pass,
+            "seed {seed}: {:?} {:?}",
+            outcome.violations,
+            outcome.inconclusive
+        );
     }
 }
 
@@ -56,9 +62,19 @@ fn injected_bugs_do_not_panic_the_engine() {
         ("raft-rs-amnesia", 0),
         ("raft-rs-blank-start", 14),
     ] {
-        let outcome =
-            run(&scenario, format!("bug:{system}").parse().unwrap(), seed, &RunOptions::default()).unwrap().outcome;
-        for panic in outcome.violations.iter().filter(|violation| violation.check == CheckName::Panic) {
+        let outcome = run(
+            &scenario,
+            format!("bug:{system}").parse().unwrap(),
+            seed,
+            &RunOptions::default(),
+        )
+        .unwrap()
+        .outcome;
+        for panic in outcome
+            .violations
+            .iter()
+            .filter(|violation| violation.check == CheckName::Panic)
+        {
             let message = panic.certificate.to_string();
             let mut locations = message.split(" s: ").skip(1).chain(message.split("also at ").skip(1));
             assert!(
@@ -77,7 +93,10 @@ fn durability_bugs_are_detected_without_faults() {
     (scenario.settings.timing.duration_ms, scenario.workload.operations) = (5000, 600);
     let checks = |bug: Option<Bug>| {
         let system = bug.map_or(RAFT, |bug| bug.system());
-        run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome.failed_checks()
+        run(&scenario, system, 0, &RunOptions::default())
+            .unwrap()
+            .outcome
+            .failed_checks()
     };
     assert_eq!(checks(None), []);
     assert_eq!(checks(Some(Bug::VoteRewrittenInPlace)), [CheckName::Monotonic]);
@@ -94,7 +113,9 @@ fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
     assert_eq!(buggy.verdict, Verdict::Violation, "{bug} under {scenario}");
     let failed = buggy.failed_checks();
     assert!(
-        [CheckName::Linearizability, CheckName::Liveness].iter().any(|check| failed.iter().any(|name| name == check)),
+        [CheckName::Linearizability, CheckName::Liveness]
+            .iter()
+            .any(|check| failed.iter().any(|name| name == check)),
         "{failed:?}"
     );
     let correct = outcome(bug.info().base.system());
@@ -113,7 +134,11 @@ fn rarely_triggered_bugs_are_client_visible() {
         (Bug::OwnGrantGivenAway, 0),
         (Bug::RefusedAfterAppend, 1),
     ] {
-        assert_client_visible(bug, &format!("{}/tests/recordings/{bug}.toml", env!("CARGO_MANIFEST_DIR")), seed);
+        assert_client_visible(
+            bug,
+            &format!("{}/tests/recordings/{bug}.toml", env!("CARGO_MANIFEST_DIR")),
+            seed,
+        );
     }
     assert_client_visible(Bug::GrantForgotten, "rolling-restart", 0);
 }
@@ -159,18 +184,26 @@ fn lease_and_state_checks_detect_bugs_invisible_to_clients() {
         (Bug::LateDuplicateApplied, 0, CheckName::SnapshotAgreement),
         (Bug::SnapshotBehindItsLabel, 3, CheckName::SnapshotAgreement),
     ] {
-        let outcome = run(&scenario, bug.system(), seed, &RunOptions::default()).unwrap().outcome;
+        let outcome = run(&scenario, bug.system(), seed, &RunOptions::default())
+            .unwrap()
+            .outcome;
         assert_eq!(outcome.failed_checks(), [check], "{bug}");
     }
 }
 
 #[test]
 fn documentation_describes_every_bug_and_links_to_a_real_one() {
-    let rows: Vec<&str> = PAGE.lines().filter(|line| line.starts_with("| `") && line.contains("](https://")).collect();
+    let rows: Vec<&str> = PAGE
+        .lines()
+        .filter(|line| line.starts_with("| `") && line.contains("](https://"))
+        .collect();
     assert_eq!(rows.len(), Bug::ALL.len());
     for (row, bug) in rows.iter().zip(Bug::ALL) {
         let info = bug.info();
-        assert!(row.starts_with(&format!("| `{bug}` | {} | ", info.base.system())), "{row}");
+        assert!(
+            row.starts_with(&format!("| `{bug}` | {} | ", info.base.system())),
+            "{row}"
+        );
         assert!(row.contains(info.description), "{row}");
     }
 }
@@ -184,18 +217,29 @@ fn single_disk_error_hits_snapshot_installation() {
     let mut scenario = load("every-fault").unwrap().prefer_fast();
     scenario.nemesis = None;
     scenario.settings.timing.duration_ms = 12_000;
-    let crash = Crash { target: Target("n3".into()) };
-    let disk_errors = DiskErrors { target: Target("@there".into()), at_operation: Some(1) };
+    let crash = Crash {
+        target: Target("n3".into()),
+    };
+    let disk_errors = DiskErrors {
+        target: Target("@there".into()),
+        at_operation: Some(1),
+    };
     scenario.faults = vec![
         Fault::new(3000, Some(4000), crash),
         Fault {
-            when: Some(Trigger { event: TriggerEvent::SnapshotSent, delay_ms: 0 }),
+            when: Some(Trigger {
+                event: TriggerEvent::SnapshotSent,
+                delay_ms: 0,
+            }),
             ..Fault::new(3500, Some(600), disk_errors)
         },
     ];
     let verdicts = [RAFT, Bug::FailedInstallTaken.system()].map(|system| {
         let outcome = run(&scenario, system, 2, &RunOptions::default()).unwrap().outcome;
-        outcome.violations.iter().any(|violation| violation.check == CheckName::LogDurability)
+        outcome
+            .violations
+            .iter()
+            .any(|violation| violation.check == CheckName::LogDurability)
     });
     assert_eq!(verdicts, [false, true]);
 }

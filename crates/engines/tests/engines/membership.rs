@@ -15,7 +15,13 @@ fn retired_site() -> Scenario {
 fn passing_run(mut scenario: Scenario) -> CompletedRun {
     scenario.settings.bootstrap = None;
     let run = run(&scenario, RAFT_RS, 0, &RunOptions::default()).unwrap();
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
+    assert_eq!(
+        run.outcome.verdict,
+        Verdict::Pass,
+        "{:?} {:?}",
+        run.outcome.violations,
+        run.outcome.inconclusive
+    );
     run
 }
 
@@ -36,7 +42,13 @@ fn nodes_with_new_disks_hold_elections_once_they_have_rejoined() {
     scenario.faults.sort_by_key(|fault| fault.at_ms);
 
     let run = passing_run(scenario);
-    let last_leader = run.history.operations.iter().rev().find_map(|operation| operation.acknowledger()).unwrap();
+    let last_leader = run
+        .history
+        .operations
+        .iter()
+        .rev()
+        .find_map(|operation| operation.acknowledger())
+        .unwrap();
     assert!(last_leader.node <= HostId(3));
 }
 
@@ -44,7 +56,11 @@ fn nodes_with_new_disks_hold_elections_once_they_have_rejoined() {
 fn voters_can_become_learners() {
     let mut scenario = retired_site();
     scenario.faults.truncate(1);
-    scenario.faults[0].kind = Membership { voters: vec!["old.nodes".into()], learners: vec!["n5".into()] }.into();
+    scenario.faults[0].kind = Membership {
+        voters: vec!["old.nodes".into()],
+        learners: vec!["n5".into()],
+    }
+    .into();
 
     let events = passing_run(scenario).trace.events;
     let members = events.iter().rev().find_map(|event| match event.kind {

@@ -31,11 +31,20 @@ fn nemesis_scenario(name: &str, without: &[FaultKindId]) -> Scenario {
     scenario.settings.expect.clear();
     scenario.settings.timing.duration_ms = 20_000;
     scenario.workload.operations = 1600;
-    scenario.faults.retain(|fault| fault.end_ms().is_some_and(|end| end <= 20_000));
+    scenario
+        .faults
+        .retain(|fault| fault.end_ms().is_some_and(|end| end <= 20_000));
     let kinds = scenario.nemesis.take().unwrap().kinds;
     let kinds = kinds.into_iter().filter(|kind| !without.contains(kind)).collect();
     let (start_ms, until_ms, min_ms, max_ms) = (3000, 17_000, 500, 4000);
-    scenario.nemesis = Some(Nemesis { start_ms, until_ms, min_ms, max_ms, kinds, ..Nemesis::default() });
+    scenario.nemesis = Some(Nemesis {
+        start_ms,
+        until_ms,
+        min_ms,
+        max_ms,
+        kinds,
+        ..Nemesis::default()
+    });
     scenario
 }
 
@@ -50,37 +59,65 @@ fn n1() -> Target {
 fn run(scenario: &Scenario, policy: ReplicationPolicy, seed: u64) -> CompletedRun {
     let deployment = Deployment::new(&scenario.settings);
     let cluster: Box<dyn Cluster> = Box::new(PrimaryBackupCluster::new(&deployment, policy));
-    let target = RunTarget { name: format!("{policy:?}"), cluster: cluster.into(), checker: None };
+    let target = RunTarget {
+        name: format!("{policy:?}"),
+        cluster: cluster.into(),
+        checker: None,
+    };
     execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default()).unwrap()
 }
 
 fn is_safe(run: &CompletedRun) -> bool {
-    !run.outcome.violations.iter().any(|violation| violation.check.is_safety())
+    !run.outcome
+        .violations
+        .iter()
+        .any(|violation| violation.check.is_safety())
 }
 
 /// Asserts that no check failed and that the nodes converged.
 fn assert_clean(run: &CompletedRun) {
     let (seed, system) = (run.outcome.seed, &run.outcome.system);
-    assert_ne!(run.outcome.verdict, Verdict::Violation, "{system}, seed {seed}: {:?}", run.outcome.violations);
+    assert_ne!(
+        run.outcome.verdict,
+        Verdict::Violation,
+        "{system}, seed {seed}: {:?}",
+        run.outcome.violations
+    );
     assert_eq!(run.outcome.converged, Some(true), "{system}, seed {seed}");
 }
 
-const POLICIES: [ReplicationPolicy; 3] =
-    [ReplicationPolicy::Asynchronous, ReplicationPolicy::Synchronous, ReplicationPolicy::Lease];
+const POLICIES: [ReplicationPolicy; 3] = [
+    ReplicationPolicy::Asynchronous,
+    ReplicationPolicy::Synchronous,
+    ReplicationPolicy::Lease,
+];
 
 #[test]
 fn healthy_cluster_is_linearizable_without_failover() {
     let (quiet, mut lossy) = (fault_free_scenario(), fault_free_scenario());
-    lossy.settings.messages =
-        MessageChaos { loss_ppm: 10_000, reorder_ppm: 30_000, reorder_ms: 60, duplicate_ppm: 20_000, jitter_ms: 2 };
+    lossy.settings.messages = MessageChaos {
+        loss_ppm: 10_000,
+        reorder_ppm: 30_000,
+        reorder_ms: 60,
+        duplicate_ppm: 20_000,
+        jitter_ms: 2,
+    };
     for policy in POLICIES {
         for seed in SeedRange::from_env(6).unwrap().iter() {
             let run = run(if seed % 2 == 0 { &quiet } else { &lossy }, policy, seed);
             assert_clean(&run);
             assert_eq!(run.outcome.leader_changes, 0, "{policy:?}, seed {seed}");
             // A synchronous primary is delayed by every lost message.
-            let min_acked = if policy == ReplicationPolicy::Synchronous { 250 } else { 485 };
-            assert!(run.outcome.acked >= min_acked, "{policy:?}, seed {seed}: {} of 500", run.outcome.acked);
+            let min_acked = if policy == ReplicationPolicy::Synchronous {
+                250
+            } else {
+                485
+            };
+            assert!(
+                run.outcome.acked >= min_acked,
+                "{policy:?}, seed {seed}: {} of 500",
+                run.outcome.acked
+            );
         }
     }
 }
@@ -106,7 +143,12 @@ fn lease_and_sync_are_safe_under_message_link_and_process_faults() {
 fn lease_and_sync_are_safe_under_power_loss_and_disk_faults() {
     let chaos = nemesis_scenario(
         "power-loss",
-        &[FaultKindId::Clock, FaultKindId::Isolate, FaultKindId::OneWay, FaultKindId::Pause],
+        &[
+            FaultKindId::Clock,
+            FaultKindId::Isolate,
+            FaultKindId::OneWay,
+            FaultKindId::Pause,
+        ],
     );
     let mut power_losses = 0;
     for seed in 0..20 {
@@ -123,11 +165,27 @@ fn cluster_wide_power_loss_loses_no_acknowledged_write() {
     let mut blackout = fault_free_scenario();
     let target = || Target("east.nodes".to_owned());
     blackout.faults = vec![
-        fault(4000, 700, PowerLoss { target: target(), torn: true, at_operation: None, from_seek: false }.into()),
+        fault(
+            4000,
+            700,
+            PowerLoss {
+                target: target(),
+                torn: true,
+                at_operation: None,
+                from_seek: false,
+            }
+            .into(),
+        ),
         fault(
             4000,
             900,
-            PowerLoss { target: Target("west.nodes".into()), torn: true, at_operation: None, from_seek: false }.into(),
+            PowerLoss {
+                target: Target("west.nodes".into()),
+                torn: true,
+                at_operation: None,
+                from_seek: false,
+            }
+            .into(),
         ),
     ];
     for seed in 0..5 {
@@ -140,12 +198,24 @@ fn cluster_wide_power_loss_loses_no_acknowledged_write() {
 #[test]
 fn node_restarts_after_a_disk_failure() {
     let mut broken = fault_free_scenario();
-    broken.faults = vec![fault(3000, 1500, DiskErrors { target: n1(), at_operation: None }.into())];
+    broken.faults = vec![fault(
+        3000,
+        1500,
+        DiskErrors {
+            target: n1(),
+            at_operation: None,
+        }
+        .into(),
+    )];
     for policy in POLICIES {
         let run = run(&broken, policy, 1);
         assert_clean(&run);
-        let starts =
-            run.trace.events.iter().filter(|event| event.host.0 == 1 && event.kind == EventKind::Start).count();
+        let starts = run
+            .trace
+            .events
+            .iter()
+            .filter(|event| event.host.0 == 1 && event.kind == EventKind::Start)
+            .count();
         assert!(starts >= 2, "{policy:?}: {starts}");
     }
 }
@@ -186,15 +256,28 @@ fn lease_is_unsafe_under_clock_drift() {
 #[test]
 fn unrenewed_lease_expires_before_the_next_starts() {
     let mut isolation = fault_free_scenario();
-    isolation.faults = vec![fault(2500, 4000, Isolate { target: n1(), from_clients: false }.into())];
+    isolation.faults = vec![fault(
+        2500,
+        4000,
+        Isolate {
+            target: n1(),
+            from_clients: false,
+        }
+        .into(),
+    )];
     let run = run(&isolation, ReplicationPolicy::Lease, 4);
     assert_clean(&run);
     assert!(run.outcome.leader_changes >= 1);
     assert_eq!(run.outcome.leader_overlap_s, 0.0);
-    let lapses = run
-        .trace
-        .events
-        .iter()
-        .filter(|event| event.host.0 == 1 && matches!(event.kind, EventKind::Role { role: Role::Follower, .. }));
+    let lapses = run.trace.events.iter().filter(|event| {
+        event.host.0 == 1
+            && matches!(
+                event.kind,
+                EventKind::Role {
+                    role: Role::Follower,
+                    ..
+                }
+            )
+    });
     assert!(lapses.count() >= 1, "n1 steps down on its own when its lease expires");
 }

@@ -14,7 +14,12 @@ use schism_engines::systems::quorum::{QuorumCluster, QuorumRules};
 
 fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run(scenario, QUORUM, seed, &RunOptions::default()).unwrap();
-    assert_ne!(run.outcome.verdict, Verdict::Violation, "seed {seed}: {:?}", run.outcome.violations);
+    assert_ne!(
+        run.outcome.verdict,
+        Verdict::Violation,
+        "seed {seed}: {:?}",
+        run.outcome.violations
+    );
     assert_eq!(run.outcome.converged, Some(true), "seed {seed}");
     run
 }
@@ -35,7 +40,14 @@ fn with_nemesis(name: &str, kinds: &[FaultKindId]) -> Scenario {
     scenario.faults.clear();
     let kinds = kinds.to_vec();
     let (start_ms, until_ms, min_ms, max_ms) = (3000, 17_000, 500, 4000);
-    scenario.nemesis = Some(Nemesis { start_ms, until_ms, min_ms, max_ms, kinds, ..Nemesis::default() });
+    scenario.nemesis = Some(Nemesis {
+        start_ms,
+        until_ms,
+        min_ms,
+        max_ms,
+        kinds,
+        ..Nemesis::default()
+    });
     scenario
 }
 
@@ -44,7 +56,13 @@ fn single_node_runs_without_peers() {
     let mut scenario = without_cas("concurrent-cas");
     scenario.settings.sites.truncate(1);
     (scenario.settings.sites[0].nodes, scenario.settings.names) = (1, Default::default());
-    assert_eq!(run(&scenario, QUORUM, 0, &RunOptions::default()).unwrap().outcome.verdict, Verdict::Pass);
+    assert_eq!(
+        run(&scenario, QUORUM, 0, &RunOptions::default())
+            .unwrap()
+            .outcome
+            .verdict,
+        Verdict::Pass
+    );
 }
 
 #[test]
@@ -52,7 +70,11 @@ fn reads_and_writes_are_linearizable_without_faults() {
     let scenario = without_cas("concurrent-cas");
     for seed in SeedRange::from_env(5).unwrap().iter() {
         let run = assert_no_violation(&scenario, seed);
-        assert!(run.outcome.acked * 100 >= run.history.operations.len() as u64 * 95, "{}", run.outcome.acked);
+        assert!(
+            run.outcome.acked * 100 >= run.history.operations.len() as u64 * 95,
+            "{}",
+            run.outcome.acked
+        );
     }
 }
 
@@ -95,7 +117,12 @@ fn conflicting_cas_operations_can_both_succeed() {
 #[test]
 fn runs_are_deterministic() {
     let scenario = with_nemesis("chaos", &[FaultKindId::Partition, FaultKindId::Crash]);
-    let digest = || run(&scenario, QUORUM, 3, &RunOptions::default()).unwrap().outcome.digest;
+    let digest = || {
+        run(&scenario, QUORUM, 3, &RunOptions::default())
+            .unwrap()
+            .outcome
+            .digest
+    };
     assert_eq!(digest(), digest());
 }
 
@@ -108,7 +135,10 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
     scenario.nemesis.as_mut().unwrap().kinds.push(FaultKindId::Membership);
     let run = run_scenario(&scenario);
     assert!(
-        run.plan.faults().iter().any(|fault| fault.kind.targets_role(TargetRole::Leader)),
+        run.plan
+            .faults()
+            .iter()
+            .any(|fault| fault.kind.targets_role(TargetRole::Leader)),
         "expected a fault on the leader"
     );
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
@@ -116,22 +146,46 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
     let replayed = execute(&run.to_recording().spec, QUORUM, &RunOptions::default()).unwrap();
     assert_eq!(replayed.outcome.verdict, Verdict::Pass, "replay of the recording");
 
-    let leader_isolation = Isolate { target: Target("@leader".to_owned()), from_clients: false };
-    let harmless = Fault::new(10_000, Some(2000), Isolate { target: Target("n1".to_owned()), from_clients: false });
+    let leader_isolation = Isolate {
+        target: Target("@leader".to_owned()),
+        from_clients: false,
+    };
+    let harmless = Fault::new(
+        10_000,
+        Some(2000),
+        Isolate {
+            target: Target("n1".to_owned()),
+            from_clients: false,
+        },
+    );
     assert_eq!(
-        run_scenario(&Scenario { faults: vec![harmless], ..scenario.clone() }).outcome.verdict,
+        run_scenario(&Scenario {
+            faults: vec![harmless],
+            ..scenario.clone()
+        })
+        .outcome
+        .verdict,
         Verdict::Pass,
         "n1 exists"
     );
     let faults = vec![Fault::new(2000, Some(500), leader_isolation)];
     assert_eq!(
-        run_scenario(&Scenario { faults, ..scenario.clone() }).outcome.verdict,
+        run_scenario(&Scenario {
+            faults,
+            ..scenario.clone()
+        })
+        .outcome
+        .verdict,
         Verdict::Inconclusive,
         "an explicitly scheduled fault had no effect"
     );
 
     scenario.nemesis.as_mut().unwrap().kinds = vec![FaultKindId::Membership];
-    assert_eq!(run_scenario(&scenario).outcome.verdict, Verdict::Inconclusive, "no fault could take effect");
+    assert_eq!(
+        run_scenario(&scenario).outcome.verdict,
+        Verdict::Inconclusive,
+        "no fault could take effect"
+    );
 }
 
 /// With non-blocking read repair, a read can return a value that only a minority of replicas has stored. Cassandra can
@@ -143,7 +197,11 @@ fn non_blocking_read_repair_is_detected_before_a_stale_read() {
     let failed = |awaits_repair, seed| {
         let deployment = Deployment::new(&scenario.settings);
         let cluster: Box<dyn Cluster> = Box::new(QuorumCluster::with_rules(&deployment, QuorumRules { awaits_repair }));
-        let target = RunTarget { name: "quorum".to_owned(), cluster: cluster.into(), checker: None };
+        let target = RunTarget {
+            name: "quorum".to_owned(),
+            cluster: cluster.into(),
+            checker: None,
+        };
         execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default())
             .unwrap()
             .outcome

@@ -10,7 +10,9 @@ fn recordings_replay_with_recorded_verdict() {
     for name in ["chaos-raft-amnesia-14-shrunk", "refused-after-append"] {
         let recording = load_recording(format!("{}/tests/recordings/{name}.toml", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let system = recording.system.parse().unwrap();
-        let outcome = execute(&recording.spec, system, &RunOptions::default()).unwrap().outcome;
+        let outcome = execute(&recording.spec, system, &RunOptions::default())
+            .unwrap()
+            .outcome;
         let recorded = (recording.verdict.verdict, recording.verdict.checks.clone());
         assert_eq!((outcome.verdict, outcome.failed_checks()), recorded, "{name}");
     }
@@ -20,6 +22,8 @@ fn recordings_replay_with_recorded_verdict() {
 #[test]
 fn decided_index_does_not_move_backwards() {
     let recording = load_recording("tests/recordings/decided-index-goes-back.toml").unwrap();
-    let outcome = execute(&recording.spec, OMNIPAXOS, &RunOptions::default()).unwrap().outcome;
+    let outcome = execute(&recording.spec, OMNIPAXOS, &RunOptions::default())
+        .unwrap()
+        .outcome;
     assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violations);
 }

@@ -45,8 +45,10 @@ impl Operation {
     pub(crate) fn may_modify(self) -> bool {
         use Operation::{Create, FAllocate, FSync, FSyncDir, Flush, Link, MkDir, MkNod, Rename, Rename2, RmDir};
         use Operation::{SetAttr, SymLink, Unlink, Write};
-        matches!(self, Create | MkNod | MkDir | SymLink | Link | Unlink | RmDir | Rename | Rename2)
-            || matches!(self, SetAttr | Write | FAllocate | Flush | FSync | FSyncDir)
+        matches!(
+            self,
+            Create | MkNod | MkDir | SymLink | Link | Unlink | RmDir | Rename | Rename2
+        ) || matches!(self, SetAttr | Write | FAllocate | Flush | FSync | FSyncDir)
     }
 
     /// Returns `true` if the operation drops references to inodes. Such a request takes no reply.
@@ -57,7 +59,10 @@ impl Operation {
     /// Returns `true` if no system call waits for the operation, so that it can arrive at any time.
     pub(crate) fn is_asynchronous(self) -> bool {
         use Operation::{BatchForget, Destroy, Forget, Init, Interrupt, Release, ReleaseDir};
-        matches!(self, Init | Destroy | Interrupt | Release | ReleaseDir | Forget | BatchForget)
+        matches!(
+            self,
+            Init | Destroy | Interrupt | Release | ReleaseDir | Forget | BatchForget
+        )
     }
 }
 
@@ -86,16 +91,39 @@ impl<'a> FuseRequest<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> FuseRequest<'a> {
         let (header, rest) = bytes.split_at(REQUEST_HEADER_LEN);
         let unknown = Operation::Unknown;
-        let mut header =
-            FuseRequest { operation: unknown, unique: 0, id: 0, user: 0, group: 0, thread: 0, rest: &header[4..] };
+        let mut header = FuseRequest {
+            operation: unknown,
+            unique: 0,
+            id: 0,
+            user: 0,
+            group: 0,
+            thread: 0,
+            rest: &header[4..],
+        };
         let operation = header.read_u32().into();
-        let (unique, id, user, group, thread) =
-            (header.read_u64(), header.read_u64(), header.read_u32(), header.read_u32(), header.read_u32());
-        FuseRequest { operation, unique, id, user, group, thread, rest }
+        let (unique, id, user, group, thread) = (
+            header.read_u64(),
+            header.read_u64(),
+            header.read_u32(),
+            header.read_u32(),
+            header.read_u32(),
+        );
+        FuseRequest {
+            operation,
+            unique,
+            id,
+            user,
+            group,
+            thread,
+            rest,
+        }
     }
 
     fn take<const N: usize>(&mut self) -> [u8; N] {
-        let (first, rest) = self.rest.split_first_chunk().expect("the kernel should send complete requests");
+        let (first, rest) = self
+            .rest
+            .split_first_chunk()
+            .expect("the kernel should send complete requests");
         self.rest = rest;
         *first
     }
@@ -112,7 +140,11 @@ impl<'a> FuseRequest<'a> {
 
     /// Reads a NUL-terminated name.
     pub(crate) fn read_name(&mut self) -> &'a [u8] {
-        let end = self.rest.iter().position(|byte| *byte == 0).expect("names should be NUL-terminated");
+        let end = self
+            .rest
+            .iter()
+            .position(|byte| *byte == 0)
+            .expect("names should be NUL-terminated");
         let name = &self.rest[..end];
         self.rest = &self.rest[end + 1..];
         name
@@ -179,13 +211,27 @@ impl FuseReply {
     }
 
     fn push_attributes(&mut self, stat: &FileStat) {
-        let FileStat { id, meta, length, pages, links } = stat;
+        let FileStat {
+            id,
+            meta,
+            length,
+            pages,
+            links,
+        } = stat;
         let times = [meta.accessed, meta.modified, meta.changed];
         let [seconds, nanoseconds] = [times.map(|t| t / 1_000_000_000), times.map(|t| t % 1_000_000_000)];
         self.push_u64s(&[*id, *length, pages * PAGE_SIZE / 512]);
         self.push_u64s(&seconds);
         self.push_u32s(&nanoseconds.map(|t| t as u32));
-        self.push_u32s(&[meta.mode, *links, meta.user, meta.group, meta.device, PAGE_SIZE as u32, 0]);
+        self.push_u32s(&[
+            meta.mode,
+            *links,
+            meta.user,
+            meta.group,
+            meta.device,
+            PAGE_SIZE as u32,
+            0,
+        ]);
     }
 
     /// Appends a directory entry and returns `true`. If the body would exceed `max_bytes`, appends nothing and returns

@@ -64,7 +64,18 @@ impl FuseServer {
             Operation::StatFs => {
                 let (pages, free) = files.total_and_free_pages();
                 reply_buffer.push_u64s(&[pages, free, free, pages, free]);
-                reply_buffer.push_u32s(&[PAGE_SIZE as u32, MAX_NAME_LEN as u32, PAGE_SIZE as u32, 0, 0, 0, 0, 0, 0, 0]);
+                reply_buffer.push_u32s(&[
+                    PAGE_SIZE as u32,
+                    MAX_NAME_LEN as u32,
+                    PAGE_SIZE as u32,
+                    0,
+                    0,
+                    0,
+                    0,
+                    0,
+                    0,
+                    0,
+                ]);
             }
             Operation::OpenDir => {
                 self.last_handle += 1;
@@ -102,8 +113,12 @@ impl FuseServer {
 }
 
 fn init(request: &mut FuseRequest, reply_buffer: &mut FuseReply) {
-    let (_, minor, read_ahead, offered) =
-        (request.read_u32(), request.read_u32(), request.read_u32(), request.read_u32());
+    let (_, minor, read_ahead, offered) = (
+        request.read_u32(),
+        request.read_u32(),
+        request.read_u32(),
+        request.read_u32(),
+    );
     reply_buffer.push_u32s(&[7, minor.min(38), read_ahead, offered & INIT_FLAGS]);
     // `max_background` and `congestion_threshold` are packed as two 16-bit numbers.
     reply_buffer.push_u32s(&[64 | 48 << 16, MAX_WRITE_BYTES, 1, MAX_WRITE_BYTES / PAGE_SIZE as u32]);
@@ -118,8 +133,12 @@ fn handle_namespace_op(
     reply_buffer: &mut FuseReply,
 ) -> Result<(), Errno> {
     let dir = request.id;
-    let meta =
-        |mode: u32| FileAttributes { mode, user: request.user, group: request.group, ..FileAttributes::default() };
+    let meta = |mode: u32| FileAttributes {
+        mode,
+        user: request.user,
+        group: request.group,
+        ..FileAttributes::default()
+    };
     let found = match request.operation {
         Operation::Lookup => match files.lookup(dir, request.read_name()) {
             // Return a negative entry so that the kernel caches the miss.
@@ -131,14 +150,23 @@ fn handle_namespace_op(
         },
         Operation::Create => {
             let mut meta = meta(0);
-            let (_, mode, _, _) = (request.read_u32(), request.read_u32(), request.read_u32(), request.read_u32());
+            let (_, mode, _, _) = (
+                request.read_u32(),
+                request.read_u32(),
+                request.read_u32(),
+                request.read_u32(),
+            );
             meta.mode = mode & !S_IFDIR | S_IFREG;
             files.create(dir, request.read_name(), meta, None)?
         }
         Operation::MkNod => {
             let mut meta = meta(0);
-            (meta.mode, meta.device, _, _) =
-                (request.read_u32(), request.read_u32(), request.read_u32(), request.read_u32());
+            (meta.mode, meta.device, _, _) = (
+                request.read_u32(),
+                request.read_u32(),
+                request.read_u32(),
+                request.read_u32(),
+            );
             files.create(dir, request.read_name(), meta, None)?
         }
         Operation::MkDir => {
@@ -169,7 +197,11 @@ fn rename(files: &mut SimFileSystem, request: &mut FuseRequest) -> Result<(), Er
     const EXCHANGE: u64 = 2;
     let to = request.read_u64();
     // The flags are followed by four bytes of padding.
-    let flags = if request.operation == Operation::Rename2 { request.read_u64() & 0xffff_ffff } else { 0 };
+    let flags = if request.operation == Operation::Rename2 {
+        request.read_u64() & 0xffff_ffff
+    } else {
+        0
+    };
     let (old, new) = (request.read_name(), request.read_name());
     if flags & !(NO_REPLACE | EXCHANGE) != 0 {
         return Err(Errno::EINVAL);
@@ -199,8 +231,10 @@ fn handle_data_op(
         }
         Operation::FAllocate => {
             let (length, mode) = (request.read_u64(), request.read_u32() as i32);
-            let (end, keeps_length) =
-                (offset.checked_add(length).ok_or(Errno::EFBIG)?, mode & FALLOC_FL_KEEP_SIZE != 0);
+            let (end, keeps_length) = (
+                offset.checked_add(length).ok_or(Errno::EFBIG)?,
+                mode & FALLOC_FL_KEEP_SIZE != 0,
+            );
             if mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE) != 0 {
                 files.zero_range(id, offset, end, keeps_length)?;
             } else if !keeps_length && end > files.stat(id)?.length {
@@ -222,10 +256,24 @@ fn set_attributes(
     reply_buffer: &mut FuseReply,
 ) -> Result<(), Errno> {
     let (id, valid) = (request.id, request.read_u32());
-    let (_, _, length, _) = (request.read_u32(), request.read_u64(), request.read_u64(), request.read_u64());
+    let (_, _, length, _) = (
+        request.read_u32(),
+        request.read_u64(),
+        request.read_u64(),
+        request.read_u64(),
+    );
     let seconds = [request.read_u64(), request.read_u64(), request.read_u64()];
-    let times = seconds.map(|seconds| seconds.saturating_mul(1_000_000_000).saturating_add(request.read_u32().into()));
-    let (mode, _, user, group) = (request.read_u32(), request.read_u32(), request.read_u32(), request.read_u32());
+    let times = seconds.map(|seconds| {
+        seconds
+            .saturating_mul(1_000_000_000)
+            .saturating_add(request.read_u32().into())
+    });
+    let (mode, _, user, group) = (
+        request.read_u32(),
+        request.read_u32(),
+        request.read_u32(),
+        request.read_u32(),
+    );
     let is_selected = |bit: u32| valid & 1 << bit != 0;
     if is_selected(3) && files.stat(id)?.length != length {
         files.set_length(id, length)?;

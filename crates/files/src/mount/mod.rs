@@ -73,8 +73,16 @@ impl MountedDisk {
     /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
     pub fn new(mount_point: &Path, crash_model: CrashModel, bytes: u64, client: DiskClient) -> io::Result<MountedDisk> {
         let files = Mutex::new(SimFileSystem::new(crash_model, bytes));
-        let shared = Arc::new(SharedDiskState { files, client, other_thread: OnceLock::new() });
-        let mut disk = MountedDisk { mount_point: mount_point.to_owned(), shared, thread: None };
+        let shared = Arc::new(SharedDiskState {
+            files,
+            client,
+            other_thread: OnceLock::new(),
+        });
+        let mut disk = MountedDisk {
+            mount_point: mount_point.to_owned(),
+            shared,
+            thread: None,
+        };
         disk.power_on()?;
         Ok(disk)
     }
@@ -139,10 +147,15 @@ impl Drop for MountedDisk {
 /// Mounts a FUSE file system at `dir` and returns the device from which to read requests.
 fn mount_fuse(dir: &Path) -> io::Result<File> {
     let with_context = |context: &str, error: io::Error| io::Error::new(error.kind(), format!("{context}: {error}"));
-    let device =
-        File::options().read(true).write(true).open(FUSE_DEVICE).map_err(|error| with_context(FUSE_DEVICE, error))?;
-    let options =
-        format!("fd={},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other", device.as_raw_fd());
+    let device = File::options()
+        .read(true)
+        .write(true)
+        .open(FUSE_DEVICE)
+        .map_err(|error| with_context(FUSE_DEVICE, error))?;
+    let options = format!(
+        "fd={},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other",
+        device.as_raw_fd()
+    );
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOATIME;
     mount(Some("schism"), dir, Some("fuse.schism"), flags, Some(options.as_str()))
         .map_err(|error| with_context("cannot mount a file system", error.into()))?;

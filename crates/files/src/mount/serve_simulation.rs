@@ -35,7 +35,9 @@ pub(crate) fn serve(shared: &Arc<SharedDiskState>, dir: &Path, simulation_thread
         server.serve(Some(simulation_thread));
     };
     let thread = Builder::new().name(THREAD_NAME.into()).spawn(run)?;
-    ready.recv().expect("the serving thread should report whether mounting succeeded")?;
+    ready
+        .recv()
+        .expect("the serving thread should report whether mounting succeeded")?;
     Ok(thread)
 }
 
@@ -51,8 +53,14 @@ pub(crate) fn serve_device(shared: &Arc<SharedDiskState>, device: File) {
 /// the FUSE device open, so its exit closes the device and unblocks those threads.
 fn unshare_file_table() -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES)?;
-    let open: Vec<_> = fs::read_dir("/proc/thread-self/fd")?.filter_map(|file| Some(file.ok()?.file_name())).collect();
-    for file in open.iter().filter_map(|file| file.to_str()?.parse::<i32>().ok()).filter(|file| *file > 2) {
+    let open: Vec<_> = fs::read_dir("/proc/thread-self/fd")?
+        .filter_map(|file| Some(file.ok()?.file_name()))
+        .collect();
+    for file in open
+        .iter()
+        .filter_map(|file| file.to_str()?.parse::<i32>().ok())
+        .filter(|file| *file > 2)
+    {
         // The descriptor that was used to list the directory is already closed.
         let _ = close(file);
     }
@@ -72,7 +80,13 @@ impl<'a> SimulationServer<'a> {
     fn new(shared: &'a SharedDiskState, device: &'a File) -> SimulationServer<'a> {
         let (reply_buffer, mut deferred) = (FuseReply(Vec::with_capacity(4096)), request_buffer());
         deferred.clear();
-        SimulationServer { shared, device, server: FuseServer::default(), reply_buffer, deferred }
+        SimulationServer {
+            shared,
+            device,
+            server: FuseServer::default(),
+            reply_buffer,
+            deferred,
+        }
     }
 
     /// Serves requests until the disk is unmounted. `simulation_thread` is set if the simulation is in this process.
@@ -118,7 +132,11 @@ impl<'a> SimulationServer<'a> {
 
     fn send_reply(&mut self, unique: u64, result: Result<(), Errno>) {
         // This fails if the request was interrupted.
-        let _ = write(self.device, self.reply_buffer.finish(unique, result.map_or_else(|error| error as i32, |()| 0)));
+        let _ = write(
+            self.device,
+            self.reply_buffer
+                .finish(unique, result.map_or_else(|error| error as i32, |()| 0)),
+        );
     }
 
     /// Acknowledges a write-back of a shared mapping, and defers applying the write.
@@ -129,7 +147,8 @@ impl<'a> SimulationServer<'a> {
         self.deferred.extend_from_slice(bytes);
         let request = FuseRequest::new(bytes);
         self.reply_buffer.reset();
-        self.reply_buffer.push_u32s(&[request.rest().len() as u32 - WRITE_HEADER_LEN, 0]);
+        self.reply_buffer
+            .push_u32s(&[request.rest().len() as u32 - WRITE_HEADER_LEN, 0]);
         self.send_reply(request.unique, Ok(()));
     }
 
@@ -142,7 +161,11 @@ impl<'a> SimulationServer<'a> {
             files.set_time(0);
             self.reply_buffer.reset();
             // The write was already acknowledged, so an error cannot be reported.
-            let _ = self.server.serve(&mut files, &mut FuseRequest::new(&rest[..length]), &mut self.reply_buffer);
+            let _ = self.server.serve(
+                &mut files,
+                &mut FuseRequest::new(&rest[..length]),
+                &mut self.reply_buffer,
+            );
             rest = &rest[length..];
         }
         self.deferred = deferred;
@@ -174,5 +197,7 @@ fn request_buffer() -> Vec<u8> {
 
 /// Returns the name of a thread of this process.
 fn thread_name(thread: u32) -> Option<String> {
-    fs::read_to_string(format!("/proc/self/task/{thread}/comm")).ok().map(|name| name.trim().to_owned())
+    fs::read_to_string(format!("/proc/self/task/{thread}/comm"))
+        .ok()
+        .map(|name| name.trim().to_owned())
 }

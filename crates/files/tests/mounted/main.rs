@@ -25,8 +25,12 @@ fn in_namespace(test: impl FnOnce()) {
         return test();
     }
     let mut command = Command::new("unshare");
-    command.args(["--user", "--map-root-user", "--mount"]).arg(std::env::current_exe().unwrap());
-    command.args(["--include-ignored", "--exact", std::thread::current().name().unwrap()]).env(INSIDE_VAR, "1");
+    command
+        .args(["--user", "--map-root-user", "--mount"])
+        .arg(std::env::current_exe().unwrap());
+    command
+        .args(["--include-ignored", "--exact", std::thread::current().name().unwrap()])
+        .env(INSIDE_VAR, "1");
     let output = stdout_of(&mut command);
     assert!(output.contains(" 1 passed"), "{output}");
 }
@@ -34,8 +38,13 @@ fn in_namespace(test: impl FnOnce()) {
 /// Runs the shell command `before` on an empty disk, cuts the power, and returns the standard output of `after`.
 fn across_power_loss(crash_model: CrashModel, before: &str, after: &str) -> String {
     let dir = tempfile::tempdir().unwrap();
-    let shell =
-        |script| stdout_of(Command::new("sh").arg("-c").arg(format!("cd {} && {script}", dir.path().display())));
+    let shell = |script| {
+        stdout_of(
+            Command::new("sh")
+                .arg("-c")
+                .arg(format!("cd {} && {script}", dir.path().display())),
+        )
+    };
     let mut disk = MountedDisk::new(dir.path(), crash_model, CAPACITY_BYTES, DiskClient::current_thread()).unwrap();
     disk.file_system().set_time(NOW_NS);
     shell(before);

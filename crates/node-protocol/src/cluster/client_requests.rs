@@ -40,7 +40,10 @@ struct TrackerState {
 impl RequestTracker {
     /// Creates a tracker with no requests.
     pub(crate) fn new(workload: Arc<dyn NodeWorkload>) -> RequestTracker {
-        RequestTracker { workload, state: Mutex::default() }
+        RequestTracker {
+            workload,
+            state: Mutex::default(),
+        }
     }
 
     /// Returns the workload that generates the requests.
@@ -68,8 +71,20 @@ impl RequestTracker {
 
     /// Sends one request to a node and waits for the response until the attempt times out.
     pub(crate) async fn attempt(&self, cluster: &ClusterState, attempt: OperationAttempt<'_>) -> AttemptResult {
-        let OperationAttempt { client, node, command, client_id, operation, timeout, .. } = attempt;
-        let invocation = ClientInvocation { client: client_id, operation, op: command.op };
+        let OperationAttempt {
+            client,
+            node,
+            command,
+            client_id,
+            operation,
+            timeout,
+            ..
+        } = attempt;
+        let invocation = ClientInvocation {
+            client: client_id,
+            operation,
+            op: command.op,
+        };
         let (msg_id, mut body) = self.register_attempt(invocation);
         let sim_state = client.sim_state();
         if sim_state.is_down(node)
@@ -102,7 +117,12 @@ impl RequestTracker {
         let header = BodyHeader::from_body(&body);
         let request_type = header.kind.clone();
         let body = RawValue::from_string(body.to_string()).expect("a serialized `Value` is valid JSON");
-        let envelope = Envelope { src: name, dest: cluster.router.node_name(node).to_owned(), body, header };
+        let envelope = Envelope {
+            src: name,
+            dest: cluster.router.node_name(node).to_owned(),
+            body,
+            header,
+        };
         let class = MessageKind::Request;
         let outgoing = OutgoingEnvelope {
             envelope,
@@ -112,18 +132,30 @@ impl RequestTracker {
             term: 0,
         };
         cluster.router.send(sim_state, client.id(), node, outgoing);
-        let Ok(Ok(NodeResponse { envelope, responder, term })) = tokio::time::timeout(timeout, response_rx).await
+        let Ok(Ok(NodeResponse {
+            envelope,
+            responder,
+            term,
+        })) = tokio::time::timeout(timeout, response_rx).await
         else {
             return ClientReply::Unknown.into();
         };
         match self.interpret_response(invocation, responder, &envelope) {
             Ok(AttemptOutcome::Completed(outcome)) => {
                 let hash = schism::rng::hash_bytes(0, envelope.body.get().as_bytes());
-                AttemptResult { reply: ClientReply::Ok { outcome, acknowledged_by: responder, term }, hash }
+                AttemptResult {
+                    reply: ClientReply::Ok {
+                        outcome,
+                        acknowledged_by: responder,
+                        term,
+                    },
+                    hash,
+                }
             }
-            Ok(AttemptOutcome::Retry(hint)) => {
-                ClientReply::Refused { hint: hint.and_then(|name| cluster.router.node_by_name(&name)) }.into()
+            Ok(AttemptOutcome::Retry(hint)) => ClientReply::Refused {
+                hint: hint.and_then(|name| cluster.router.node_by_name(&name)),
             }
+            .into(),
             Ok(AttemptOutcome::Failed) => ClientReply::Failed.into(),
             Ok(AttemptOutcome::Indeterminate) => ClientReply::Unknown.into(),
             Err(reason) => {
@@ -165,7 +197,10 @@ impl RequestTracker {
         let (kind, text) = (envelope.header.kind.as_str(), envelope.body.get());
         let body: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
         let mut state = lock(&self.state);
-        let exchange = state.exchanges.get_mut(&invocation.operation).ok_or("does not match any request")?;
+        let exchange = state
+            .exchanges
+            .get_mut(&invocation.operation)
+            .ok_or("does not match any request")?;
         if kind == "error" {
             // Maelstrom's Go library omits code 0, a timeout.
             let code = body["code"].as_u64().unwrap_or(0);
@@ -212,7 +247,11 @@ mod tests {
     #[test]
     fn error_codes_are_classified_as_in_maelstrom() {
         let requests = RequestTracker::new(Arc::new(LinKvWorkload));
-        let invocation = ClientInvocation { client: 1, operation: 5, op: Op::Put { key: Key(3), value: 1 } };
+        let invocation = ClientInvocation {
+            client: 1,
+            operation: 5,
+            op: Op::Put { key: Key(3), value: 1 },
+        };
         assert_eq!(requests.register_attempt(invocation).0, 1);
         let parse_reply = |body: &str| {
             let header: BodyHeader = serde_json::from_str(body).unwrap();
@@ -220,18 +259,48 @@ mod tests {
             requests.interpret_response(
                 invocation,
                 HostId(1),
-                &Envelope { src: "n1".into(), dest: "c1".into(), body, header },
+                &Envelope {
+                    src: "n1".into(),
+                    dest: "c1".into(),
+                    body,
+                    header,
+                },
             )
         };
         let error = |code: u64| parse_reply(&format!(r#"{{"type":"error","code":{code}}}"#)).unwrap();
-        assert!([10, 12, 20, 21, 22].iter().all(|code| error(*code) == AttemptOutcome::Failed));
-        assert!([1, 11, 14, 30].iter().all(|code| error(*code) == AttemptOutcome::Retry(None)));
-        assert!([0, 13, 1000].iter().all(|code| error(*code) == AttemptOutcome::Indeterminate));
+        assert!(
+            [10, 12, 20, 21, 22]
+                .iter()
+                .all(|code| error(*code) == AttemptOutcome::Failed)
+        );
+        assert!(
+            [1, 11, 14, 30]
+                .iter()
+                .all(|code| error(*code) == AttemptOutcome::Retry(None))
+        );
+        assert!(
+            [0, 13, 1000]
+                .iter()
+                .all(|code| error(*code) == AttemptOutcome::Indeterminate)
+        );
         let hint = parse_reply(r#"{"type":"error","code":11,"leader":"n2"}"#).unwrap();
         assert_eq!(hint, AttemptOutcome::Retry(Some("n2".to_owned())));
-        assert_eq!(parse_reply(r#"{"type":"error","text":"no"}"#), Ok(AttemptOutcome::Indeterminate));
-        assert!(parse_reply(r#"{"type":"read_ok","value":1}"#).unwrap_err().contains("neither `write_ok` nor `error`"));
-        assert_eq!(parse_reply(r#"{"type":"write_ok"}"#), Ok(AttemptOutcome::Completed(Response::Done)));
-        assert_eq!(requests.exchanges()[&5].response, Some((HostId(1), r#"{"type":"write_ok"}"#.into())));
+        assert_eq!(
+            parse_reply(r#"{"type":"error","text":"no"}"#),
+            Ok(AttemptOutcome::Indeterminate)
+        );
+        assert!(
+            parse_reply(r#"{"type":"read_ok","value":1}"#)
+                .unwrap_err()
+                .contains("neither `write_ok` nor `error`")
+        );
+        assert_eq!(
+            parse_reply(r#"{"type":"write_ok"}"#),
+            Ok(AttemptOutcome::Completed(Response::Done))
+        );
+        assert_eq!(
+            requests.exchanges()[&5].response,
+            Some((HostId(1), r#"{"type":"write_ok"}"#.into()))
+        );
     }
 }

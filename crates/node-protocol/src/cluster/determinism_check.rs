@@ -31,7 +31,14 @@ impl NodeTranscript {
         let chosen = HostId((host.sim_state().seed() % nodes) as u16 + 1);
         let transcript = || {
             let (node, entries) = (host.name().to_owned(), Vec::new());
-            NodeTranscript { host: chosen, node, entries, bytes: 0, is_closed: false, is_truncated: false }
+            NodeTranscript {
+                host: chosen,
+                node,
+                entries,
+                bytes: 0,
+                is_closed: false,
+                is_truncated: false,
+            }
         };
         (host.id() == chosen).then(transcript)
     }

@@ -28,7 +28,11 @@ pub(crate) struct InterruptiblePipe<T> {
 impl<T: Handle> InterruptiblePipe<T> {
     /// Wraps a pipe end. The caller must set `is_terminated` when the process is killed.
     pub(crate) fn new(end: T, is_terminated: &Arc<AtomicBool>) -> InterruptiblePipe<T> {
-        InterruptiblePipe { end, is_terminated: is_terminated.clone(), drain_budget: MAX_DRAIN_BYTES }
+        InterruptiblePipe {
+            end,
+            is_terminated: is_terminated.clone(),
+            drain_budget: MAX_DRAIN_BYTES,
+        }
     }
 
     /// Returns `true` if data or end of file becomes available within `wait`. Always returns `true` on non-Unix
@@ -40,7 +44,10 @@ impl<T: Handle> InterruptiblePipe<T> {
     #[cfg(unix)]
     fn is_ready(&self, for_reading: bool, wait: Duration) -> bool {
         let flags = if for_reading { PollFlags::IN } else { PollFlags::OUT };
-        let wait = Timespec { tv_sec: wait.as_secs() as i64, tv_nsec: i64::from(wait.subsec_nanos()) };
+        let wait = Timespec {
+            tv_sec: wait.as_secs() as i64,
+            tv_nsec: i64::from(wait.subsec_nanos()),
+        };
         // Treat errors as ready: the following read or write reports them.
         !matches!(poll(&mut [PollFd::new(&self.end, flags)], Some(&wait)), Ok(0))
     }

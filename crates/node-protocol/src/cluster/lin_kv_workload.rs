@@ -70,10 +70,18 @@ mod tests {
     use schism::kv::Key;
 
     const KEY: Key = Key(3);
-    const CAS: Op = Op::Cas { key: KEY, expected: Some(1), new: 2 };
+    const CAS: Op = Op::Cas {
+        key: KEY,
+        expected: Some(1),
+        new: 2,
+    };
 
     fn invoke(op: Op) -> ClientInvocation {
-        ClientInvocation { client: 0, operation: 7, op }
+        ClientInvocation {
+            client: 0,
+            operation: 7,
+            op,
+        }
     }
 
     #[test]
@@ -81,7 +89,10 @@ mod tests {
         let request = |op| LinKvWorkload.request(invoke(op)).to_string();
         assert_eq!(request(Op::Get { key: KEY }), r#"{"key":3,"type":"read"}"#);
         assert_eq!(request(CAS), r#"{"from":1,"key":3,"to":2,"type":"cas"}"#);
-        assert_eq!(request(Op::Delete { key: KEY }), r#"{"key":3,"type":"write","value":null}"#);
+        assert_eq!(
+            request(Op::Delete { key: KEY }),
+            r#"{"key":3,"type":"write","value":null}"#
+        );
     }
 
     #[test]
@@ -101,16 +112,29 @@ mod tests {
         assert_eq!(cas(20, json!({})), Ok(Some(Response::Mismatch { found: None })));
         assert_eq!(cas(21, json!({})), Ok(None));
         assert_eq!(cas(22, json!({})), Ok(Some(Response::Unmatched)));
-        assert_eq!(cas(22, json!({ "found": 9 })), Ok(Some(Response::Mismatch { found: Some(9) })));
-        assert!(cas(22, json!({ "found": 1 })).is_err(), "`found` equals the expected value");
+        assert_eq!(
+            cas(22, json!({ "found": 9 })),
+            Ok(Some(Response::Mismatch { found: Some(9) }))
+        );
+        assert!(
+            cas(22, json!({ "found": 1 })).is_err(),
+            "`found` equals the expected value"
+        );
         assert_eq!(cas(11, json!({})), Ok(None));
-        let cas_on_absent_key = Op::Cas { key: KEY, expected: None, new: 2 };
+        let cas_on_absent_key = Op::Cas {
+            key: KEY,
+            expected: None,
+            new: 2,
+        };
         assert_eq!(
             error(cas_on_absent_key, 20, json!({})),
             Ok(Some(Response::Value(None))),
             "the node may not support a cas on an absent key"
         );
-        assert_eq!(error(Op::Get { key: KEY }, 20, json!({})), Ok(Some(Response::Value(None))));
+        assert_eq!(
+            error(Op::Get { key: KEY }, 20, json!({})),
+            Ok(Some(Response::Value(None)))
+        );
         assert_eq!(error(cas_on_absent_key, 21, json!({})), Ok(Some(Response::Unmatched)));
     }
 }

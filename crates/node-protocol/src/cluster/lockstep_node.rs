@@ -62,7 +62,9 @@ pub(crate) async fn run(
     let mut child = Some(first_process);
     loop {
         let mailbox = cluster.router.open_mailbox(&host);
-        let started = child.take().unwrap_or_else(|| LockstepChild::spawn(&cluster.program.argv, host.name()));
+        let started = child
+            .take()
+            .unwrap_or_else(|| LockstepChild::spawn(&cluster.program.argv, host.name()));
         let stop_reason = match started {
             Ok(child) => run_process(&cluster, &host, child, &mailbox).await,
             Err(error) => StopReason::Process(NodeError::Environment(error)),
@@ -115,8 +117,19 @@ async fn run_process(cluster: &ClusterState, host: &Host, child: LockstepChild, 
     cluster.record_start(host);
     let (timers, timers_set, term, raft, self_sends) = Default::default();
     let saved_bytes = disk.read(|rows| rows.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum());
-    let mut node =
-        RunningNode { cluster, host, child, mailbox, disk, saved_bytes, timers, timers_set, term, raft, self_sends };
+    let mut node = RunningNode {
+        cluster,
+        host,
+        child,
+        mailbox,
+        disk,
+        saved_bytes,
+        timers,
+        timers_set,
+        term,
+        raft,
+        self_sends,
+    };
     let Err(stop_reason) = node.event_loop().await;
     stop_reason
 }
@@ -141,7 +154,9 @@ impl RunningNode<'_> {
 
     /// Waits until a message arrives or a timer may be due.
     async fn wait(&self) {
-        let Some((due_ns, _)) = self.timers.values().min() else { return self.mailbox.wait_for_message().await };
+        let Some((due_ns, _)) = self.timers.values().min() else {
+            return self.mailbox.wait_for_message().await;
+        };
         // With clock drift, a very short sleep can round to zero and never advance time.
         let remaining = Duration::from_nanos(due_ns.saturating_sub(self.host.local_ns())).max(MIN_SLEEP);
         tokio::select! {
@@ -155,7 +170,9 @@ impl RunningNode<'_> {
     fn expired_timer(&self) -> Option<String> {
         let now_ns = self.host.local_ns();
         let earliest = self.timers.iter().min_by_key(|(_, due)| **due);
-        earliest.filter(|(_, (due_ns, _))| *due_ns <= now_ns).map(|(name, _)| name.clone())
+        earliest
+            .filter(|(_, (due_ns, _))| *due_ns <= now_ns)
+            .map(|(name, _)| name.clone())
     }
 
     /// Formats an event line. Every event includes the node's clock reading and a random number.
@@ -216,14 +233,28 @@ impl RunningNode<'_> {
         let mut commit = Vec::new();
         for report in reports {
             self.record_all(&mut commit);
-            commit = self.record_report(report).map_err(|reason| format!("reported invalid Raft state: {reason}"))?;
+            commit = self
+                .record_report(report)
+                .map_err(|reason| format!("reported invalid Raft state: {reason}"))?;
         }
         for action in actions {
             match action {
                 NodeAction::Send(message) => {
                     self.record_all(&mut commit);
-                    let RunningNode { cluster, host, mailbox, term, .. } = *self;
-                    Outbox { cluster, host, mailbox, term }.send(message, meta)?;
+                    let RunningNode {
+                        cluster,
+                        host,
+                        mailbox,
+                        term,
+                        ..
+                    } = *self;
+                    Outbox {
+                        cluster,
+                        host,
+                        mailbox,
+                        term,
+                    }
+                    .send(message, meta)?;
                 }
                 NodeAction::Timer { name, after_ms } => self.set_timer(name, after_ms),
                 NodeAction::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,
@@ -267,7 +298,9 @@ impl RunningNode<'_> {
             node_by_name: &|name| cluster.router.node_by_name(name),
             leader_of: &|term| lock(&cluster.leaders).get(&term)?.first().copied(),
         };
-        let events = self.raft.apply(report, lock(&cluster.raft_logs).entry(node).or_default(), &context)?;
+        let events = self
+            .raft
+            .apply(report, lock(&cluster.raft_logs).entry(node).or_default(), &context)?;
         let mut commit = Vec::new();
         for event in events {
             match event {
@@ -282,26 +315,36 @@ impl RunningNode<'_> {
     fn save(&mut self, key: String, value: Option<String>) -> Result<(), StopReason> {
         if let Some(limit) = self.cluster.deployment.disk_bytes {
             let size = |value: usize| (key.len() + value) as u64;
-            let freed = self.disk.read(|rows| rows.get(key.as_bytes()).map_or(0, |value| size(value.len())));
+            let freed = self
+                .disk
+                .read(|rows| rows.get(key.as_bytes()).map_or(0, |value| size(value.len())));
             let new_total = self.saved_bytes - freed + value.as_ref().map_or(0, |value| size(value.len()));
             if new_total > limit {
                 return Err(
-                    format!("saved {new_total} bytes, but its disk holds only {limit}; remove obsolete data").into()
+                    format!("saved {new_total} bytes, but its disk holds only {limit}; remove obsolete data").into(),
                 );
             }
             self.saved_bytes = new_total;
         }
         let row = key.into_bytes();
         let change = match value {
-            Some(value) => RowChange::Set { row, value: value.into_bytes() },
-            None => RowChange::Remove { first: row.clone(), last: row },
+            Some(value) => RowChange::Set {
+                row,
+                value: value.into_bytes(),
+            },
+            None => RowChange::Remove {
+                first: row.clone(),
+                last: row,
+            },
         };
         Ok(self.disk.write(vec![change])?)
     }
 
     fn set_timer(&mut self, name: String, after_ms: Option<f64>) {
         if self.raft.election_timer.as_ref() == Some(&name) {
-            self.host.record(EventKind::ElectionTimer { after_ns: after_ms.map(|ms| (ms * 1e6) as u64) });
+            self.host.record(EventKind::ElectionTimer {
+                after_ns: after_ms.map(|ms| (ms * 1e6) as u64),
+            });
         }
         let Some(after_ms) = after_ms else {
             self.timers.remove(&name);
@@ -311,6 +354,7 @@ impl RunningNode<'_> {
         // time from advancing.
         let after_ns = ((after_ms * 1e6) as u64).max(1);
         self.timers_set += 1;
-        self.timers.insert(name, (self.host.local_ns() + after_ns, self.timers_set));
+        self.timers
+            .insert(name, (self.host.local_ns() + after_ns, self.timers_set));
     }
 }

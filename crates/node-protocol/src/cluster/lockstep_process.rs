@@ -42,8 +42,13 @@ const DEFAULT_TIMEOUT_S: u64 = 60;
 /// # Errors
 /// Returns an error if `SCHISM_NODES_TIMEOUT` is set but is not an integer from 1 to 86400.
 pub fn response_timeout() -> Result<Duration, String> {
-    let Some(text) = std::env::var_os(TIMEOUT_VAR) else { return Ok(Duration::from_secs(DEFAULT_TIMEOUT_S)) };
-    let seconds = text.to_str().and_then(|text| text.parse().ok()).filter(|seconds| (1..=86_400).contains(seconds));
+    let Some(text) = std::env::var_os(TIMEOUT_VAR) else {
+        return Ok(Duration::from_secs(DEFAULT_TIMEOUT_S));
+    };
+    let seconds = text
+        .to_str()
+        .and_then(|text| text.parse().ok())
+        .filter(|seconds| (1..=86_400).contains(seconds));
     seconds
         .map(Duration::from_secs)
         .ok_or_else(|| format!("{TIMEOUT_VAR}: expected a number of seconds from 1 to 86400"))
@@ -93,7 +98,16 @@ impl LockstepChild {
         });
         let stdout = BufReader::with_capacity(1 << 16, stdout);
         let stderr = StderrCapture::new(stderr);
-        Ok(LockstepChild { watchdog, stdin, stdout, line: Vec::new(), stderr, event_count: 0, timeout, started_at })
+        Ok(LockstepChild {
+            watchdog,
+            stdin,
+            stdout,
+            line: Vec::new(),
+            stderr,
+            event_count: 0,
+            timeout,
+            started_at,
+        })
     }
 
     /// Sends one event line to the process and waits for its output.
@@ -103,7 +117,9 @@ impl LockstepChild {
     pub(crate) fn send_event(&mut self, event: &str) -> Result<NodeOutput, NodeError> {
         self.event_count += 1;
         let deadline = self.started_at.elapsed() + self.timeout;
-        self.watchdog.deadline_ms.store(deadline.as_millis() as u64, Ordering::SeqCst);
+        self.watchdog
+            .deadline_ms
+            .store(deadline.as_millis() as u64, Ordering::SeqCst);
         let output = self.exchange(event);
         self.watchdog.deadline_ms.store(0, Ordering::SeqCst);
         if self.watchdog.has_timed_out.load(Ordering::SeqCst) {
@@ -130,7 +146,10 @@ impl LockstepChild {
             let read = (&mut self.stdout).take(limit).read_until(b'\n', &mut self.line);
             if self.line.len() > MAX_LINE_BYTES {
                 let start = String::from_utf8_lossy(&self.line[..80]);
-                return Err(format!("wrote a line of more than {} MiB: `{start}...`", MAX_LINE_BYTES >> 20));
+                return Err(format!(
+                    "wrote a line of more than {} MiB: `{start}...`",
+                    MAX_LINE_BYTES >> 20
+                ));
             }
             bytes += self.line.len();
             if bytes > MAX_BYTES_PER_EVENT {
@@ -175,7 +194,8 @@ impl LockstepChild {
         }
         let status = lock(&self.watchdog.group).terminate();
         let event_description = format!("event {} ({})", self.event_count, abbreviate(event));
-        self.stderr.describe_exit(status, &event_description, self.timeout + 2 * WATCHDOG_INTERVAL)
+        self.stderr
+            .describe_exit(status, &event_description, self.timeout + 2 * WATCHDOG_INTERVAL)
     }
 }
 

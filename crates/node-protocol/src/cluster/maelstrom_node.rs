@@ -45,7 +45,11 @@ pub(super) enum SetupRequest {
 /// node panic.
 pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
     let mailbox = cluster.router.open_mailbox(&host);
-    let node = MaelstromNode { cluster: &cluster, host: &host, mailbox: &mailbox };
+    let node = MaelstromNode {
+        cluster: &cluster,
+        host: &host,
+        mailbox: &mailbox,
+    };
     let (child, stdin, stdout) = maelstrom_process::spawn(&cluster.program.argv, &host);
     node.send_setup_request(SetupRequest::Init);
     let reason = tokio::select! {
@@ -56,7 +60,8 @@ pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
         }
         never = node.write_input(stdin) => never,
     };
-    host.sim_state().report_program_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
+    host.sim_state()
+        .report_program_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
     pending().await
 }
 
@@ -74,7 +79,11 @@ impl MaelstromNode<'_> {
         loop {
             // Once clients have started, a request from another node may also result from their operations.
             let holds_requests = self.pending_setup_request().is_some() && self.cluster.requests.has_started();
-            let next = if holds_requests { self.mailbox.pop_local_or_response() } else { self.mailbox.pop() };
+            let next = if holds_requests {
+                self.mailbox.pop_local_or_response()
+            } else {
+                self.mailbox.pop()
+            };
             let Some((meta, envelope)) = next else {
                 self.mailbox.wait_for_message().await;
                 continue;
@@ -83,7 +92,9 @@ impl MaelstromNode<'_> {
                 self.host.record(meta.deliver_event());
             }
             // A process that has closed its input is usually about to exit, which `run` reports.
-            let _ = stdin.write_all(format!("{{\"id\":{id},{}}}\n", json_members(&envelope)).as_bytes()).await;
+            let _ = stdin
+                .write_all(format!("{{\"id\":{id},{}}}\n", json_members(&envelope)).as_bytes())
+                .await;
             id += 1;
         }
     }
@@ -94,7 +105,10 @@ impl MaelstromNode<'_> {
         let (mut second, mut lines, mut bytes) = (0, 0, 0);
         loop {
             line.clear();
-            let read = (&mut stdout).take(MAX_LINE_BYTES as u64 + 1).read_until(b'\n', &mut line).await;
+            let read = (&mut stdout)
+                .take(MAX_LINE_BYTES as u64 + 1)
+                .read_until(b'\n', &mut line)
+                .await;
             if line.len() > MAX_LINE_BYTES {
                 return Err(format!("wrote a line of more than {} MiB", MAX_LINE_BYTES >> 20));
             }
@@ -126,11 +140,22 @@ impl MaelstromNode<'_> {
         }
         if is_service(&message.to) && self.pending_setup_request().is_some() {
             let (src, RawMessage { to, body, header, .. }) = (cluster.router.node_name(host.id()).to_owned(), message);
-            let request = Envelope { src, dest: to, body, header };
+            let request = Envelope {
+                src,
+                dest: to,
+                body,
+                header,
+            };
             mailbox.push_local(cluster.router.handle_service_request(host.sim_state(), &request));
             return Ok(());
         }
-        Outbox { cluster, host, mailbox, term: 0 }.send(message, None)
+        Outbox {
+            cluster,
+            host,
+            mailbox,
+            term: 0,
+        }
+        .send(message, None)
     }
 
     fn pending_setup_request(&self) -> Option<SetupRequest> {
@@ -138,24 +163,39 @@ impl MaelstromNode<'_> {
     }
 
     fn send_setup_request(&self, request: SetupRequest) {
-        let (name, names) = (self.cluster.router.node_name(self.host.id()), self.cluster.router.node_names());
+        let (name, names) = (
+            self.cluster.router.node_name(self.host.id()),
+            self.cluster.router.node_names(),
+        );
         let mut body = match request {
             SetupRequest::Init => json!({ "node_id": name, "node_ids": names }),
             SetupRequest::Topology => json!({ "topology": grid_topology(&names) }),
         };
         (body["type"], body["msg_id"]) = (request.to_string().into(), (request as u64).into());
-        let (header, body) = (BodyHeader::from_body(&body), to_raw_value(&body).expect("a `Value` is valid JSON"));
+        let (header, body) = (
+            BodyHeader::from_body(&body),
+            to_raw_value(&body).expect("a `Value` is valid JSON"),
+        );
         lock(&self.cluster.pending_setup).insert(self.host.id(), request);
-        self.mailbox.push_local(Envelope { src: SETUP_CLIENT.to_owned(), dest: name.to_owned(), body, header });
+        self.mailbox.push_local(Envelope {
+            src: SETUP_CLIENT.to_owned(),
+            dest: name.to_owned(),
+            body,
+            header,
+        });
     }
 
     /// Handles a message to [`SETUP_CLIENT`]. Like any Maelstrom client, it ignores all but the response it waits for.
     fn handle_setup_response(&self, response: &RawMessage) -> Result<(), String> {
         let is_answered = |request: &SetupRequest| response.header.in_reply_to == Some(*request as u64);
-        let Some(request) = self.pending_setup_request().filter(is_answered) else { return Ok(()) };
+        let Some(request) = self.pending_setup_request().filter(is_answered) else {
+            return Ok(());
+        };
         if response.header.kind != format!("{request}_ok") {
             let body = abbreviate(response.body.get());
-            return Err(format!("responded to `{request}` with a message that is not `{request}_ok`: `{body}`"));
+            return Err(format!(
+                "responded to `{request}` with a message that is not `{request}_ok`: `{body}`"
+            ));
         }
         if request == SetupRequest::Init && self.cluster.program.service == NodeService::Broadcast {
             self.send_setup_request(SetupRequest::Topology);
@@ -180,7 +220,12 @@ fn parse_message(line: &str) -> Result<RawMessage, String> {
         false => "is not JSON (write diagnostics to standard error)",
     })?;
     let header = BodyHeader::from_body(&serde_json::from_str(body.get()).unwrap_or_default());
-    Ok(RawMessage { from: src, to: dest, body, header })
+    Ok(RawMessage {
+        from: src,
+        to: dest,
+        body,
+        header,
+    })
 }
 
 /// Returns the neighbours of each node in Maelstrom's default topology, a square grid that is filled row by row.
@@ -190,9 +235,16 @@ fn grid_topology<'a>(names: &[&'a str]) -> BTreeMap<&'a str, Vec<&'a str>> {
         let right = Some(index + 1).filter(|right| !right.is_multiple_of(side));
         let left = (!index.is_multiple_of(side)).then(|| index - 1);
         let adjacent = [Some(index + side), index.checked_sub(side), right, left];
-        adjacent.into_iter().filter_map(|other| names.get(other?).copied()).collect()
+        adjacent
+            .into_iter()
+            .filter_map(|other| names.get(other?).copied())
+            .collect()
     };
-    names.iter().enumerate().map(|(index, name)| (*name, neighbours(index))).collect()
+    names
+        .iter()
+        .enumerate()
+        .map(|(index, name)| (*name, neighbours(index)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -204,7 +256,10 @@ mod tests {
         let RawMessage { to, header, .. } =
             parse_message(r#"{"id":3,"src":"n1","dest":"c1","body":{"type":"echo_ok","in_reply_to":1}}"#).unwrap();
         assert_eq!((to.as_str(), header.in_reply_to), ("c1", Some(1)));
-        assert!(parse_message(r#"{"src":"n1","dest":"n0","body":{"msg_id":"a-1"}}"#).is_ok(), "any body is allowed");
+        assert!(
+            parse_message(r#"{"src":"n1","dest":"n0","body":{"msg_id":"a-1"}}"#).is_ok(),
+            "any body is allowed"
+        );
         assert!(parse_message(r#"{"done":true}"#).unwrap_err().contains("`nodes:`"));
         assert!(parse_message(r#"{"sync":true}"#).unwrap_err().contains("`nodes:`"));
         assert!(parse_message("listening").unwrap_err().contains("is not JSON"));

@@ -27,14 +27,20 @@ fn build_command(argv: &[String]) -> Command {
     if let Ok(dir) = std::env::current_dir() {
         command = command.project_dir(&dir).current_dir(dir);
     }
-    let inherited = INHERITED_VARS.into_iter().filter_map(|name| Some((name, std::env::var(name).ok()?)));
+    let inherited = INHERITED_VARS
+        .into_iter()
+        .filter_map(|name| Some((name, std::env::var(name).ok()?)));
     inherited.fold(command, |command, (name, value)| command.env(name, value))
 }
 
 /// Starts a process on `host`, and returns it with its standard input and output.
 pub(super) fn spawn(argv: &[String], host: &Host) -> (Child, PipeWriter, PipeReader) {
     let mut child = build_command(argv).spawn(host);
-    let (stdin, stdout) = child.stdin.take().zip(child.stdout.take()).expect("the command is piped");
+    let (stdin, stdout) = child
+        .stdin
+        .take()
+        .zip(child.stdout.take())
+        .expect("the command is piped");
     (child, stdin, stdout)
 }
 
@@ -82,8 +88,12 @@ async fn wait_for_output(argv: &[String], host: &Host) -> Result<(), String> {
 }
 
 fn single_node_spec() -> SimulationSpec {
-    let topology =
-        Topology::from_sites([SiteSpec { name: "site".into(), nodes: 1, has_clients: false, is_witness: false }]);
+    let topology = Topology::from_sites([SiteSpec {
+        name: "site".into(),
+        nodes: 1,
+        has_clients: false,
+        is_witness: false,
+    }]);
     SimulationSpec {
         seed: 0,
         simulator: SimulatorKind::Fast,

@@ -56,14 +56,20 @@ impl BuiltinServices {
                 self.replicas[from] = gossip;
                 self.replicas[replica].handle(store_request)
             }
-            (service, _) => {
-                error_body(10, format!("{service} does not support requests of type {}", request.header.kind))
-            }
+            (service, _) => error_body(
+                10,
+                format!("{service} does not support requests of type {}", request.header.kind),
+            ),
         };
         body["in_reply_to"] = request_body["msg_id"].clone();
         let header = BodyHeader::from_body(&body);
         let body = RawValue::from_string(body.to_string()).expect("a serialized `Value` is valid JSON");
-        Envelope { src: request.dest.clone(), dest: request.src.clone(), body, header }
+        Envelope {
+            src: request.dest.clone(),
+            dest: request.src.clone(),
+            body,
+            header,
+        }
     }
 }
 
@@ -82,7 +88,11 @@ struct StoreRequest {
 enum StoreOp {
     Read,
     Write(Value),
-    Cas { from: Value, to: Value, create_if_missing: bool },
+    Cas {
+        from: Value,
+        to: Value,
+        create_if_missing: bool,
+    },
 }
 
 impl StoreRequest {
@@ -98,7 +108,10 @@ impl StoreRequest {
             },
             _ => return None,
         };
-        Some(StoreRequest { key: body["key"].to_string(), op })
+        Some(StoreRequest {
+            key: body["key"].to_string(),
+            op,
+        })
     }
 
     /// Evaluates the request against the key's current value. Returns the new value, if it changes, and the response.
@@ -106,7 +119,14 @@ impl StoreRequest {
         match (&self.op, current) {
             (StoreOp::Write(value), _) => (Some(value.clone()), json!({ "type": "write_ok" })),
             (StoreOp::Read, Some(value)) => (None, json!({ "type": "read_ok", "value": value })),
-            (StoreOp::Cas { to, create_if_missing: true, .. }, None) => (Some(to.clone()), json!({ "type": "cas_ok" })),
+            (
+                StoreOp::Cas {
+                    to,
+                    create_if_missing: true,
+                    ..
+                },
+                None,
+            ) => (Some(to.clone()), json!({ "type": "cas_ok" })),
             (StoreOp::Read | StoreOp::Cas { .. }, None) => (None, error_body(20, "key does not exist".to_owned())),
             (StoreOp::Cas { from, to, .. }, Some(value)) if from == value => {
                 (Some(to.clone()), json!({ "type": "cas_ok" }))
@@ -134,7 +154,13 @@ impl SequentialStore {
         let seen = self.seen.entry(client.to_owned()).or_default();
         let oldest = (*seen).max(self.latest.saturating_sub(SEQ_KV_WINDOW - 1));
         let versions = self.versions.entry(request.key.clone()).or_default();
-        let value_at = |state: u64| versions.iter().rev().find(|(since, _)| *since <= state).map(|(_, value)| value);
+        let value_at = |state: u64| {
+            versions
+                .iter()
+                .rev()
+                .find(|(since, _)| *since <= state)
+                .map(|(_, value)| value)
+        };
         let chosen = oldest + rng::scale_below(sample, self.latest - oldest + 1);
         let (change, body) = request.evaluate(value_at(chosen));
         if change.is_none() || change.as_ref() == value_at(chosen) {
@@ -146,7 +172,10 @@ impl SequentialStore {
             self.latest += 1;
             versions.push((self.latest, value));
             // Of the versions older than the window, keep only the newest.
-            let old = versions.iter().filter(|(since, _)| since + SEQ_KV_WINDOW <= self.latest).count();
+            let old = versions
+                .iter()
+                .filter(|(since, _)| since + SEQ_KV_WINDOW <= self.latest)
+                .count();
             versions.drain(..old.saturating_sub(1));
         }
         *seen = self.latest;
@@ -197,10 +226,19 @@ mod tests {
         body["msg_id"] = 4.into();
         let header = BodyHeader::from_body(&body);
         let body = RawValue::from_string(body.to_string()).unwrap();
-        let request = Envelope { src: src.to_owned(), dest: service.to_owned(), body, header };
+        let request = Envelope {
+            src: src.to_owned(),
+            dest: service.to_owned(),
+            body,
+            header,
+        };
         let response = services.handle(7, &request);
         assert_eq!(
-            (response.src.as_str(), response.dest.as_str(), response.header.in_reply_to),
+            (
+                response.src.as_str(),
+                response.dest.as_str(),
+                response.header.in_reply_to
+            ),
             (service, src, Some(4))
         );
         let mut body: Value = serde_json::from_str(response.body.get()).unwrap();
@@ -219,7 +257,10 @@ mod tests {
             assert_eq!(code(send(cas(json!(null), false))), Some(20));
             assert_eq!(send(cas(json!(null), true)), json!({ "type": "cas_ok" }));
             assert_eq!(code(send(cas(json!([2]), true))), Some(22));
-            assert_eq!(send(json!({ "type": "read", "key": "k" })), json!({ "type": "read_ok", "value": [1] }));
+            assert_eq!(
+                send(json!({ "type": "read", "key": "k" })),
+                json!({ "type": "read_ok", "value": [1] })
+            );
             assert_eq!(code(send(json!({ "type": "ts" }))), Some(10));
         }
     }
@@ -227,8 +268,9 @@ mod tests {
     #[test]
     fn timestamps_increase() {
         let services = &mut BuiltinServices::default();
-        let ts: Vec<Value> =
-            (0..3).map(|_| call(services, "n1", "lin-tso", json!({ "type": "ts" }))["ts"].take()).collect();
+        let ts: Vec<Value> = (0..3)
+            .map(|_| call(services, "n1", "lin-tso", json!({ "type": "ts" }))["ts"].take())
+            .collect();
         assert_eq!(ts, [json!(0), json!(1), json!(2)]);
     }
 
@@ -237,9 +279,19 @@ mod tests {
         let services = &mut BuiltinServices::default();
         let mut seen = vec![Vec::new(); 3];
         for value in 1..=200 {
-            call(services, "n0", service, json!({ "type": "write", "key": 1, "value": value }));
+            call(
+                services,
+                "n0",
+                service,
+                json!({ "type": "write", "key": 1, "value": value }),
+            );
             for (node, seen) in seen.iter_mut().enumerate() {
-                let response = call(services, &format!("n{node}"), service, json!({ "type": "read", "key": 1 }));
+                let response = call(
+                    services,
+                    &format!("n{node}"),
+                    service,
+                    json!({ "type": "read", "key": 1 }),
+                );
                 seen.push(response["value"].as_u64().unwrap_or(0));
             }
         }
@@ -250,12 +302,23 @@ mod tests {
     fn sequential_reads_may_lag_but_are_monotonic() {
         let sequential = observed_values("seq-kv");
         assert!(sequential.iter().all(|values| values.is_sorted()));
-        assert_eq!(sequential[0], (1..=200).collect::<Vec<_>>(), "a node reads its own writes");
-        assert!(sequential[1].iter().zip(1..).any(|(seen, written)| *seen < written), "other nodes may lag");
+        assert_eq!(
+            sequential[0],
+            (1..=200).collect::<Vec<_>>(),
+            "a node reads its own writes"
+        );
+        assert!(
+            sequential[1].iter().zip(1..).any(|(seen, written)| *seen < written),
+            "other nodes may lag"
+        );
         assert!(
             !observed_values("lww-kv").iter().any(|values| values.is_sorted()),
             "last-write-wins reads are not monotonic"
         );
-        assert!(observed_values("lin-kv").iter().all(|values| values.iter().copied().eq(1..=200)));
+        assert!(
+            observed_values("lin-kv")
+                .iter()
+                .all(|values| values.iter().copied().eq(1..=200))
+        );
     }
 }

@@ -61,7 +61,9 @@ impl Mailbox {
     pub(crate) fn pop_local_or_response(&self) -> Option<(Option<MessageMeta>, Arc<Envelope>)> {
         let mut queue = lock(&self.queue);
         let is_response = |envelope: &Envelope| envelope.header.in_reply_to.is_some() || is_service(&envelope.src);
-        let index = queue.iter().position(|(meta, envelope)| meta.is_none() || is_response(envelope))?;
+        let index = queue
+            .iter()
+            .position(|(meta, envelope)| meta.is_none() || is_response(envelope))?;
         queue.remove(index)
     }
 
@@ -113,7 +115,10 @@ impl MessageRouter {
         {
             nodes.insert(0, (last, "n0".to_owned()));
         }
-        MessageRouter { nodes, ..MessageRouter::default() }
+        MessageRouter {
+            nodes,
+            ..MessageRouter::default()
+        }
     }
 
     /// Returns the names of all nodes, in the order of `node_ids`.
@@ -123,27 +128,41 @@ impl MessageRouter {
 
     /// Returns the name that `node` has in messages.
     pub(crate) fn node_name(&self, node: HostId) -> &str {
-        self.nodes.iter().find(|(known, _)| *known == node).map_or("?", |(_, name)| name)
+        self.nodes
+            .iter()
+            .find(|(known, _)| *known == node)
+            .map_or("?", |(_, name)| name)
     }
 
     /// Returns the node that has `name` in messages.
     pub(crate) fn node_by_name(&self, name: &str) -> Option<HostId> {
-        self.nodes.iter().find(|(_, known)| known == name).map(|(node, _)| *node)
+        self.nodes
+            .iter()
+            .find(|(_, known)| known == name)
+            .map(|(node, _)| *node)
     }
 
     /// Returns the name of `node` in reports, followed by its name in messages if that differs.
     pub(crate) fn describe_node(&self, node: HostId) -> String {
         let name = self.node_name(node);
-        if name == node.to_string() { name.to_owned() } else { format!("{node} (the program's {name})") }
+        if name == node.to_string() {
+            name.to_owned()
+        } else {
+            format!("{node} (the program's {name})")
+        }
     }
 
     /// Creates an empty mailbox for a starting process. Messages left by the previous process are dropped.
     pub(crate) fn open_mailbox(&self, node: &Host) -> Arc<Mailbox> {
         let mailbox = Arc::<Mailbox>::default();
         let previous = lock(&self.mailboxes).insert(node.id(), mailbox.clone());
-        let undelivered = previous.map(|previous| std::mem::take(&mut *lock(&previous.queue))).unwrap_or_default();
+        let undelivered = previous
+            .map(|previous| std::mem::take(&mut *lock(&previous.queue)))
+            .unwrap_or_default();
         for meta in undelivered.into_iter().filter_map(|(meta, _)| meta) {
-            node.sim_state().recorder().record(meta.from, meta.drop_event(DropReason::Crash));
+            node.sim_state()
+                .recorder()
+                .record(meta.from, meta.drop_event(DropReason::Crash));
         }
         mailbox
     }
@@ -166,22 +185,48 @@ impl MessageRouter {
     /// Returns the host of the named client, if it has ever sent a request.
     pub(crate) fn client_host(&self, name: &str) -> Option<HostId> {
         let requests = lock(&self.requests);
-        requests.range((name.to_owned(), 0)..=(name.to_owned(), u64::MAX)).next().map(|(_, request)| request.client)
+        requests
+            .range((name.to_owned(), 0)..=(name.to_owned(), u64::MAX))
+            .next()
+            .map(|(_, request)| request.client)
     }
 
     /// Sends a message as a datagram, which may be delayed, duplicated or lost. Messages to `HostId::WORLD` go to a
     /// built-in service.
     pub(crate) fn send(self: &Arc<Self>, sim_state: &SimState, from: HostId, to: HostId, outgoing: OutgoingEnvelope) {
-        let OutgoingEnvelope { envelope, class, cause, attempt_key: attempt_number, term } = outgoing;
+        let OutgoingEnvelope {
+            envelope,
+            class,
+            cause,
+            attempt_key: attempt_number,
+            term,
+        } = outgoing;
         let payload = envelope.body.get().as_bytes();
-        let sent = sim_state.network().record_send(OutgoingMessage { from, to, class, cause, payload, attempt_number });
+        let sent = sim_state.network().record_send(OutgoingMessage {
+            from,
+            to,
+            class,
+            cause,
+            payload,
+            attempt_number,
+        });
         sim_state.recorder().label_last_event(from, &envelope.header.kind);
         if sim_state.describes_messages() {
-            sim_state.recorder().describe_message(payload, || describe_body(envelope.body.get()));
+            sim_state
+                .recorder()
+                .describe_message(payload, || describe_body(envelope.body.get()));
         }
-        let message = InFlightMessage { router: Arc::downgrade(self), envelope: Arc::new(envelope), term };
+        let message = InFlightMessage {
+            router: Arc::downgrade(self),
+            envelope: Arc::new(envelope),
+            term,
+        };
         // No process runs on `HostId::WORLD` to receive a datagram.
-        let policy = if to == HostId::WORLD { DeliveryPolicy::AwaitedDatagram } else { DeliveryPolicy::Datagram };
+        let policy = if to == HostId::WORLD {
+            DeliveryPolicy::AwaitedDatagram
+        } else {
+            DeliveryPolicy::Datagram
+        };
         sim_state.network().transmit_custom(sent, policy, Arc::new(message));
     }
 
@@ -192,23 +237,42 @@ impl MessageRouter {
 
     /// Delivers a response to the client that is waiting for it. Returns `false` if no client is waiting.
     fn deliver_response(&self, responder: HostId, envelope: &Arc<Envelope>, term: u64) -> bool {
-        let Some(msg_id) = envelope.header.in_reply_to else { return false };
+        let Some(msg_id) = envelope.header.in_reply_to else {
+            return false;
+        };
         let response_tx = self.with_request(&envelope.dest, msg_id, |request| request.response_tx.take());
-        let reply = NodeResponse { envelope: envelope.clone(), responder, term };
-        response_tx.flatten().is_some_and(|response_tx| response_tx.send(reply).is_ok())
+        let reply = NodeResponse {
+            envelope: envelope.clone(),
+            responder,
+            term,
+        };
+        response_tx
+            .flatten()
+            .is_some_and(|response_tx| response_tx.send(reply).is_ok())
     }
 
     /// Passes a request to a built-in service and sends its response.
     fn call_service(self: &Arc<Self>, sim_state: &SimState, meta: &MessageMeta, request: &Envelope) {
         sim_state.recorder().record(HostId::WORLD, meta.deliver_event());
         let envelope = self.handle_service_request(sim_state, request);
-        let Some(to) = self.node_by_name(&envelope.dest).or_else(|| self.client_host(&envelope.dest)) else { return };
+        let Some(to) = self
+            .node_by_name(&envelope.dest)
+            .or_else(|| self.client_host(&envelope.dest))
+        else {
+            return;
+        };
         let (class, cause) = (meta.class.reply(), Some(meta.message));
         self.send(
             sim_state,
             HostId::WORLD,
             to,
-            OutgoingEnvelope { envelope, class, cause, attempt_key: None, term: 0 },
+            OutgoingEnvelope {
+                envelope,
+                class,
+                cause,
+                attempt_key: None,
+                term: 0,
+            },
         );
     }
 }
@@ -226,9 +290,16 @@ fn describe_body(body: &str) -> String {
         }),
     };
     let fields: BTreeMap<String, &RawValue> = serde_json::from_str(body).unwrap_or_default();
-    let fields: Map<_, _> = fields.into_iter().map(|(name, value)| (name, summarize(value.get()))).collect();
+    let fields: Map<_, _> = fields
+        .into_iter()
+        .map(|(name, value)| (name, summarize(value.get())))
+        .collect();
     let summary = Value::Object(fields).to_string();
-    if summary.len() <= MAX_DESCRIPTION_BYTES { summary } else { format!(r#"{{"body":"{} bytes"}}"#, body.len()) }
+    if summary.len() <= MAX_DESCRIPTION_BYTES {
+        summary
+    } else {
+        format!(r#"{{"body":"{} bytes"}}"#, body.len())
+    }
 }
 
 /// A message to send, with its routing metadata.
@@ -257,9 +328,11 @@ impl MessageBody for InFlightMessage {
         if !host.sim_state().is_node(host.id()) {
             let event = match router.deliver_response(meta.from, &self.envelope, self.term) {
                 true => meta.deliver_event(),
-                false => {
-                    schism::trace::EventKind::Discard { from: meta.from, message: meta.message, class: meta.class }
-                }
+                false => schism::trace::EventKind::Discard {
+                    from: meta.from,
+                    message: meta.message,
+                    class: meta.class,
+                },
             };
             recorder.record(meta.to, event);
             return;
@@ -282,9 +355,18 @@ mod tests {
 
     #[test]
     fn descriptions_of_messages_are_bounded() {
-        assert_eq!(describe_body(r#"{"type":"a","entries":[1]}"#), r#"{"type":"a","entries":[1]}"#);
+        assert_eq!(
+            describe_body(r#"{"type":"a","entries":[1]}"#),
+            r#"{"type":"a","entries":[1]}"#
+        );
         let large = json!({ "entries": vec![1; 600], "data": "x".repeat(998), "term": 3 });
-        assert_eq!(describe_body(&large.to_string()), r#"{"data":"1000 bytes","entries":"600 items","term":3}"#);
-        assert_eq!(describe_body(&json!({ "x".repeat(1994): 1 }).to_string()), r#"{"body":"2000 bytes"}"#);
+        assert_eq!(
+            describe_body(&large.to_string()),
+            r#"{"data":"1000 bytes","entries":"600 items","term":3}"#
+        );
+        assert_eq!(
+            describe_body(&json!({ "x".repeat(1994): 1 }).to_string()),
+            r#"{"body":"2000 bytes"}"#
+        );
     }
 }

@@ -120,7 +120,9 @@ impl NodesCluster {
             transcript: Mutex::default(),
             pending_setup: Mutex::default(),
         };
-        NodesCluster { shared: Arc::new(shared) }
+        NodesCluster {
+            shared: Arc::new(shared),
+        }
     }
 
     /// Returns the requests and responses so far, by operation ID in the history.
@@ -140,17 +142,25 @@ impl NodesCluster {
     pub(crate) fn unanswered_final_reads(&self) -> Vec<(u32, String)> {
         let (answered, exchanges) = (self.answered_final_reads(), self.exchanges());
         let reads = lock(&self.shared.final_reads);
-        let unanswered =
-            reads.iter().filter(|(read, node)| exchanges.contains_key(read) && !answered.contains_key(node));
+        let unanswered = reads
+            .iter()
+            .filter(|(read, node)| exchanges.contains_key(read) && !answered.contains_key(node));
         let last_reads: BTreeMap<HostId, u32> = unanswered.map(|(read, node)| (*node, *read)).collect();
-        last_reads.into_iter().map(|(node, read)| (read, self.shared.router.describe_node(node))).collect()
+        last_reads
+            .into_iter()
+            .map(|(node, read)| (read, self.shared.router.describe_node(node)))
+            .collect()
     }
 
     /// Returns the operation ID of the last final read that each node answered.
     fn answered_final_reads(&self) -> BTreeMap<HostId, u32> {
         let (exchanges, reads) = (self.exchanges(), lock(&self.shared.final_reads));
         let is_answered = |read: &u32| exchanges.get(read).is_some_and(|exchange| exchange.outcome.is_some());
-        reads.iter().filter(|(read, _)| is_answered(read)).map(|(read, node)| (*node, *read)).collect()
+        reads
+            .iter()
+            .filter(|(read, _)| is_answered(read))
+            .map(|(read, node)| (*node, *read))
+            .collect()
     }
 
     /// Returns the nodes that have reported being leader, by term.
@@ -197,14 +207,19 @@ impl ClusterState {
 
 impl Cluster for NodesCluster {
     fn properties(&self) -> SystemProperties {
-        let ClusterState { program, deployment, requests, .. } = &*self.shared;
+        let ClusterState {
+            program,
+            deployment,
+            requests,
+            ..
+        } = &*self.shared;
         let gossip_time = 3 * deployment.election_timeout.1;
         let consistency = match (requests.workload().is_eventually_consistent(), program.protocol) {
             (false, _) => PromisedConsistency::Linearizable,
             (true, NodeProtocol::Lockstep) => PromisedConsistency::Eventual { within: gossip_time },
-            (true, NodeProtocol::Maelstrom) => {
-                PromisedConsistency::Eventual { within: gossip_time.max(MAELSTROM_CONVERGENCE_TIME) }
-            }
+            (true, NodeProtocol::Maelstrom) => PromisedConsistency::Eventual {
+                within: gossip_time.max(MAELSTROM_CONVERGENCE_TIME),
+            },
         };
         SystemProperties {
             consistency,
@@ -244,7 +259,11 @@ impl Cluster for NodesCluster {
 
     fn describe_operation(&self, operation: u32, op: Op, _: Option<Response>) -> Option<OperationText> {
         let op = self.adapt_operation(op);
-        let request = self.shared.requests.workload().request(ClientInvocation { client: 0, operation, op });
+        let request = self.shared.requests.workload().request(ClientInvocation {
+            client: 0,
+            operation,
+            op,
+        });
         // The `from` of a cas is chosen during the run.
         (request["type"] != "cas").then(|| OperationText {
             key: op.key().0.into(),
@@ -267,16 +286,27 @@ impl Cluster for NodesCluster {
 
     /// Replays one node's events in a fresh process and describes the first difference in its output.
     fn find_nondeterminism(&self) -> Option<String> {
-        let ClusterState { program, transcript, .. } = &*self.shared;
+        let ClusterState {
+            program, transcript, ..
+        } = &*self.shared;
         let transcript = lock(transcript).take()?;
-        transcript.find_divergence(&program.argv).unwrap_or_else(|EnvironmentError(reason)| {
-            self.shared.abort(format!("{}, during the determinism check: {reason}", transcript.node()));
-            None
-        })
+        transcript
+            .find_divergence(&program.argv)
+            .unwrap_or_else(|EnvironmentError(reason)| {
+                self.shared
+                    .abort(format!("{}, during the determinism check: {reason}", transcript.node()));
+                None
+            })
     }
 
     fn find_untested(&self) -> Vec<String> {
-        let ClusterState { deployment, router, requests, pending_setup, .. } = &*self.shared;
+        let ClusterState {
+            deployment,
+            router,
+            requests,
+            pending_setup,
+            ..
+        } = &*self.shared;
         let exchanges = requests.exchanges();
         let mut untested = request_coverage::find_unsuccessful_requests(&exchanges);
         untested.extend(lock(pending_setup).first_key_value().map(|(node, request)| {
@@ -290,7 +320,10 @@ impl Cluster for NodesCluster {
             // A client reads the nodes in order, and does not get past one that does not respond.
             let unread = deployment.nodes().find(|node| !reads.contains_key(node));
             untested.extend(unread.map(|node| {
-                format!("convergence was not checked: {} answered no final `read`", router.describe_node(node))
+                format!(
+                    "convergence was not checked: {} answered no final `read`",
+                    router.describe_node(node)
+                )
             }));
         }
         untested

@@ -89,8 +89,14 @@ impl NodeProgram {
     pub(crate) fn adapt_operation(&self, mut op: Op) -> Op {
         let is_maelstrom = self.protocol == NodeProtocol::Maelstrom;
         // Maelstrom's values are small, so a node may store them in signed 32-bit integers.
-        if let Op::Put { value: value @ FIRST_REDUCED_VALUE.., .. } | Op::Cas { new: value @ FIRST_REDUCED_VALUE.., .. } =
-            &mut op
+        if let Op::Put {
+            value: value @ FIRST_REDUCED_VALUE..,
+            ..
+        }
+        | Op::Cas {
+            new: value @ FIRST_REDUCED_VALUE..,
+            ..
+        } = &mut op
             && is_maelstrom
         {
             *value = FIRST_REDUCED_VALUE + *value % FIRST_REDUCED_VALUE;
@@ -98,12 +104,23 @@ impl NodeProgram {
         match (self.service, op) {
             // Maelstrom has no delete, and no cas that expects an absent key. Generated scripts never write 0.
             (NodeService::LinKv, Op::Delete { key }) if is_maelstrom => Op::Get { key },
-            (NodeService::LinKv, Op::Cas { key, expected: None, new }) if is_maelstrom => {
-                Op::Cas { key, expected: Some(0), new }
-            }
+            (
+                NodeService::LinKv,
+                Op::Cas {
+                    key,
+                    expected: None,
+                    new,
+                },
+            ) if is_maelstrom => Op::Cas {
+                key,
+                expected: Some(0),
+                new,
+            },
             (NodeService::LinKv, _) => op,
             // The other services have no keys, and at most one kind of update.
-            _ => op.written_value().map_or(Op::Get { key: Key(0) }, |value| Op::Put { key: Key(0), value }),
+            _ => op
+                .written_value()
+                .map_or(Op::Get { key: Key(0) }, |value| Op::Put { key: Key(0), value }),
         }
     }
 

@@ -63,7 +63,14 @@ fn notify_guard(change: char, group: Pid) {
 /// Spawns the guard in its own process group, so that terminal signals to this process do not reach it.
 fn spawn_guard() -> io::Result<ChildStdin> {
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", GUARD_SCRIPT, "schism-guard"]).current_dir("/").process_group(0);
-    let mut shell = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+    command
+        .args(["-c", GUARD_SCRIPT, "schism-guard"])
+        .current_dir("/")
+        .process_group(0);
+    let mut shell = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
     shell.stdin.take().ok_or_else(|| io::ErrorKind::BrokenPipe.into())
 }

@@ -39,7 +39,12 @@ impl Outbox<'_> {
                 abbreviate(&src)
             ));
         }
-        let envelope = Envelope { src, dest: to, body, header };
+        let envelope = Envelope {
+            src,
+            dest: to,
+            body,
+            header,
+        };
         let to = envelope.dest.as_str();
         if to == own_name {
             self.mailbox.push_local(envelope);
@@ -53,7 +58,13 @@ impl Outbox<'_> {
                 sim_state,
                 self.host.id(),
                 to,
-                OutgoingEnvelope { envelope, class, cause, attempt_key: None, term: 0 },
+                OutgoingEnvelope {
+                    envelope,
+                    class,
+                    cause,
+                    attempt_key: None,
+                    term: 0,
+                },
             );
             return Ok(());
         }
@@ -74,7 +85,13 @@ impl Outbox<'_> {
             sim_state,
             self.host.id(),
             client,
-            OutgoingEnvelope { envelope, class, cause, attempt_key: attempt_number, term },
+            OutgoingEnvelope {
+                envelope,
+                class,
+                cause,
+                attempt_key: attempt_number,
+                term,
+            },
         );
         Ok(())
     }
@@ -83,10 +100,9 @@ impl Outbox<'_> {
     /// identifies the corresponding attempt on the network.
     fn acknowledge(&self, envelope: &Envelope) -> Option<u64> {
         let msg_id = envelope.header.in_reply_to?;
-        let (attempt, request_id, key) = self
-            .cluster
-            .router
-            .with_request(&envelope.dest, msg_id, |request| (request.attempt, request.request_id, request.key))?;
+        let (attempt, request_id, key) = self.cluster.router.with_request(&envelope.dest, msg_id, |request| {
+            (request.attempt, request.request_id, request.key)
+        })?;
         if envelope.header.kind != "error" {
             self.host.record_acknowledge(request_id, key, self.term);
         }
@@ -108,15 +124,28 @@ fn infer_message_kind(header: &BodyHeader) -> MessageKind {
         ("sync", MessageKind::AntiEntropy),
     ];
     let kind = header.kind.to_ascii_lowercase();
-    let inferred =
-        KEYWORDS.iter().find(|(keyword, _)| kind.contains(keyword)).map_or(MessageKind::Other, |(_, class)| *class);
-    let is_response = ["_ok", "_reply", "_response", "_result", "_ack"].iter().any(|suffix| kind.ends_with(suffix));
-    if header.in_reply_to.is_some() || is_response { inferred.reply() } else { inferred }
+    let inferred = KEYWORDS
+        .iter()
+        .find(|(keyword, _)| kind.contains(keyword))
+        .map_or(MessageKind::Other, |(_, class)| *class);
+    let is_response = ["_ok", "_reply", "_response", "_result", "_ack"]
+        .iter()
+        .any(|suffix| kind.ends_with(suffix));
+    if header.in_reply_to.is_some() || is_response {
+        inferred.reply()
+    } else {
+        inferred
+    }
 }
 
 /// Formats a message as the members of a JSON object, without the braces.
 pub(crate) fn json_members(Envelope { src, dest, body, .. }: &Envelope) -> String {
-    format!(r#""src":{},"dest":{},"body":{}"#, json_string(src), json_string(dest), body.get())
+    format!(
+        r#""src":{},"dest":{},"body":{}"#,
+        json_string(src),
+        json_string(dest),
+        body.get()
+    )
 }
 
 /// Encodes `text` as a JSON string.
@@ -130,11 +159,24 @@ mod tests {
 
     #[test]
     fn message_kind_is_inferred_from_its_type() {
-        let header = |kind: &str, in_reply_to| BodyHeader { kind: kind.into(), msg_id: None, in_reply_to };
+        let header = |kind: &str, in_reply_to| BodyHeader {
+            kind: kind.into(),
+            msg_id: None,
+            in_reply_to,
+        };
         assert_eq!(infer_message_kind(&header("request_vote", None)), MessageKind::Vote);
-        assert_eq!(infer_message_kind(&header("request_vote_reply", None)), MessageKind::VoteReply);
-        assert_eq!(infer_message_kind(&header("AppendEntries", None)), MessageKind::AppendEntries);
-        assert_eq!(infer_message_kind(&header("AppendEntries", Some(3))), MessageKind::AppendEntriesReply);
+        assert_eq!(
+            infer_message_kind(&header("request_vote_reply", None)),
+            MessageKind::VoteReply
+        );
+        assert_eq!(
+            infer_message_kind(&header("AppendEntries", None)),
+            MessageKind::AppendEntries
+        );
+        assert_eq!(
+            infer_message_kind(&header("AppendEntries", Some(3))),
+            MessageKind::AppendEntriesReply
+        );
         assert_eq!(infer_message_kind(&header("topology", None)), MessageKind::Other);
     }
 }

@@ -95,7 +95,11 @@ impl BodyHeader {
     /// responses to clients.
     pub(crate) fn from_body(body: &Value) -> BodyHeader {
         let kind = body["type"].as_str().unwrap_or_default().to_owned();
-        BodyHeader { kind, msg_id: body["msg_id"].as_u64(), in_reply_to: body["in_reply_to"].as_u64() }
+        BodyHeader {
+            kind,
+            msg_id: body["msg_id"].as_u64(),
+            in_reply_to: body["in_reply_to"].as_u64(),
+        }
     }
 }
 
@@ -148,25 +152,51 @@ pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, St
     }
     let action = match line {
         OutputLine { done: Some(done), .. } => {
-            return if done { Ok(true) } else { Err("sets `done` to false".into()) };
+            return if done {
+                Ok(true)
+            } else {
+                Err("sets `done` to false".into())
+            };
         }
-        OutputLine { src: from, dest: Some(to), body, .. } => {
+        OutputLine {
+            src: from,
+            dest: Some(to),
+            body,
+            ..
+        } => {
             let body = body.ok_or("has no `body`")?;
             let header: BodyHeader = serde_json::from_str(body.get()).map_err(|error| {
-                format!("has a `body` without a `type` or with invalid IDs ({})", describe_json_error(&error))
+                format!(
+                    "has a `body` without a `type` or with invalid IDs ({})",
+                    describe_json_error(&error)
+                )
             })?;
             NodeAction::Send(RawMessage { from, to, body, header })
         }
-        OutputLine { timer: Some(name), after, .. } => {
+        OutputLine {
+            timer: Some(name),
+            after,
+            ..
+        } => {
             if let Some(after) = after.filter(|after| !(0.0..=MAX_TIMER_MS).contains(after)) {
-                return Err(format!("sets a timer for {after} ms, outside the range 0 to {MAX_TIMER_MS:e}"));
+                return Err(format!(
+                    "sets a timer for {after} ms, outside the range 0 to {MAX_TIMER_MS:e}"
+                ));
             }
             NodeAction::Timer { name, after_ms: after }
         }
-        OutputLine { save: Some(key), value, .. } => {
-            NodeAction::Save { key, value: value.filter(|value| value.get() != "null") }
-        }
-        OutputLine { role: Some(role), term, .. } => NodeAction::Role { name: role, term: term.unwrap_or(0) },
+        OutputLine {
+            save: Some(key), value, ..
+        } => NodeAction::Save {
+            key,
+            value: value.filter(|value| value.get() != "null"),
+        },
+        OutputLine {
+            role: Some(role), term, ..
+        } => NodeAction::Role {
+            name: role,
+            term: term.unwrap_or(0),
+        },
         OutputLine { raft: Some(report), .. } => {
             output.reports.push(report);
             output.text.extend([text, " "]);
@@ -184,7 +214,9 @@ pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, St
 pub(crate) fn describe_json_error(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let problem = text.rsplit_once(" at line ").map_or(&*text, |(problem, _)| problem);
-    let Some((found, expected)) = problem.rsplit_once(", expected ") else { return problem.to_owned() };
+    let Some((found, expected)) = problem.rsplit_once(", expected ") else {
+        return problem.to_owned();
+    };
     let expected = match expected {
         "u64" => "a non-negative integer",
         "i64" => "an integer",
@@ -219,12 +251,21 @@ mod tests {
         assert!(lines.iter().all(|line| parse_line(&mut output, line) == Ok(false)));
         assert_eq!(parse_line(&mut output, r#"{"done": true}"#), Ok(true));
         assert_eq!(output.actions.len(), lines.len());
-        let NodeAction::Send(RawMessage { from, to, body, header }) = &output.actions[0] else { panic!("{output:?}") };
+        let NodeAction::Send(RawMessage { from, to, body, header }) = &output.actions[0] else {
+            panic!("{output:?}")
+        };
         assert_eq!(
             (from.as_deref(), to.as_str(), body.get()),
             (Some("n1"), "n2", r#"{"type": "ping", "msg_id": 3, "x": [1, 2]}"#)
         );
-        assert_eq!(*header, BodyHeader { kind: "ping".into(), msg_id: Some(3), in_reply_to: None });
+        assert_eq!(
+            *header,
+            BodyHeader {
+                kind: "ping".into(),
+                msg_id: Some(3),
+                in_reply_to: None
+            }
+        );
         assert!(matches!(&output.actions[2], NodeAction::Timer { after_ms: None, .. }));
         assert!(matches!(&output.actions[4], NodeAction::Save { value: None, .. }));
     }

@@ -19,8 +19,11 @@ use std::sync::{Arc, OnceLock};
 pub const SALT_VAR: &str = "SCHISM_COURSE_SALT";
 
 /// The standard input, output and error of a process.
-pub(crate) type StdioPipes =
-    (InterruptiblePipe<ChildStdin>, InterruptiblePipe<ChildStdout>, InterruptiblePipe<ChildStderr>);
+pub(crate) type StdioPipes = (
+    InterruptiblePipe<ChildStdin>,
+    InterruptiblePipe<ChildStdout>,
+    InterruptiblePipe<ChildStderr>,
+);
 
 /// A wrapper that starts programs in a sandbox.
 pub struct SandboxLauncher {
@@ -56,18 +59,33 @@ impl ProcessGroup {
         let launcher = LAUNCHER.get();
         // Resolving an interpreter runs it without the launcher, so a path into a submission must not be resolved.
         let program = PathBuf::from(&argv[0]);
-        let program = if argv[0].contains('/') { program } else { schism_process::resolve_interpreter(program) };
-        let prefix = launcher.into_iter().flat_map(|launcher| &launcher.prefix).map(OsStr::new);
-        let mut arguments = prefix.chain([program.as_os_str()]).chain(argv[1..].iter().map(OsStr::new));
+        let program = if argv[0].contains('/') {
+            program
+        } else {
+            schism_process::resolve_interpreter(program)
+        };
+        let prefix = launcher
+            .into_iter()
+            .flat_map(|launcher| &launcher.prefix)
+            .map(OsStr::new);
+        let mut arguments = prefix
+            .chain([program.as_os_str()])
+            .chain(argv[1..].iter().map(OsStr::new));
         let mut command = Command::new(arguments.next().expect("the command line is not empty"));
-        command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         // Without a fixed hash seed, Python iterates over sets of strings in a different order in each run.
         command.env("PYTHONHASHSEED", "0").env("SCHISM_NODE", node);
         // Graded programs must not be able to derive the held-out seeds.
         command.env_remove(SALT_VAR);
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let spawn = launcher.map_or(Command::spawn as fn(&mut Command) -> io::Result<Child>, |launcher| launcher.spawn);
+        let spawn = launcher.map_or(Command::spawn as fn(&mut Command) -> io::Result<Child>, |launcher| {
+            launcher.spawn
+        });
         let mut process = spawn(&mut command).map_err(|error| match error.kind() {
             ErrorKind::NotFound => EnvironmentError(format!(
                 "program `{}` not found; install it, add it to PATH or specify its full path",
@@ -76,14 +94,19 @@ impl ProcessGroup {
             _ => EnvironmentError(format!("cannot start `{}`: {error}", argv.join(" "))),
         })?;
         let streams = (process.stdin.take(), process.stdout.take(), process.stderr.take());
-        let (Some(stdin), Some(stdout), Some(stderr)) = streams else { unreachable!("all three streams are pipes") };
+        let (Some(stdin), Some(stdout), Some(stderr)) = streams else {
+            unreachable!("all three streams are pipes")
+        };
         #[cfg(unix)]
         let guarded = Some(GuardedGroup::new(Pid::from_child(&process)));
         let is_terminated = Arc::default();
         let stdin = InterruptiblePipe::new_writer(stdin, &is_terminated)
             .map_err(|error| EnvironmentError(format!("cannot set up the pipe to a node: {error}")))?;
-        let streams =
-            (stdin, InterruptiblePipe::new(stdout, &is_terminated), InterruptiblePipe::new(stderr, &is_terminated));
+        let streams = (
+            stdin,
+            InterruptiblePipe::new(stdout, &is_terminated),
+            InterruptiblePipe::new(stderr, &is_terminated),
+        );
         let group = ProcessGroup {
             process,
             #[cfg(unix)]

@@ -51,12 +51,19 @@ impl ReportContext<'_> {
     }
 
     fn resolve_keys(&self, field: &str, indices: BTreeMap<String, u64>) -> Result<BTreeMap<HostId, u64>, String> {
-        indices.into_iter().map(|(name, index)| Ok((self.resolve(field, &name)?, index))).collect()
+        indices
+            .into_iter()
+            .map(|(name, index)| Ok((self.resolve(field, &name)?, index)))
+            .collect()
     }
 
     fn position(&self, term: u64, index: u64) -> LogPosition {
         // A new leader reports its role together with its first entry.
-        LogPosition { term, leader: (self.leader_of)(term).unwrap_or(self.node), index }
+        LogPosition {
+            term,
+            leader: (self.leader_of)(term).unwrap_or(self.node),
+            index,
+        }
     }
 }
 
@@ -75,15 +82,23 @@ impl ReportedLog {
     }
 
     fn entry(&self, index: u64) -> Option<Entry> {
-        self.entries.get(index.checked_sub(self.snapshot_index + 1)? as usize).copied()
+        self.entries
+            .get(index.checked_sub(self.snapshot_index + 1)? as usize)
+            .copied()
     }
 
     fn term_at(&self, index: u64) -> Option<u64> {
-        if index == self.snapshot_index { Some(self.snapshot_term) } else { self.entry(index).map(|entry| entry.term) }
+        if index == self.snapshot_index {
+            Some(self.snapshot_term)
+        } else {
+            self.entry(index).map(|entry| entry.term)
+        }
     }
 
     fn position(&self, index: u64, context: &ReportContext) -> Option<LogPosition> {
-        self.term_at(index).filter(|_| index > 0).map(|term| context.position(term, index))
+        self.term_at(index)
+            .filter(|_| index > 0)
+            .map(|term| context.position(term, index))
     }
 
     /// Replaces the snapshot, and returns `true` if it ends at an entry of this log.
@@ -99,13 +114,22 @@ impl ReportedLog {
     fn replace_entries(&mut self, from: u64, entries: &[Entry]) -> Result<u64, String> {
         let allowed = self.snapshot_index + 1..=self.last_index() + 1;
         if !allowed.contains(&from) {
-            return Err(format!("`log_from` is {from}, but must be from {} to {}", allowed.start(), allowed.end()));
+            return Err(format!(
+                "`log_from` is {from}, but must be from {} to {}",
+                allowed.start(),
+                allowed.end()
+            ));
         }
         let kept = (from - allowed.start()) as usize;
         if kept + entries.len() > MAX_LOG_ENTRIES {
-            return Err(format!("the log has more than {MAX_LOG_ENTRIES} entries after the snapshot"));
+            return Err(format!(
+                "the log has more than {MAX_LOG_ENTRIES} entries after the snapshot"
+            ));
         }
-        let unchanged = (from..).zip(entries).take_while(|(index, entry)| self.entry(*index) == Some(**entry)).count();
+        let unchanged = (from..)
+            .zip(entries)
+            .take_while(|(index, entry)| self.entry(*index) == Some(**entry))
+            .count();
         self.entries.truncate(kept);
         self.entries.extend(entries);
         Ok(from - 1 + unchanged as u64)
@@ -124,10 +148,17 @@ impl TryFrom<Value> for Entry {
     type Error = String;
 
     fn try_from(entry: Value) -> Result<Entry, String> {
-        let term = entry.get(0).or_else(|| entry.get("term")).or_else(|| entry.get("Term")).and_then(Value::as_u64);
+        let term = entry
+            .get(0)
+            .or_else(|| entry.get("term"))
+            .or_else(|| entry.get("Term"))
+            .and_then(Value::as_u64);
         let text = entry.to_string();
         match term {
-            Some(term @ 1..) => Ok(Entry { term, hash: schism::rng::hash_bytes(0, text.as_bytes()) }),
+            Some(term @ 1..) => Ok(Entry {
+                term,
+                hash: schism::rng::hash_bytes(0, text.as_bytes()),
+            }),
             Some(0) => Err("`log` has an entry of term 0; leave out the placeholder at index 0".to_owned()),
             None => Err(format!(
                 "the entry `{}` is neither a list that starts with its term nor an object with a `term`",
@@ -171,7 +202,12 @@ impl ReportedState {
         let old_commit = self.commit_index;
         let election = self.update_election_state(&mut report, context)?;
         let (changes, purge) = update_log(log, &report, is_first, context)?;
-        let mut events = if is_first { [changes, election] } else { [election, changes] }.concat();
+        let mut events = if is_first {
+            [changes, election]
+        } else {
+            [election, changes]
+        }
+        .concat();
         // A snapshot holds only committed entries.
         self.commit_index = report.commit_index.unwrap_or(old_commit).max(log.snapshot_index);
         if self.commit_index > log.last_index() {
@@ -184,7 +220,10 @@ impl ReportedState {
         }
         self.update_progress(report, context, &mut events)?;
         if self.commit_index != old_commit {
-            events.extend(log.position(self.commit_index, context).map(|upto| EventKind::Commit { upto }));
+            events.extend(
+                log.position(self.commit_index, context)
+                    .map(|upto| EventKind::Commit { upto }),
+            );
         }
         events.extend(purge);
         Ok(events)
@@ -215,7 +254,11 @@ impl ReportedState {
         let mut events = Vec::from_iter((old_role.is_none() || vote(self) != old_vote).then(|| vote(self)));
         if (&self.role, self.term) != (&old_role, old_term) {
             let role = parse_role(self.role.as_deref().unwrap_or_default());
-            events.push(EventKind::Role { role, scope: KeyScope::All, term: self.term });
+            events.push(EventKind::Role {
+                role,
+                scope: KeyScope::All,
+                term: self.term,
+            });
             self.progress.clear();
         }
         Ok(events)
@@ -237,8 +280,14 @@ impl ReportedState {
             return Ok(());
         }
         for (&follower, &match_index) in self.match_index.iter().filter(|(node, _)| **node != context.node) {
-            let Some(&next_index) = self.next_index.get(&follower) else { continue };
-            let event = EventKind::Progress { follower, next_index, match_index };
+            let Some(&next_index) = self.next_index.get(&follower) else {
+                continue;
+            };
+            let event = EventKind::Progress {
+                follower,
+                next_index,
+                match_index,
+            };
             events.extend((self.progress.insert(follower, event) != Some(event)).then_some(event));
         }
         Ok(())
@@ -254,9 +303,14 @@ fn update_log(
 ) -> Result<(Vec<EventKind>, Option<EventKind>), String> {
     let old_snapshot = (log.snapshot_index, log.snapshot_term);
     let default = if is_first { (0, 0) } else { old_snapshot };
-    let (index, term) = (report.snapshot_index.unwrap_or(default.0), report.snapshot_term.unwrap_or(default.1));
+    let (index, term) = (
+        report.snapshot_index.unwrap_or(default.0),
+        report.snapshot_term.unwrap_or(default.1),
+    );
     if index > u64::from(u32::MAX) || index > 0 && term == 0 {
-        return Err(format!("`snapshot_index` {index} and `snapshot_term` {term} do not identify a log entry"));
+        return Err(format!(
+            "`snapshot_index` {index} and `snapshot_term` {term} do not identify a log entry"
+        ));
     }
     if index < default.0 {
         return Err(format!(
@@ -283,17 +337,21 @@ fn update_log(
         None => old_last,
     };
     if is_first {
-        events.push(EventKind::FoundLog { last: log.position(unchanged, context) });
+        events.push(EventKind::FoundLog {
+            last: log.position(unchanged, context),
+        });
     } else if unchanged < old_last {
         // Entries that conflict with a snapshot must be gone when it is installed, and one report shows both at once.
         events.insert(0, EventKind::Truncate { from: unchanged + 1 });
     }
     let appended = (unchanged + 1..).zip(&log.entries[(unchanged - index) as usize..]);
-    events.extend(appended.map(|(index, &Entry { term, hash: payload })| EventKind::Append {
-        at: context.position(term, index),
-        payload,
-        command: None,
-    }));
+    events.extend(
+        appended.map(|(index, &Entry { term, hash: payload })| EventKind::Append {
+            at: context.position(term, index),
+            payload,
+            command: None,
+        }),
+    );
     Ok((events, purge))
 }
 
@@ -315,7 +373,11 @@ mod tests {
     /// Applies the reports of n1, each list in a new process, and summarizes the events of the last report.
     fn last_events(processes: &[&[&str]]) -> Result<String, String> {
         let node_by_name = |name: &str| name.strip_prefix('n')?.parse().ok().map(HostId);
-        let context = ReportContext { node: HostId(1), node_by_name: &node_by_name, leader_of: &|_| None };
+        let context = ReportContext {
+            node: HostId(1),
+            node_by_name: &node_by_name,
+            leader_of: &|_| None,
+        };
         let (mut log, mut events) = (ReportedLog::default(), Vec::new());
         for reports in processes {
             let mut state = ReportedState::default();
@@ -333,7 +395,9 @@ mod tests {
             EventKind::Purge { upto } => format!("purge {}", upto.index),
             EventKind::SnapshotInstalled { upto, .. } => format!("install {}", upto.map_or(0, |at| at.index)),
             EventKind::FoundLog { last } => format!("found {}", last.map_or(0, |at| at.index)),
-            EventKind::Progress { follower, match_index, .. } => format!("match {follower} {match_index}"),
+            EventKind::Progress {
+                follower, match_index, ..
+            } => format!("match {follower} {match_index}"),
             other => panic!("unexpected {other:?}"),
         };
         Ok(events.iter().map(summarize).collect::<Vec<_>>().join(", "))
@@ -344,11 +408,20 @@ mod tests {
         for (report, expected) in [
             (START, ""),
             (r#"{"term":3,"voted_for":"n2"}"#, "vote 3/2, Follower"),
-            (r#"{"log_from":2,"log":[[1,"b"],{"term":3}],"commit_index":2}"#, "truncate 3, append 3, commit 2"),
+            (
+                r#"{"log_from":2,"log":[[1,"b"],{"term":3}],"commit_index":2}"#,
+                "truncate 3, append 3, commit 2",
+            ),
             (r#"{"snapshot_index":2,"snapshot_term":1}"#, "commit 2, purge 2"),
-            (r#"{"snapshot_index":2,"snapshot_term":2,"log":[]}"#, "truncate 3, install 2, commit 2"),
+            (
+                r#"{"snapshot_index":2,"snapshot_term":2,"log":[]}"#,
+                "truncate 3, install 2, commit 2",
+            ),
             (r#"{"next_index":{"n2":4},"match_index":{"n2":1}}"#, ""),
-            (r#"{"role":"Leader","next_index":{"n1":4,"n2":4},"match_index":{"n1":3,"n2":1}}"#, "Leader, match n2 1"),
+            (
+                r#"{"role":"Leader","next_index":{"n1":4,"n2":4},"match_index":{"n1":3,"n2":1}}"#,
+                "Leader, match n2 1",
+            ),
         ] {
             assert_eq!(last_events(&[&[START, report]]).unwrap(), expected, "{report}");
         }
@@ -357,19 +430,40 @@ mod tests {
     #[test]
     fn first_report_after_a_restart_shows_what_survived() {
         let empty = r#"{"role":"follower","term":0,"voted_for":null}"#;
-        assert_eq!(last_events(&[&[START], &[START]]).unwrap(), "found 3, vote 2/0, Follower");
-        assert_eq!(last_events(&[&[START], &[empty]]).unwrap(), "found 0, vote 0/0, Follower");
+        assert_eq!(
+            last_events(&[&[START], &[START]]).unwrap(),
+            "found 3, vote 2/0, Follower"
+        );
+        assert_eq!(
+            last_events(&[&[START], &[empty]]).unwrap(),
+            "found 0, vote 0/0, Follower"
+        );
         let replaced = r#"{"log_from":3,"log":[[3,"d"]]}"#;
-        assert_eq!(last_events(&[&[START, replaced], &[START]]).unwrap(), "found 2, append 3, vote 2/0, Follower");
+        assert_eq!(
+            last_events(&[&[START, replaced], &[START]]).unwrap(),
+            "found 2, append 3, vote 2/0, Follower"
+        );
         let inherited = r#"{"role":"follower","term":2,"voted_for":null,"log_from":4,"log":[]}"#;
-        assert!(last_events(&[&[START], &[inherited]]).unwrap_err().contains("the whole log"));
+        assert!(
+            last_events(&[&[START], &[inherited]])
+                .unwrap_err()
+                .contains("the whole log")
+        );
     }
 
     #[test]
     fn invalid_reports_are_rejected_with_a_reason() {
-        assert!(last_events(&[&[r#"{"role":"follower","term":0}"#]]).unwrap_err().contains("`voted_for`"));
+        assert!(
+            last_events(&[&[r#"{"role":"follower","term":0}"#]])
+                .unwrap_err()
+                .contains("`voted_for`")
+        );
         let long = serde_json::json!({ "log_from": 2, "log": vec![[1]; MAX_LOG_ENTRIES] }).to_string();
-        assert!(last_events(&[&[START, &long]]).unwrap_err().contains("more than 100000 entries"));
+        assert!(
+            last_events(&[&[START, &long]])
+                .unwrap_err()
+                .contains("more than 100000 entries")
+        );
         for (report, expected) in [
             (r#"{"voted_for":"me"}"#, "`me`, which is not a node"),
             (r#"{"log":[[0,null]]}"#, "placeholder"),

@@ -17,11 +17,17 @@ pub(super) fn find_unsuccessful_requests(exchanges: &BTreeMap<u32, RequestExchan
         *has_succeeded.entry(kind).or_default() |= is_success;
     }
     // A cas that creates a key says nothing about one that replaces a value, unless all of those were answered.
-    let replacing = || exchanges.values().filter(|cas| cas.request_type() == "cas" && !cas.request["from"].is_null());
+    let replacing = || {
+        exchanges
+            .values()
+            .filter(|cas| cas.request_type() == "cas" && !cas.request["from"].is_null())
+    };
     if has_succeeded.get("`cas`") == Some(&true) && replacing().any(|cas| cas.outcome.is_none()) {
         let has_swapped = replacing().any(|cas| cas.outcome == Some(Response::Swapped));
         has_succeeded.insert("value-replacing `cas`".to_owned(), has_swapped);
     }
     let unsuccessful = has_succeeded.into_iter().filter(|(_, has_succeeded)| !has_succeeded);
-    unsuccessful.map(|(kind, _)| format!("no {kind} request succeeded")).collect()
+    unsuccessful
+        .map(|(kind, _)| format!("no {kind} request succeeded"))
+        .collect()
 }

@@ -18,11 +18,17 @@ pub(crate) struct SetWorkload {
 }
 
 /// The `broadcast` workload.
-pub(crate) const BROADCAST: SetWorkload =
-    SetWorkload { add_type: "broadcast", element_field: "message", elements_field: "messages" };
+pub(crate) const BROADCAST: SetWorkload = SetWorkload {
+    add_type: "broadcast",
+    element_field: "message",
+    elements_field: "messages",
+};
 /// The `g-set` workload.
-pub(crate) const G_SET: SetWorkload =
-    SetWorkload { add_type: "add", element_field: "element", elements_field: "value" };
+pub(crate) const G_SET: SetWorkload = SetWorkload {
+    add_type: "add",
+    element_field: "element",
+    elements_field: "value",
+};
 
 impl NodeWorkload for SetWorkload {
     fn request(&self, invocation: ClientInvocation) -> Value {
@@ -54,7 +60,10 @@ impl CheckedWorkload for SetWorkload {
     fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation> {
         // As in Maelstrom, an element may be read even if its add failed.
         let parse_call = |call: &RecordedCall| match call.request_field(self.element_field).as_u64() {
-            Some(element) => Some((SetOp::Add(element), call.is_acknowledged().then_some(SetResponse::Added))),
+            Some(element) => Some((
+                SetOp::Add(element),
+                call.is_acknowledged().then_some(SetResponse::Added),
+            )),
             None => {
                 let elements: Option<Vec<u64>> = call.response(self.elements_field)?;
                 Some((SetOp::Read, Some(SetResponse::Elements(elements.unwrap_or_default()))))

@@ -8,7 +8,10 @@ use serde_json::json;
 /// take half a second. A call without a response has an unknown outcome. The last call is the final read.
 fn violations(service: NodeService, calls: &[(Value, Option<Value>)]) -> Vec<String> {
     let final_reads = BTreeMap::from([(calls.len() as u32 - 1, "n1".to_owned())]);
-    let context = CheckContext { leaders: BTreeMap::new(), final_reads };
+    let context = CheckContext {
+        leaders: BTreeMap::new(),
+        final_reads,
+    };
     violations_with(service, calls, &context)
 }
 
@@ -18,15 +21,31 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
     for (id, (request, response)) in (0..).zip(calls) {
         let start_ns = u64::from(id) * 1_000_000_000;
         let (status, end_ns) = match response {
-            Some(_) => (OperationStatus::Ok { outcome: Response::Done, by: None }, start_ns + 500_000_000),
+            Some(_) => (
+                OperationStatus::Ok {
+                    outcome: Response::Done,
+                    by: None,
+                },
+                start_ns + 500_000_000,
+            ),
             None => (OperationStatus::Info, u64::MAX),
         };
-        history
-            .operations
-            .push(Operation { id, ..Operation::new(0, Op::Get { key: Key(0) }, start_ns..end_ns, status) });
-        let response = response.as_ref().map(|response| (HostId(1), response.to_string().into()));
+        history.operations.push(Operation {
+            id,
+            ..Operation::new(0, Op::Get { key: Key(0) }, start_ns..end_ns, status)
+        });
+        let response = response
+            .as_ref()
+            .map(|response| (HostId(1), response.to_string().into()));
         let request = request.clone();
-        exchanges.insert(id, RequestExchange { request, outcome: None, response });
+        exchanges.insert(
+            id,
+            RequestExchange {
+                request,
+                outcome: None,
+                response,
+            },
+        );
     }
     let workload = find_checked_workload(service).expect("the service has its own checker");
     workload
@@ -41,16 +60,27 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
 #[track_caller]
 fn assert_violation(service: NodeService, calls: &[(Value, Option<Value>)], expected: &str) {
     let found = violations(service, calls);
-    let is_as_expected =
-        if expected.is_empty() { found.is_empty() } else { found.iter().any(|message| message.contains(expected)) };
+    let is_as_expected = if expected.is_empty() {
+        found.is_empty()
+    } else {
+        found.iter().any(|message| message.contains(expected))
+    };
     assert!(is_as_expected, "expected `{expected}`, found {found:?}");
 }
 
 #[test]
 fn echo_must_return_the_sent_value() {
     let echo = |response| (json!({ "type": "echo", "echo": "Please echo 7" }), response);
-    assert_violation(NodeService::Echo, &[echo(Some(json!({ "echo": "Please echo 7" }))), echo(None)], "");
-    assert_violation(NodeService::Echo, &[echo(Some(json!({ "echo": "Please echo 8" })))], "but received");
+    assert_violation(
+        NodeService::Echo,
+        &[echo(Some(json!({ "echo": "Please echo 7" }))), echo(None)],
+        "",
+    );
+    assert_violation(
+        NodeService::Echo,
+        &[echo(Some(json!({ "echo": "Please echo 8" })))],
+        "but received",
+    );
 }
 
 #[test]
@@ -61,13 +91,19 @@ fn generated_ids_must_be_unique() {
         &[id(json!(1)), id(json!("1")), (json!({ "type": "generate" }), None)],
         "",
     );
-    assert_violation(NodeService::UniqueIds, &[id(json!(1)), id(json!(1))], "had already received");
+    assert_violation(
+        NodeService::UniqueIds,
+        &[id(json!(1)), id(json!(1))],
+        "had already received",
+    );
 }
 
 #[test]
 fn final_set_reads_contain_exactly_the_added_elements() {
-    let cases =
-        [(NodeService::Broadcast, "broadcast", "message", "messages"), (NodeService::GSet, "add", "element", "value")];
+    let cases = [
+        (NodeService::Broadcast, "broadcast", "message", "messages"),
+        (NodeService::GSet, "add", "element", "value"),
+    ];
     for (service, add, element, elements) in cases {
         let request = |value: u64| json!({ "type": add, element: value });
         let sent = |value| (request(value), Some(json!({})));
@@ -75,7 +111,11 @@ fn final_set_reads_contain_exactly_the_added_elements() {
         assert_violation(service, &[sent(1), read(&[]), sent(2), read(&[2, 1])], "");
         assert_violation(service, &[sent(1), (request(2), None), read(&[1])], "");
         assert_violation(service, &[sent(1), (request(2), None), read(&[1, 2])], "");
-        assert_violation(service, &[sent(1), sent(2), read(&[2])], "is missing from the final read");
+        assert_violation(
+            service,
+            &[sent(1), sent(2), read(&[2])],
+            "is missing from the final read",
+        );
         assert_violation(service, &[read(&[2]), sent(2), read(&[2])], "no client had sent");
         assert_violation(service, &[sent(1), read(&[1, 1])], "twice");
         let read_null = (json!({ "type": "read" }), Some(json!({ elements: null })));
@@ -95,17 +135,27 @@ fn counter_reads_must_match_the_added_deltas() {
         assert_violation(service, &[add(2), add(1), read(2)], "the acknowledged adds sum to 3");
         assert_violation(service, &[add(2), (request(3), None), read(4)], "do not explain");
     }
-    assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-3), add(1), read(0)], "");
+    assert_violation(
+        NodeService::PnCounter,
+        &[add(2), add(-3), read(-3), add(1), read(0)],
+        "",
+    );
     assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-4)], "at least -3");
 }
 
 #[test]
 fn each_term_has_at_most_one_leader() {
     let context = |by_term: &[(u64, &[u16])]| CheckContext {
-        leaders: by_term.iter().map(|(term, nodes)| (*term, nodes.iter().copied().map(HostId).collect())).collect(),
+        leaders: by_term
+            .iter()
+            .map(|(term, nodes)| (*term, nodes.iter().copied().map(HostId).collect()))
+            .collect(),
         final_reads: BTreeMap::new(),
     };
-    let calls = [(json!({ "type": "leader" }), Some(json!({ "term": 2 }))), (json!({ "type": "leader" }), None)];
+    let calls = [
+        (json!({ "type": "leader" }), Some(json!({ "term": 2 }))),
+        (json!({ "type": "leader" }), None),
+    ];
     let check = |by_term| violations_with(NodeService::Leader, &calls, &context(by_term));
     assert!(check(&[(1, &[2]), (2, &[1])]).is_empty());
     assert!(check(&[(1, &[2])])[0].contains("had not reported"));

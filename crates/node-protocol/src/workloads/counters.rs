@@ -41,9 +41,9 @@ impl NodeWorkload for CounterWorkload {
 impl CheckedWorkload for CounterWorkload {
     fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation> {
         let parse_call = |call: &RecordedCall| match call.request_field("delta").as_i64() {
-            Some(delta) => {
-                call.may_have_taken_effect().then(|| (PnCounterOp::Add(delta), call.is_acknowledged().then_some(None)))
-            }
+            Some(delta) => call
+                .may_have_taken_effect()
+                .then(|| (PnCounterOp::Add(delta), call.is_acknowledged().then_some(None))),
             None => Some((PnCounterOp::Read, Some(Some(call.response("value")?)))),
         };
         check_eventual_consistency(calls, context, parse_call, |history, final_reads| {

@@ -25,9 +25,15 @@ impl NodeWorkload for EchoWorkload {
 impl CheckedWorkload for EchoWorkload {
     fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
         let check_call = |call: &RecordedCall| {
-            let echoed: Value = call.response("echo").filter(|echoed| echoed != call.request_field("echo"))?;
+            let echoed: Value = call
+                .response("echo")
+                .filter(|echoed| echoed != call.request_field("echo"))?;
             Some(service_violation(
-                format!("{} sent {} but received {echoed}", call.describe_client(), call.request_field("echo")),
+                format!(
+                    "{} sent {} but received {echoed}",
+                    call.describe_client(),
+                    call.request_field("echo")
+                ),
                 &[call],
             ))
         };

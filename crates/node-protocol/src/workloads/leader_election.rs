@@ -29,7 +29,11 @@ impl CheckedWorkload for LeaderWorkload {
     /// Checks that a node reports its role before it responds as leader, and that no two nodes are leader in the same
     /// term.
     fn check(&self, calls: &[RecordedCall], CheckContext { leaders, .. }: &CheckContext) -> Vec<Violation> {
-        let responses = || calls.iter().filter_map(|call| Some((call, call.response::<u64>("term")?, call.node()?)));
+        let responses = || {
+            calls
+                .iter()
+                .filter_map(|call| Some((call, call.response::<u64>("term")?, call.node()?)))
+        };
         let has_reported = |term: u64, node: HostId| leaders.get(&term).is_some_and(|nodes| nodes.contains(&node));
         for (call, term, node) in responses() {
             let contradiction = match call.operation.acknowledger() {
@@ -43,7 +47,9 @@ impl CheckedWorkload for LeaderWorkload {
             );
             return vec![service_violation(message, &[call])];
         }
-        let Some((term, nodes)) = leaders.iter().find(|(_, nodes)| nodes.len() > 1) else { return Vec::new() };
+        let Some((term, nodes)) = leaders.iter().find(|(_, nodes)| nodes.len() > 1) else {
+            return Vec::new();
+        };
         let names: Vec<String> = nodes.iter().map(HostId::to_string).collect();
         let served: BTreeMap<HostId, &RecordedCall> = responses()
             .filter(|(_, response_term, _)| response_term == term)

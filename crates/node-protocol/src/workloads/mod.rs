@@ -32,7 +32,9 @@ pub(crate) fn find_checked_workload(service: NodeService) -> Option<Arc<dyn Chec
         NodeService::UniqueIds => Arc::new(unique_ids::UniqueIdsWorkload),
         NodeService::Broadcast => Arc::new(broadcast_and_set::BROADCAST),
         NodeService::GSet => Arc::new(broadcast_and_set::G_SET),
-        NodeService::GCounter => Arc::new(counters::CounterWorkload { allows_decrement: false }),
+        NodeService::GCounter => Arc::new(counters::CounterWorkload {
+            allows_decrement: false,
+        }),
         NodeService::PnCounter => Arc::new(counters::CounterWorkload { allows_decrement: true }),
         NodeService::Leader => Arc::new(leader_election::LeaderWorkload),
     })
@@ -68,15 +70,26 @@ impl ModelChecker for WorkloadChecker {
     fn check(&self, history: &History, _budget: SearchBudget) -> Result<ModelCheckResult, String> {
         let (leaders, final_reads) = (self.cluster.leaders(), self.cluster.final_reads());
         let context = CheckContext { leaders, final_reads };
-        let mut violations = self.workload.check(&recorded_calls(history, &self.cluster.exchanges()), &context);
+        let mut violations = self
+            .workload
+            .check(&recorded_calls(history, &self.cluster.exchanges()), &context);
         let linearizable = Some(violations.is_empty());
         violations.extend(self.cluster.unanswered_final_reads().into_iter().map(|(read, node)| {
             let explanation = format!("{node} did not respond to its final read");
-            let certificate =
-                Certificate { finding: explanation.into(), operations: vec![read], ..Certificate::default() };
-            Violation { check: CheckName::Convergence, certificate }
+            let certificate = Certificate {
+                finding: explanation.into(),
+                operations: vec![read],
+                ..Certificate::default()
+            };
+            Violation {
+                check: CheckName::Convergence,
+                certificate,
+            }
         }));
-        Ok(ModelCheckResult { linearizable, violations })
+        Ok(ModelCheckResult {
+            linearizable,
+            violations,
+        })
     }
 }
 
@@ -88,7 +101,12 @@ pub(crate) struct RecordedCall<'a> {
 }
 
 fn recorded_calls<'a>(history: &'a History, exchanges: &'a BTreeMap<u32, RequestExchange>) -> Vec<RecordedCall<'a>> {
-    let to_call = |operation: &'a Operation| Some(RecordedCall { operation, exchange: exchanges.get(&operation.id)? });
+    let to_call = |operation: &'a Operation| {
+        Some(RecordedCall {
+            operation,
+            exchange: exchanges.get(&operation.id)?,
+        })
+    };
     history.operations.iter().filter_map(to_call).collect()
 }
 
@@ -120,16 +138,31 @@ impl RecordedCall<'_> {
 
     /// Describes the client and the time of the response.
     fn describe_client(&self) -> String {
-        format!("client {} at {}", self.operation.client, format_seconds(self.operation.end_ns))
+        format!(
+            "client {} at {}",
+            self.operation.client,
+            format_seconds(self.operation.end_ns)
+        )
     }
 }
 
 fn service_violation(message: String, calls: &[&RecordedCall]) -> Violation {
-    let end_times = calls.iter().map(|call| call.operation.end_ns).filter(|end_ns| *end_ns < u64::MAX);
+    let end_times = calls
+        .iter()
+        .map(|call| call.operation.end_ns)
+        .filter(|end_ns| *end_ns < u64::MAX);
     let at_ns = end_times.max();
     let operations = calls.iter().map(|call| call.operation.id).collect();
-    let certificate = Certificate { finding: message.into(), operations, at_ns, ..Certificate::default() };
-    Violation { check: CheckName::Service, certificate }
+    let certificate = Certificate {
+        finding: message.into(),
+        operations,
+        at_ns,
+        ..Certificate::default()
+    };
+    Violation {
+        check: CheckName::Service,
+        certificate,
+    }
 }
 
 /// The eventual-consistency check of a model, given a history and its final reads.
@@ -145,17 +178,38 @@ fn check_eventual_consistency<Op, Ret>(
 ) -> Vec<Violation> {
     let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), Vec::new());
     let is_final = |call: &&RecordedCall| context.final_reads.contains_key(&call.operation.id);
-    let first_start_ns = calls.iter().filter(is_final).map(|read| read.operation.start_ns).min().unwrap_or(u64::MAX);
-    let last_end_ns = calls.iter().filter(is_final).map(|read| read.operation.end_ns).max().unwrap_or(u64::MAX);
+    let first_start_ns = calls
+        .iter()
+        .filter(is_final)
+        .map(|read| read.operation.start_ns)
+        .min()
+        .unwrap_or(u64::MAX);
+    let last_end_ns = calls
+        .iter()
+        .filter(is_final)
+        .map(|read| read.operation.end_ns)
+        .max()
+        .unwrap_or(u64::MAX);
     // The requests of the liveness check follow the final reads.
-    for call in calls.iter().filter(|call| call.operation.start_ns < last_end_ns || is_final(call)) {
+    for call in calls
+        .iter()
+        .filter(|call| call.operation.start_ns < last_end_ns || is_final(call))
+    {
         let Some((op, ret)) = parse_call(call) else { continue };
         // A final read need not show an update that was still in flight.
         let ret = ret.filter(|_| call.operation.end_ns <= first_start_ns || is_final(&call));
-        final_reads.extend(context.final_reads.get(&call.operation.id).map(|node| (history.len(), node.clone())));
+        final_reads.extend(
+            context
+                .final_reads
+                .get(&call.operation.id)
+                .map(|node| (history.len(), node.clone())),
+        );
         operations.push(call.operation);
         history.push(Invocation::from_operation(call.operation, op, ret));
     }
     let evidence = check(&history, &final_reads);
-    evidence.into_iter().map(|item| item.into_violation(CheckName::Service, &operations)).collect()
+    evidence
+        .into_iter()
+        .map(|item| item.into_violation(CheckName::Service, &operations))
+        .collect()
 }

@@ -52,9 +52,14 @@ impl CheckedWorkload for UniqueIdsWorkload {
 fn canonical_text(value: &RawValue) -> String {
     let text = value.get();
     if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(text) {
-        format!("[{}]", items.into_iter().map(canonical_text).collect::<Vec<_>>().join(","))
+        format!(
+            "[{}]",
+            items.into_iter().map(canonical_text).collect::<Vec<_>>().join(",")
+        )
     } else if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) {
-        let fields = fields.iter().map(|(name, value)| format!("{name:?}:{}", canonical_text(value)));
+        let fields = fields
+            .iter()
+            .map(|(name, value)| format!("{name:?}:{}", canonical_text(value)));
         format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
     } else {
         text.to_owned()

@@ -64,13 +64,21 @@ node.run()"#
         run_program(&format!("{THREE_NODES}{PARTITION}"), &command, NodeService::LinKv, 3).expect("the run failed")
     };
     let linearizable = run_with("lin-kv");
-    assert_eq!(linearizable.outcome.verdict, Verdict::Pass, "{}", diagnostics(&linearizable));
+    assert_eq!(
+        linearizable.outcome.verdict,
+        Verdict::Pass,
+        "{}",
+        diagnostics(&linearizable)
+    );
     assert_eq!(
         run_with("lin-kv").outcome.digest,
         linearizable.outcome.digest,
         "runs with built-in services are deterministic"
     );
     for service in ["seq-kv", "lww-kv"] {
-        assert!(failed_checks(&run_with(service)).contains(&CheckName::Linearizability), "{service}");
+        assert!(
+            failed_checks(&run_with(service)).contains(&CheckName::Linearizability),
+            "{service}"
+        );
     }
 }

@@ -43,7 +43,11 @@ fn pause_stops_every_thread() {
     let run = Project::new("python3", GOSSIP, &with_fault("fault = 'pause'")).run(NodeService::Broadcast);
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
     let sends_in_second = |second: u64| {
-        let mut events = run.trace.events.iter().filter(|event| event.t_ns / 1_000_000_000 == second);
+        let mut events = run
+            .trace
+            .events
+            .iter()
+            .filter(|event| event.t_ns / 1_000_000_000 == second);
         events.any(|event| event.host == HostId(1) && matches!(event.kind, EventKind::Send { .. }))
     };
     assert_eq!([0, 1, 2, 3].map(sends_in_second), [true, true, false, true]);
@@ -71,7 +75,10 @@ fn crashes_and_clock_faults_expose_duplicate_ids() {
     let correct = random();
     assert_eq!(correct.outcome.verdict, Verdict::Pass, "{}", diagnostics(&correct));
     assert_eq!(random().outcome.digest, correct.outcome.digest);
-    assert_eq!(failed_checks(&run_with("dest + ' ' + counter++", crash)), [CheckName::Service]);
+    assert_eq!(
+        failed_checks(&run_with("dest + ' ' + counter++", crash)),
+        [CheckName::Service]
+    );
     // The sequence number starts again whenever the time differs from that of the last ID.
     let timestamp =
         "[dest, (counter = (Date.now() >> 9) == this.last ? counter + 1 : 0), (this.last = Date.now() >> 9)]";
@@ -131,7 +138,11 @@ while True:
     reply(request, messages=None) if request["body"]["type"] == "read" else reply(request)
 "#;
     let run = run_after_setup(NodeService::Broadcast, code, THREE_NODES);
-    assert!(!failed_checks(&run).contains(&CheckName::Panic), "{}", diagnostics(&run));
+    assert!(
+        !failed_checks(&run).contains(&CheckName::Panic),
+        "{}",
+        diagnostics(&run)
+    );
     assert!(run.outcome.acked > 0, "{}", diagnostics(&run));
 }
 
@@ -145,7 +156,11 @@ fn node_must_accept_init() {
     assert!(refused.contains("a message that is not `init_ok`"), "{refused}");
     let ignored = run_with("send(init['src'], type='init_ok')");
     assert_ne!(ignored.outcome.verdict, Verdict::Pass, "{}", diagnostics(&ignored));
-    assert!(diagnostics(&ignored).contains("n1 did not respond to `init`"), "{}", diagnostics(&ignored));
+    assert!(
+        diagnostics(&ignored).contains("n1 did not respond to `init`"),
+        "{}",
+        diagnostics(&ignored)
+    );
 }
 
 #[test]
@@ -159,7 +174,11 @@ while True:
     reply(request) if request["body"]["type"] == "write" else reply(request, type="error", code=20)
 "#;
     let run = run_after_setup(NodeService::LinKv, code, &format!("{THREE_NODES}delete = 2\n"));
-    assert!(run.outcome.acked > 0 && !failed_checks(&run).contains(&CheckName::Panic), "{}", diagnostics(&run));
+    assert!(
+        run.outcome.acked > 0 && !failed_checks(&run).contains(&CheckName::Panic),
+        "{}",
+        diagnostics(&run)
+    );
 }
 
 #[test]
@@ -183,13 +202,20 @@ fn exit_and_invalid_output_are_panics() {
     let flood = r#"sys.stdout.write('{"dest":"c10000","body":{}}\n' * 100_001)"#;
     for (code, expected) in [
         ("sys.exit('out of ideas')", "ms; stderr: out of ideas"),
-        ("print('listening', flush=True)", "is not JSON (write diagnostics to standard error): `listening`"),
+        (
+            "print('listening', flush=True)",
+            "is not JSON (write diagnostics to standard error): `listening`",
+        ),
         ("print('x' * 5_000_000)", "wrote a line of more than 4 MiB"),
         (flood, "wrote more than 100000 lines"),
     ] {
         let code = format!("if name == 'n0':\n    {code}\nsys.stdin.read()");
         let run = run_after_setup(NodeService::Echo, &code, THREE_NODES);
-        assert!(failed_checks(&run).contains(&CheckName::Panic), "{code}: {}", diagnostics(&run));
+        assert!(
+            failed_checks(&run).contains(&CheckName::Panic),
+            "{code}: {}",
+            diagnostics(&run)
+        );
         assert!(diagnostics(&run).contains(expected), "{code}: {}", diagnostics(&run));
     }
 }

@@ -33,14 +33,23 @@ fn parse_scenario(text: &str) -> Scenario {
 }
 
 fn run_program(text: &str, command: &str, service: NodeService, seed: u64) -> Result<CompletedRun, RunError> {
-    run(&parse_scenario(text), program_with_service(service, command), seed, &RunOptions::default())
+    run(
+        &parse_scenario(text),
+        program_with_service(service, command),
+        seed,
+        &RunOptions::default(),
+    )
 }
 
 /// The path of a complete Raft, for [`example_path`].
 const COURSE_RAFT: &str = "../course/solutions/snapshots.py";
 
 fn example_path(file: &str) -> String {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/nodes").join(file).display().to_string()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../examples/nodes")
+        .join(file)
+        .display()
+        .to_string()
 }
 
 /// Writes a Python program and the node library to a temporary directory. Returns the directory and the command line.
@@ -61,18 +70,38 @@ fn failed_checks(run: &CompletedRun) -> Vec<CheckName> {
 fn python_raft_passes_where_dual_primary_fails() {
     let text = format!("{THREE_NODES}{PARTITION}");
     let run_file = |file: &str| {
-        run_program(&text, &format!("python3 '{}'", example_path(file)), NodeService::LinKv, 3).expect("the run failed")
+        run_program(
+            &text,
+            &format!("python3 '{}'", example_path(file)),
+            NodeService::LinKv,
+            3,
+        )
+        .expect("the run failed")
     };
     let raft = run_file(COURSE_RAFT);
-    assert_eq!(raft.outcome.verdict, Verdict::Pass, "{:?} {:?}", raft.outcome.violations, raft.outcome.inconclusive);
-    let labels: Vec<_> = raft.trace.events.iter().filter_map(|event| raft.trace.labels.get(event)).collect();
+    assert_eq!(
+        raft.outcome.verdict,
+        Verdict::Pass,
+        "{:?} {:?}",
+        raft.outcome.violations,
+        raft.outcome.inconclusive
+    );
+    let labels: Vec<_> = raft
+        .trace
+        .events
+        .iter()
+        .filter_map(|event| raft.trace.labels.get(event))
+        .collect();
     assert!(
         labels.contains(&"request_vote") && labels.contains(&"leader"),
         "the program's message types and roles appear as labels"
     );
     let dual_primary = run_file("python/dual_primary.py");
     let failed = failed_checks(&dual_primary);
-    assert!(failed.contains(&CheckName::SplitBrain) && failed.contains(&CheckName::LostWrite), "{failed:?}");
+    assert!(
+        failed.contains(&CheckName::SplitBrain) && failed.contains(&CheckName::LostWrite),
+        "{failed:?}"
+    );
     assert!(dual_primary.reasons.is_empty(), "{:?}", dual_primary.reasons);
 }
 
@@ -80,15 +109,33 @@ fn python_raft_passes_where_dual_primary_fails() {
 fn javascript_register_passes() {
     let command = format!("node '{}'", example_path("javascript/register.mjs"));
     let run = run_program(ONE_NODE, &command, NodeService::LinKv, 3).expect("the run failed");
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
+    assert_eq!(
+        run.outcome.verdict,
+        Verdict::Pass,
+        "{:?} {:?}",
+        run.outcome.violations,
+        run.outcome.inconclusive
+    );
 }
 
 /// Compiles the given example sources and asserts that the resulting echo node passes.
 fn assert_compiled_echo_passes(compiler: &str, arguments: &[&str], sources: [&str; 2], command: &str) {
-    let status = Command::new(compiler).args(arguments).args(sources.map(example_path)).status();
-    assert!(status.unwrap_or_else(|error| panic!("install `{compiler}`: {error}")).success());
+    let status = Command::new(compiler)
+        .args(arguments)
+        .args(sources.map(example_path))
+        .status();
+    assert!(
+        status
+            .unwrap_or_else(|error| panic!("install `{compiler}`: {error}"))
+            .success()
+    );
     let run = run_program(THREE_NODES, command, NodeService::Echo, 1).expect("the run failed");
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{command}: {:?}", run.outcome.inconclusive);
+    assert_eq!(
+        run.outcome.verdict,
+        Verdict::Pass,
+        "{command}: {:?}",
+        run.outcome.inconclusive
+    );
 }
 
 #[test]
@@ -96,7 +143,12 @@ fn assert_compiled_echo_passes(compiler: &str, arguments: &[&str], sources: [&st
 fn go_echo_passes() {
     let dir = tempfile::tempdir().expect("cannot create the directory");
     let out = dir.path().join("echo").display().to_string();
-    assert_compiled_echo_passes("go", &["build", "-o", &out], ["go/echo.go", "go/node.go"], &format!("'{out}'"));
+    assert_compiled_echo_passes(
+        "go",
+        &["build", "-o", &out],
+        ["go/echo.go", "go/node.go"],
+        &format!("'{out}'"),
+    );
 }
 
 #[test]
@@ -167,9 +219,18 @@ fn saved_data_survives_a_crash_and_synced_data_a_power_loss() {
 #[test]
 fn program_errors_are_reported_with_the_offending_line() {
     let cases = [
-        ("node.on('read')(lambda message: 1 / 0)\nnode.run()", "exited with status 1"),
-        ("node.on('read')(lambda message: 1 / 0)\nnode.run()", "ZeroDivisionError"),
-        ("node.on('read')(lambda message: print('hello'))\nnode.run()", "is not JSON"),
+        (
+            "node.on('read')(lambda message: 1 / 0)\nnode.run()",
+            "exited with status 1",
+        ),
+        (
+            "node.on('read')(lambda message: 1 / 0)\nnode.run()",
+            "ZeroDivisionError",
+        ),
+        (
+            "node.on('read')(lambda message: print('hello'))\nnode.run()",
+            "is not JSON",
+        ),
         ("node.on('read')(lambda message: print('hello'))\nnode.run()", "`hello`"),
         (
             "node.on('read')(lambda message: node.send('n9', type='x'))\nnode.run()",
@@ -179,8 +240,14 @@ fn program_errors_are_reported_with_the_offending_line() {
             "node.on('read')(lambda message: node.reply(message, type='read_ok', value='a'))\nnode.run()",
             r#"has an invalid `value` (invalid type: string "a", expected a non-negative integer)"#,
         ),
-        ("node.on('read')(lambda message: [node.log('x') for _ in range(20000)])\nnode.run()", "more than 10000 lines"),
-        ("node.on('read')(lambda message: node.log('x' * 5000000))\nnode.run()", "more than 4 MiB"),
+        (
+            "node.on('read')(lambda message: [node.log('x') for _ in range(20000)])\nnode.run()",
+            "more than 10000 lines",
+        ),
+        (
+            "node.on('read')(lambda message: node.log('x' * 5000000))\nnode.run()",
+            "more than 4 MiB",
+        ),
         (
             "node.on('a')(lambda message: node.send(node.id, type='a'))\nnode.on('read')(node._handlers['a'])\nnode.run()",
             "to itself in an endless loop",
@@ -192,15 +259,26 @@ fn program_errors_are_reported_with_the_offending_line() {
         ),
     ];
     // Keep the run short, because the program is restarted every second.
-    let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900").replace("max_ms = 200", "max_ms = 101");
-    let short = short.replace("[timing]", "[timing]\nattempt_timeout_ms = 100\noperation_timeout_ms = 100");
+    let short = ONE_NODE
+        .replace("duration_ms = 3000", "duration_ms = 900")
+        .replace("max_ms = 200", "max_ms = 101");
+    let short = short.replace(
+        "[timing]",
+        "[timing]\nattempt_timeout_ms = 100\noperation_timeout_ms = 100",
+    );
     let mut messages = std::collections::BTreeMap::new();
     for (code, expected) in cases {
         let message = messages.entry(code).or_insert_with(|| {
             let (_dir, command) = write_python_program(code);
             let run = run_program(&short, &command, NodeService::LinKv, 1).expect("the run failed");
-            let panic = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Panic);
-            panic.map(|violation| violation.certificate.to_string()).unwrap_or_default()
+            let panic = run
+                .outcome
+                .violations
+                .iter()
+                .find(|violation| violation.check == CheckName::Panic);
+            panic
+                .map(|violation| violation.certificate.to_string())
+                .unwrap_or_default()
         });
         assert!(message.contains(expected), "{code}: {message}");
     }
@@ -219,8 +297,18 @@ fn nondeterministic_node_is_reported_with_the_first_difference() {
             .iter()
             .find(|reason| reason.requirement == UnmetRequirement::Determinism)
             .expect("nondeterminism was not reported");
-        assert!(reason.message.contains("n1 is nondeterministic: it responded to event 2"), "{}", reason.message);
-        assert!(reason.message.contains(r#""at":"#), "the output is quoted as written: {}", reason.message);
+        assert!(
+            reason
+                .message
+                .contains("n1 is nondeterministic: it responded to event 2"),
+            "{}",
+            reason.message
+        );
+        assert!(
+            reason.message.contains(r#""at":"#),
+            "the output is quoted as written: {}",
+            reason.message
+        );
         assert_eq!(run.outcome.verdict, Verdict::Inconclusive);
     }
 }
@@ -274,7 +362,10 @@ node.run()";
 /// of by value.
 fn pn_counter() -> String {
     let merge = GOSSIP.replace("max(seen.get(key, 0), value)", "max(seen.get(key, [0, 0]), value)");
-    let add = COUNTER.replace("seen.get(node.id, 0) + message['body']['delta']", "next_sum(message['body']['delta'])");
+    let add = COUNTER.replace(
+        "seen.get(node.id, 0) + message['body']['delta']",
+        "next_sum(message['body']['delta'])",
+    );
     let sum = add.replace("sum(seen.values())", "sum(value for _, value in seen.values())");
     format!(
         "def next_sum(delta):\n    count, value = seen.get(node.id, [0, 0])\n    return [count + 1, value + delta]\n{merge}{sum}"
@@ -311,7 +402,12 @@ fn each_service_is_checked_against_its_own_model() {
         let run = run_program(THREE_NODES, &command, service, 2).expect("the run failed");
         assert!(run.reasons.is_empty(), "{service:?}: {:?}", run.reasons);
         let failed = failed_checks(&run);
-        assert_eq!(failed.is_empty(), is_correct, "{service:?}: {:?}\n{code}", run.outcome.violations);
+        assert_eq!(
+            failed.is_empty(),
+            is_correct,
+            "{service:?}: {:?}\n{code}",
+            run.outcome.violations
+        );
         assert!(is_correct || failed.contains(&CheckName::Service), "{failed:?}");
     }
 }
@@ -332,7 +428,10 @@ fn timers_fire_under_clock_drift() {
 fn missing_program_is_named_in_the_error() {
     let error = run_program(ONE_NODE, "no-such-program raft.py", NodeService::LinKv, 1)
         .expect_err("the program does not exist");
-    assert!(error.to_string().contains("program `no-such-program` not found"), "{error}");
+    assert!(
+        error.to_string().contains("program `no-such-program` not found"),
+        "{error}"
+    );
 }
 
 /// Parsing a system name must not be able to start programs, because `parse` also handles untrusted names from
@@ -345,5 +444,10 @@ fn parsing_a_system_name_rejects_external_programs() {
     assert_eq!(System::from_trusted_name(name).map(System::name), Ok(name));
     System::register([RAFT]);
     assert_eq!(System::from_trusted_name("raft"), Ok(RAFT));
-    assert!(System::from_trusted_name("nodes/lists:x").unwrap_err().to_string().contains("expected one of lin-kv"));
+    assert!(
+        System::from_trusted_name("nodes/lists:x")
+            .unwrap_err()
+            .to_string()
+            .contains("expected one of lin-kv")
+    );
 }

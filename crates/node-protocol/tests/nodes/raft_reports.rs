@@ -67,10 +67,21 @@ public class Main {
 /// Writes a program and a library to a temporary directory, and runs `compile` there unless it is empty.
 fn build(library: &str, file: &str, code: &str, compile: &[&str]) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    std::fs::copy(example_path(library), dir.path().join(library.rsplit('/').next().unwrap())).unwrap();
+    std::fs::copy(
+        example_path(library),
+        dir.path().join(library.rsplit('/').next().unwrap()),
+    )
+    .unwrap();
     std::fs::write(dir.path().join(file), code).unwrap();
     if let [compiler, arguments @ ..] = compile {
-        assert!(Command::new(compiler).args(arguments).current_dir(&dir).status().unwrap().success());
+        assert!(
+            Command::new(compiler)
+                .args(arguments)
+                .current_dir(&dir)
+                .status()
+                .unwrap()
+                .success()
+        );
     }
     dir
 }
@@ -82,9 +93,27 @@ fn assert_reports_each_entry_once(command: &str) {
         run.trace.events.iter().filter_map(|event| select(event.kind)).collect()
     };
     let requests = run.history.operations.len() as u64;
-    let appended = indices(|kind| if let EventKind::Append { at, .. } = kind { Some(at.index) } else { None });
-    let committed = indices(|kind| if let EventKind::Commit { upto } = kind { Some(upto.index) } else { None });
-    let purged = indices(|kind| if let EventKind::Purge { upto } = kind { Some(upto.index) } else { None });
+    let appended = indices(|kind| {
+        if let EventKind::Append { at, .. } = kind {
+            Some(at.index)
+        } else {
+            None
+        }
+    });
+    let committed = indices(|kind| {
+        if let EventKind::Commit { upto } = kind {
+            Some(upto.index)
+        } else {
+            None
+        }
+    });
+    let purged = indices(|kind| {
+        if let EventKind::Purge { upto } = kind {
+            Some(upto.index)
+        } else {
+            None
+        }
+    });
     assert_eq!((&appended, &committed), (&Vec::from_iter(1..=requests), &appended));
     assert_eq!(purged[..3], [3, 6, 9]);
 }
@@ -100,9 +129,19 @@ fn python_and_javascript_report_their_state() {
 #[test]
 #[ignore = "needs Go and a JDK"]
 fn go_and_java_report_their_state() {
-    let dir = build("go/node.go", "main.go", GO, &["go", "build", "-o", "main", "main.go", "node.go"]);
+    let dir = build(
+        "go/node.go",
+        "main.go",
+        GO,
+        &["go", "build", "-o", "main", "main.go", "node.go"],
+    );
     assert_reports_each_entry_once(&format!("'{}/main'", dir.path().display()));
-    let dir = build("java/Node.java", "Main.java", JAVA, &["javac", "Main.java", "Node.java"]);
+    let dir = build(
+        "java/Node.java",
+        "Main.java",
+        JAVA,
+        &["javac", "Main.java", "Node.java"],
+    );
     assert_reports_each_entry_once(&format!("java -cp '{}' Main", dir.path().display()));
 }
 
@@ -119,15 +158,24 @@ node.run()"#
     };
     let required = "requires_raft_state = true\n";
     assert_eq!(first_check(required, "[[1, None]]"), Some(CheckName::ReportedState));
-    assert_eq!(first_check(required, "[]"), Some(CheckName::CommitQuorum), "the leader has no no-op entry");
+    assert_eq!(
+        first_check(required, "[]"),
+        Some(CheckName::CommitQuorum),
+        "the leader has no no-op entry"
+    );
     assert_ne!(first_check("", "[]"), Some(CheckName::ReportedState));
 }
 
 #[test]
 fn read_rule_is_not_listed_for_a_service_without_reads() {
     let (_dir, command) = write_python_program(PYTHON);
-    let run =
-        run_program(&format!("requires_raft_state = true\n{ONE_SECOND}"), &command, NodeService::Echo, 1).unwrap();
+    let run = run_program(
+        &format!("requires_raft_state = true\n{ONE_SECOND}"),
+        &command,
+        NodeService::Echo,
+        1,
+    )
+    .unwrap();
     let held = [CheckName::LogMatching, CheckName::ReadIndex].map(|check| run.outcome.properties.has_held(check));
     assert_eq!(held, [Some(true), None]);
 }

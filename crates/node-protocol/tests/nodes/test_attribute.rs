@@ -35,7 +35,11 @@ fn failure_report(name: &str, variables: &[(&str, &str)]) -> String {
     for variable in ["SEED", "SEEDS", "REPLAY", "SAVE", "HTML", "SHRINK", "JOBS"] {
         process.env_remove(format!("SCHISM_{variable}"));
     }
-    let output = process.env_remove("NEXTEST").envs(variables.iter().copied()).output().unwrap();
+    let output = process
+        .env_remove("NEXTEST")
+        .envs(variables.iter().copied())
+        .output()
+        .unwrap();
     assert!(!output.status.success(), "{name} passed unexpectedly");
     String::from_utf8(output.stdout).unwrap()
 }
@@ -44,19 +48,38 @@ fn failure_report(name: &str, variables: &[(&str, &str)]) -> String {
 fn failing_program_is_shrunk_and_replayed() {
     let report = failure_report("dual_primary", &[("SCHISM_SHRINK", "8"), ("SCHISM_HTML", "1")]);
     let value_after = |label: &str| {
-        let line = report.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{report}"));
+        let line = report
+            .lines()
+            .find_map(|line| line.strip_prefix(label))
+            .unwrap_or_else(|| panic!("{report}"));
         line.trim().to_owned()
     };
-    assert!(report.contains("dual_primary failed with seed 0 (1 of 2): split_brain"), "{report}");
-    assert!(value_after("minimized to ").contains(" of 40 operations") && report.contains("\n> client "), "{report}");
+    assert!(
+        report.contains("dual_primary failed with seed 0 (1 of 2): split_brain"),
+        "{report}"
+    );
+    assert!(
+        value_after("minimized to ").contains(" of 40 operations") && report.contains("\n> client "),
+        "{report}"
+    );
     let html_path = value_after("report:    ");
-    assert!(std::fs::read_to_string(&html_path).unwrap().contains("data-verdict=\"violation\""));
+    assert!(
+        std::fs::read_to_string(&html_path)
+            .unwrap()
+            .contains("data-verdict=\"violation\"")
+    );
     std::fs::remove_file(html_path).unwrap();
     let command = value_after("minimized:");
-    assert!(command.contains("cargo test -p schism-node-protocol --test nodes"), "{command}");
+    assert!(
+        command.contains("cargo test -p schism-node-protocol --test nodes"),
+        "{command}"
+    );
     let (name, value) = command.split(' ').next().and_then(|word| word.split_once('=')).unwrap();
     let replayed = failure_report("dual_primary", &[(name, value)]);
-    assert!(replayed.contains(" failed on replay of ") && replayed.contains("split_brain"), "{replayed}");
+    assert!(
+        replayed.contains(" failed on replay of ") && replayed.contains("split_brain"),
+        "{replayed}"
+    );
 }
 
 #[test]
@@ -64,5 +87,8 @@ fn unusable_program_is_reported_with_the_reason() {
     let missing = failure_report("not_installed", &[]).replace('\n', " ");
     assert!(missing.contains("n2: program `no-such-program` not found"), "{missing}");
     let wrong_service = failure_report("echo_as_unique_ids", &[("SCHISM_SHRINK", "0")]);
-    assert!(wrong_service.contains("failed with seed 0 (1 of 2): liveness"), "{wrong_service}");
+    assert!(
+        wrong_service.contains("failed with seed 0 (1 of 2): liveness"),
+        "{wrong_service}"
+    );
 }

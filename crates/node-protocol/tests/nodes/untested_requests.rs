@@ -41,28 +41,40 @@ def cas(message):
 
 node.run()"#
     );
-    run_code(&format!("{ONE_NODE}get = 1\nput = 5\ncas = 4\n"), NodeService::LinKv, &code)
+    run_code(
+        &format!("{ONE_NODE}get = 1\nput = 5\ncas = 4\n"),
+        NodeService::LinKv,
+        &code,
+    )
 }
 
 #[test]
 fn cas_errors_are_checked_against_the_stored_value() {
     let correct = run_store("").outcome;
-    assert_eq!((correct.verdict, correct.acked), (Verdict::Pass, 90), "a mismatch counts as acknowledged");
+    assert_eq!(
+        (correct.verdict, correct.acked),
+        (Verdict::Pass, 90),
+        "a mismatch counts as acknowledged"
+    );
     for prelude in [
         "if found is not None: raise Error(22)",
         "if found is not None: raise Error(20)",
         "if found is not None and body['from'] is None: raise Error(20)",
         "if found is None: raise Error(22)",
     ] {
-        assert!(failed_checks(&run_store(prelude)).contains(&CheckName::Linearizability), "{prelude}");
+        assert!(
+            failed_checks(&run_store(prelude)).contains(&CheckName::Linearizability),
+            "{prelude}"
+        );
     }
 }
 
 #[test]
 fn store_whose_cas_never_succeeds_does_not_pass() {
-    for (prelude, verdict) in
-        [("raise Error(10)", Verdict::Inconclusive), ("if found == body['from']: raise Error(13)", Verdict::Violation)]
-    {
+    for (prelude, verdict) in [
+        ("raise Error(10)", Verdict::Inconclusive),
+        ("if found == body['from']: raise Error(13)", Verdict::Violation),
+    ] {
         let outcome = run_store(prelude).outcome;
         assert_eq!(outcome.verdict, verdict, "{prelude}");
         assert_eq!(outcome.inconclusive, ["no `cas` request succeeded"]);
@@ -83,14 +95,30 @@ fn store_whose_cas_only_creates_keys_is_inconclusive() {
 fn every_node_must_answer_a_final_read() {
     let run_with = |condition: &str| {
         let read = format!("def read(message):\n    if node.id == 'n2' and {condition}: return\n");
-        let code = format!("skips = iter(range(9))\n{GOSSIP}{}", BROADCAST.replace("def read(message):\n", &read));
+        let code = format!(
+            "skips = iter(range(9))\n{GOSSIP}{}",
+            BROADCAST.replace("def read(message):\n", &read)
+        );
         run_code(THREE_NODES, NodeService::Broadcast, &code).outcome
     };
     let silent = run_with("node.now > 5000");
-    let explanations = Vec::from_iter(silent.violations.iter().map(|violation| violation.certificate.to_string()));
-    assert!(explanations.contains(&"n2 did not respond to its final read".to_owned()), "{explanations:?}");
+    let explanations = Vec::from_iter(
+        silent
+            .violations
+            .iter()
+            .map(|violation| violation.certificate.to_string()),
+    );
+    assert!(
+        explanations.contains(&"n2 did not respond to its final read".to_owned()),
+        "{explanations:?}"
+    );
     let late = run_with("node.now > 5000 and next(skips, None) is not None");
-    assert_eq!(late.verdict, Verdict::Pass, "the final read is repeated at the same node: {:?}", late.inconclusive);
+    assert_eq!(
+        late.verdict,
+        Verdict::Pass,
+        "the final read is repeated at the same node: {:?}",
+        late.inconclusive
+    );
 }
 
 #[test]
@@ -108,7 +136,10 @@ def read(message):
 node.run()";
     let outcome = run_code(&scenario, NodeService::GCounter, code).outcome;
     assert_eq!(outcome.verdict, Verdict::Inconclusive);
-    assert!(outcome.inconclusive.contains(&"no `read` request succeeded".to_owned()), "{outcome:?}");
+    assert!(
+        outcome.inconclusive.contains(&"no `read` request succeeded".to_owned()),
+        "{outcome:?}"
+    );
 }
 
 #[test]
@@ -120,7 +151,10 @@ fn comparison_shows_the_request_that_one_node_refused() {
     let answers = run_with("node.reply(message, type='echo_ok', echo=message['body']['echo'])");
     let comparison = compare_runs(vec![answers, run_with("raise Error(10)")]);
     let text = describe_system_difference(&comparison.first_availability_difference.unwrap());
-    assert!(text.contains(r#""type":"echo""#) && text.contains(" ok at n1"), "{text}");
+    assert!(
+        text.contains(r#""type":"echo""#) && text.contains(" ok at n1"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -25,7 +25,11 @@ impl AssertionFile {
         sandbox.create_file(ASSERTIONS_FILE, &[])?;
         let path = sandbox.outside_path(ASSERTIONS_FILE);
         let inode = path.metadata().map_err(cannot("access a sandbox"))?.ino();
-        Ok(AssertionFile { inode, path, partial_line: RefCell::default() })
+        Ok(AssertionFile {
+            inode,
+            path,
+            partial_line: RefCell::default(),
+        })
     }
 
     /// Records the lines that have been written since the last call.
@@ -33,9 +37,20 @@ impl AssertionFile {
         let written = fs::read(&self.path).and_then(|written| fs::write(&self.path, []).and(Ok(written)));
         let mut pending = self.partial_line.borrow_mut();
         // A writer that does not append leaves a hole where its earlier lines were.
-        pending.extend(written.map_err(cannot("read the assertions"))?.into_iter().filter(|byte| *byte != 0));
-        let end = pending.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);
-        for line in String::from_utf8_lossy(&pending[..end]).lines().filter(|line| !line.is_empty()) {
+        pending.extend(
+            written
+                .map_err(cannot("read the assertions"))?
+                .into_iter()
+                .filter(|byte| *byte != 0),
+        );
+        let end = pending
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |newline| newline + 1);
+        for line in String::from_utf8_lossy(&pending[..end])
+            .lines()
+            .filter(|line| !line.is_empty())
+        {
             host.sim_state().record_sdk_line(host.id(), line);
         }
         pending.drain(..end);

@@ -30,7 +30,9 @@ const MAX_FROZEN_READINGS: u64 = 10_000;
 
 /// Returns whether the clock with this ID follows the wall clock.
 pub(super) fn is_wall_clock(clock_id: i32) -> bool {
-    WALL_CLOCKS.checked_shr(clock_id as u32).is_some_and(|bits| bits & 1 == 1)
+    WALL_CLOCKS
+        .checked_shr(clock_id as u32)
+        .is_some_and(|bits| bits & 1 == 1)
 }
 
 /// A time of the monotonic clock or of the wall clock, in nanoseconds.
@@ -55,11 +57,22 @@ impl Clock {
         file.write_all(&CLOCK_CODE)?;
         file.set_len(2 * PAGE_BYTES as u64)?;
         let (reboots, seed) = (host.reboot_count(), host.sim_state().seed());
-        let Range { start, end } = if reboots == 0 { FIRST_UPTIME_MS } else { REBOOT_UPTIME_MS };
-        let uptime_ms =
-            start + rng::scale_below(rng::hash(seed, &[0x626f_6f74, host.id().0.into(), reboots.into()]), end - start);
+        let Range { start, end } = if reboots == 0 {
+            FIRST_UPTIME_MS
+        } else {
+            REBOOT_UPTIME_MS
+        };
+        let uptime_ms = start
+            + rng::scale_below(
+                rng::hash(seed, &[0x626f_6f74, host.id().0.into(), reboots.into()]),
+                end - start,
+            );
         let origin = (uptime_ms * 1_000_000).wrapping_sub(host.local_ns());
-        Ok(Clock { host: host.clone(), origin, page: SharedPage::map(&file, PAGE_BYTES as i64)? })
+        Ok(Clock {
+            host: host.clone(),
+            origin,
+            page: SharedPage::map(&file, PAGE_BYTES as i64)?,
+        })
     }
 
     fn tick_start(&self) -> u64 {
@@ -77,8 +90,13 @@ impl Clock {
             return 0;
         }
         // `Host::wall_ns` cannot be earlier than the start of the run.
-        let step_ns = self.host.sim_state().with_active_faults(|active| active.clock_state(self.host.id()).offset_ns);
-        (interpose::simulated_start_time().as_nanos() as u64).wrapping_sub(self.origin).saturating_add_signed(step_ns)
+        let step_ns = self
+            .host
+            .sim_state()
+            .with_active_faults(|active| active.clock_state(self.host.id()).offset_ns);
+        (interpose::simulated_start_time().as_nanos() as u64)
+            .wrapping_sub(self.origin)
+            .saturating_add_signed(step_ns)
     }
 
     /// Returns the time of the clock with this ID.
@@ -111,12 +129,19 @@ impl Clock {
     }
 
     pub(super) fn after(&self, duration_ns: u64) -> Deadline {
-        Deadline { ns: self.now() + duration_ns, is_wall_time: false }
+        Deadline {
+            ns: self.now() + duration_ns,
+            is_wall_time: false,
+        }
     }
 
     /// Returns the monotonic time of a deadline, if the wall clock does not step.
     pub(super) fn resolve(&self, Deadline { ns, is_wall_time }: Deadline) -> u64 {
-        ns.saturating_sub(if is_wall_time { self.offset(nix::libc::CLOCK_REALTIME) } else { 0 })
+        ns.saturating_sub(if is_wall_time {
+            self.offset(nix::libc::CLOCK_REALTIME)
+        } else {
+            0
+        })
     }
 
     pub(super) async fn sleep_until(&self, deadline: Deadline) {
@@ -151,14 +176,22 @@ impl Timer {
         let task = clock.host.spawn(async move {
             while let Some(deadline) = task_next.get() {
                 task_clock.sleep_until(deadline).await;
-                let expiries =
-                    1 + (task_clock.now() - task_clock.resolve(deadline)).checked_div(interval_ns).unwrap_or(0);
-                task_next
-                    .set((interval_ns > 0).then(|| Deadline { ns: deadline.ns + expiries * interval_ns, ..deadline }));
+                let expiries = 1
+                    + (task_clock.now() - task_clock.resolve(deadline))
+                        .checked_div(interval_ns)
+                        .unwrap_or(0);
+                task_next.set((interval_ns > 0).then(|| Deadline {
+                    ns: deadline.ns + expiries * interval_ns,
+                    ..deadline
+                }));
                 on_expiry(expiries);
             }
         });
-        Timer { next, interval_ns, tasks: vec![task.abort_handle()] }
+        Timer {
+            next,
+            interval_ns,
+            tasks: vec![task.abort_handle()],
+        }
     }
 
     /// Also calls `on_step` whenever the wall clock is set.
@@ -179,7 +212,12 @@ impl Timer {
 
     /// Returns the interval and the time until the next expiry, which is 0 only if there is none.
     pub(super) fn setting(&self, clock: &Clock) -> [u64; 2] {
-        [self.interval_ns, self.next.get().map_or(0, |next| clock.resolve(next).saturating_sub(clock.now()).max(1000))]
+        [
+            self.interval_ns,
+            self.next
+                .get()
+                .map_or(0, |next| clock.resolve(next).saturating_sub(clock.now()).max(1000)),
+        ]
     }
 }
 

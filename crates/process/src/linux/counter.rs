@@ -20,7 +20,11 @@ pub(super) struct Counter {
 
 impl Counter {
     pub(super) fn new(value: u64, is_semaphore: bool) -> Counter {
-        Counter { value: Cell::new(value), is_semaphore, ..Counter::default() }
+        Counter {
+            value: Cell::new(value),
+            is_semaphore,
+            ..Counter::default()
+        }
     }
 
     pub(super) fn add(&self, amount: u64) {
@@ -53,6 +57,10 @@ impl Counter {
     /// Returns the current events, and wakes `waker` when they may have changed.
     pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);
-        if self.value.get() > 0 || self.is_cancelled.get() { READABLE | WRITABLE } else { WRITABLE }
+        if self.value.get() > 0 || self.is_cancelled.get() {
+            READABLE | WRITABLE
+        } else {
+            WRITABLE
+        }
     }
 }

@@ -43,8 +43,10 @@ pub(super) fn apply(tracee: Tracee, address: Option<u64>) -> Result<bool, Proces
         }
         let offsets = find_in_file(&tracee.proc_path(&format!("root{path}")));
         is_complete &= offsets.is_some();
-        let addresses =
-            offsets.iter().flatten().filter_map(|offset| Some(range.start + offset.checked_sub(first_offset)?));
+        let addresses = offsets
+            .iter()
+            .flatten()
+            .filter_map(|offset| Some(range.start + offset.checked_sub(first_offset)?));
         for address in addresses.filter(|address| range.contains(address)) {
             // An aligned word does not extend beyond the mapping.
             let mut word = tracee.read_code(address & !7)?.to_le_bytes();
@@ -68,7 +70,10 @@ fn find_in_file(path: &Path) -> Option<Vec<u64>> {
     let metadata = path.metadata().ok()?;
     let version = (metadata.dev(), metadata.ino(), metadata.mtime(), metadata.mtime_nsec());
     let mut files = SCANNED_FILES.lock().ok()?;
-    files.entry(version).or_insert_with(|| find_instructions(&std::fs::read(path).ok()?)).clone()
+    files
+        .entry(version)
+        .or_insert_with(|| find_instructions(&std::fs::read(path).ok()?))
+        .clone()
 }
 
 /// Returns the offsets of the `cpuid` instructions in an ELF file, or `None` if its functions are unknown.
@@ -85,8 +90,11 @@ fn find_instructions(file: &[u8]) -> Option<Vec<u64>> {
             let instructions = Decoder::with_ip(64, code, function.start as u64, DecoderOptions::NONE).into_iter();
             // What follows an invalid instruction may be data, which must not be changed.
             let valid = instructions.take_while(|found| !found.is_invalid());
-            offsets
-                .extend(valid.filter(|found| found.code() == Code::Cpuid && found.len() == 2).map(|found| found.ip()));
+            offsets.extend(
+                valid
+                    .filter(|found| found.code() == Code::Cpuid && found.len() == 2)
+                    .map(|found| found.ip()),
+            );
         }
     }
     Some(offsets)
@@ -94,7 +102,11 @@ fn find_instructions(file: &[u8]) -> Option<Vec<u64>> {
 
 /// Returns the ranges of offsets of the functions in `.eh_frame`.
 fn unwind_table_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usize>>> {
-    let segments: Vec<_> = elf.segments()?.iter().filter(|segment| segment.p_type == elf::abi::PT_LOAD).collect();
+    let segments: Vec<_> = elf
+        .segments()?
+        .iter()
+        .filter(|segment| segment.p_type == elf::abi::PT_LOAD)
+        .collect();
     let header = elf.section_header_by_name(".eh_frame").ok()??;
     let table = EhFrame::new(elf.section_data(&header).ok()?.0, gimli::LittleEndian);
     let bases = BaseAddresses::default().set_eh_frame(header.sh_addr);
@@ -103,7 +115,9 @@ fn unwind_table_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usiz
         let CieOrFde::Fde(entry) = entry else { continue };
         let function = entry.parse(EhFrame::cie_from_offset).ok()?;
         let start = function.initial_address();
-        let segment = segments.iter().find(|segment| start.wrapping_sub(segment.p_vaddr) < segment.p_filesz);
+        let segment = segments
+            .iter()
+            .find(|segment| start.wrapping_sub(segment.p_vaddr) < segment.p_filesz);
         let offset = segment.map(|segment| (segment.p_offset + (start - segment.p_vaddr)) as usize);
         functions.extend(offset.map(|offset| offset..offset + function.len() as usize));
     }
@@ -117,7 +131,9 @@ fn go_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usize>>> {
     const MAX_DISTANCE_BYTES: usize = 1024;
     const INT3: u8 = 0xcc;
     let section = |name| elf.section_header_by_name(name).ok().flatten();
-    let header = section(".go.buildinfo").or(section(".gopclntab")).and(section(".text"))?;
+    let header = section(".go.buildinfo")
+        .or(section(".gopclntab"))
+        .and(section(".text"))?;
     let (code, offset) = (elf.section_data(&header).ok()?.0, header.sh_offset as usize);
     let function = |found: usize| {
         let mut starts = (found.saturating_sub(MAX_DISTANCE_BYTES)..=found).rev();

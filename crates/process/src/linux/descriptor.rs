@@ -87,8 +87,16 @@ impl Descriptor {
 
 /// Returns an address as a `struct sockaddr_in`.
 pub(super) fn encode_address(address: SocketAddr) -> Vec<u8> {
-    let SocketAddr::V4(address) = address else { unreachable!("the simulated network has only IPv4 addresses") };
-    [&(AF_INET as u16).to_ne_bytes()[..], &address.port().to_be_bytes(), &address.ip().octets(), &[0; 8]].concat()
+    let SocketAddr::V4(address) = address else {
+        unreachable!("the simulated network has only IPv4 addresses")
+    };
+    [
+        &(AF_INET as u16).to_ne_bytes()[..],
+        &address.port().to_be_bytes(),
+        &address.ip().octets(),
+        &[0; 8],
+    ]
+    .concat()
 }
 
 impl Object {
@@ -100,7 +108,10 @@ impl Object {
             Object::Tcp(socket) => socket.read(max_bytes, peeks),
             Object::Udp(socket) => {
                 let (bytes, sender) = socket.borrow_mut().receive(peeks)?;
-                return Ok(Message { sender: encode_address(sender), ..bytes.into() });
+                return Ok(Message {
+                    sender: encode_address(sender),
+                    ..bytes.into()
+                });
             }
             Object::EventFd(counter) => counter.read(max_bytes),
             Object::TimerFd { expiries, .. } => expiries.read(max_bytes),
@@ -141,7 +152,10 @@ impl Object {
     }
 
     pub(super) fn is_socket(&self) -> bool {
-        matches!(self, Object::Unix(_) | Object::Netlink(_) | Object::Tcp(_) | Object::Udp(_))
+        matches!(
+            self,
+            Object::Unix(_) | Object::Netlink(_) | Object::Tcp(_) | Object::Udp(_)
+        )
     }
 
     /// Returns whether reads and writes transfer whole messages.

@@ -64,7 +64,10 @@ impl Entry {
         let [interest, data @ ..] = self.event.filter(|_| is_marked.load(Relaxed) && !self.is_disabled)?;
         is_marked.store(false, Relaxed);
         let waker = Waker::from(self.candidate.clone());
-        let events = self.file.upgrade()?.poll_for(PollFlags::from_bits_retain(interest as i16), &waker);
+        let events = self
+            .file
+            .upgrade()?
+            .poll_for(PollFlags::from_bits_retain(interest as i16), &waker);
         is_marked.fetch_or(!events.is_empty(), Relaxed);
         (!events.is_empty()).then_some([events.bits() as u32, data[0], data[1]])
     }
@@ -79,11 +82,23 @@ impl Epoll {
     pub(super) fn control(&self, operation: i32, fd: i32, file: Rc<dyn Pollable>, event: Event) -> Result<(), Errno> {
         let (mut entries, file) = (self.entries.borrow_mut(), Rc::downgrade(&file));
         entries.retain(|entry| entry.file.strong_count() > 0);
-        let index = entries.iter().position(|entry| entry.fd == fd && entry.file.ptr_eq(&file)).unwrap_or_else(|| {
-            let candidate = Arc::new(Candidate { is_marked: AtomicBool::new(false), waiters: self.waiters.clone() });
-            entries.push(Entry { fd, file, event: None, is_disabled: false, candidate });
-            entries.len() - 1
-        });
+        let index = entries
+            .iter()
+            .position(|entry| entry.fd == fd && entry.file.ptr_eq(&file))
+            .unwrap_or_else(|| {
+                let candidate = Arc::new(Candidate {
+                    is_marked: AtomicBool::new(false),
+                    waiters: self.waiters.clone(),
+                });
+                entries.push(Entry {
+                    fd,
+                    file,
+                    event: None,
+                    is_disabled: false,
+                    candidate,
+                });
+                entries.len() - 1
+            });
         let entry = &mut entries[index];
         entry.event = match (operation, entry.event) {
             (EPOLL_CTL_ADD, None) | (EPOLL_CTL_MOD, Some(_)) => Some(event),
@@ -120,8 +135,10 @@ impl Epoll {
     pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);
         // The entries are already borrowed if the instance contains itself.
-        let has_events =
-            self.entries.try_borrow_mut().is_ok_and(|entries| entries.iter().any(|entry| entry.poll().is_some()));
+        let has_events = self
+            .entries
+            .try_borrow_mut()
+            .is_ok_and(|entries| entries.iter().any(|entry| entry.poll().is_some()));
         if has_events { READABLE } else { PollFlags::empty() }
     }
 }

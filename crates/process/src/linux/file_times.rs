@@ -48,7 +48,14 @@ impl FileTimes {
     pub(super) fn new(root: &Metadata, initial_ns: u64) -> FileTimes {
         let (disk_device, modified_ns, devices) = Default::default();
         let real_start = [root.atime() as u64, root.atime_nsec() as u64];
-        FileTimes { device: root.dev(), disk_device, real_start, initial_ns, modified_ns, devices }
+        FileTimes {
+            device: root.dev(),
+            disk_device,
+            real_start,
+            initial_ns,
+            modified_ns,
+            devices,
+        }
     }
 
     pub(super) fn is_in_memory(&self, file: &Metadata) -> bool {
@@ -75,7 +82,12 @@ impl FileTimes {
         // Any new file changes the time of its directory, and Python then lists the directory again at the next import.
         let is_machine_directory = stat[MODE] as u32 & S_IFMT == S_IFDIR && !is_writable;
         if is_machine_directory || modified >= self.real_start {
-            let written = self.modified_ns.borrow().get(&stat[INODE]).copied().filter(|_| stat[DEVICE] == self.device);
+            let written = self
+                .modified_ns
+                .borrow()
+                .get(&stat[INODE])
+                .copied()
+                .filter(|_| stat[DEVICE] == self.device);
             let wall_ns = written.unwrap_or(self.initial_ns);
             modified = [wall_ns / NANOS_PER_SECOND, wall_ns % NANOS_PER_SECOND];
         }

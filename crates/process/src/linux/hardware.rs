@@ -37,7 +37,11 @@ pub(super) fn enforced_limit(resource: Resource) -> u64 {
 /// PCLMULQDQ, unless the real processor lacks them. Processors have had these since about 2015. Instructions whose
 /// results vary, such as `rdrand`, cannot be trapped, but programs do not use them without their flags.
 static FEATURES: LazyLock<[u32; 3]> = LazyLock::new(|| {
-    [raw::cpuid(1, 0).ecx & 0x3ed8_3203, raw::cpuid(7, 0).ebx & 0x128, raw::cpuid(0x8000_0001, 0).ecx & 0x21]
+    [
+        raw::cpuid(1, 0).ecx & 0x3ed8_3203,
+        raw::cpuid(7, 0).ebx & 0x128,
+        raw::cpuid(0x8000_0001, 0).ecx & 0x21,
+    ]
 });
 
 /// Returns EAX, EBX, ECX and EDX after `cpuid` on the simulated processor, an AMD Zen with [`FEATURES`]. See the AMD64
@@ -70,15 +74,23 @@ pub(super) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
 pub(super) static REAL_MACHINE: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
     let brand = [2, 3, 4].map(|leaf| raw::cpuid(0x8000_0000 + leaf, 0));
     let brand = brand.map(|CpuidResult { eax, ebx, ecx, edx }| [eax, ebx, ecx, edx]);
-    let brand = String::from_utf8_lossy(bytemuck::cast_slice(&brand)).trim_matches(['\0', ' ']).to_owned();
+    let brand = String::from_utf8_lossy(bytemuck::cast_slice(&brand))
+        .trim_matches(['\0', ' '])
+        .to_owned();
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let properties = [
         ("schism", env!("CARGO_PKG_VERSION").to_owned()),
         ("kernel", kernel.trim_end().to_owned()),
         ("processor", brand),
         ("processor_features", format!("{:x?}", *FEATURES)),
-        ("cpuid", if *cpuid_patch::IS_NEEDED { "patched" } else { "trapped" }.to_owned()),
+        (
+            "cpuid",
+            if *cpuid_patch::IS_NEEDED { "patched" } else { "trapped" }.to_owned(),
+        ),
         ("max_open_files", enforced_limit(Resource::Nofile).to_string()),
     ];
-    properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    properties
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
 });

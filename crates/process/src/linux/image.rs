@@ -27,14 +27,22 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), Proc
     }
     let auxv = std::fs::read(tracee.proc_path("auxv")).map_err(cannot("read the auxiliary vector"))?;
     let mut entries = auxv.chunks_exact(16).map(bytemuck::pod_read_unaligned::<[u64; 2]>);
-    let random_address = entries.clone().find(|[key, _]| *key == libc::AT_RANDOM).map_or(0, |[_, value]| value);
-    tracee.write_optional(random_address, random_bytes).map_err(cannot("seed a program"))?;
+    let random_address = entries
+        .clone()
+        .find(|[key, _]| *key == libc::AT_RANDOM)
+        .map_or(0, |[_, value]| value);
+    tracee
+        .write_optional(random_address, random_bytes)
+        .map_err(cannot("seed a program"))?;
 
     let injector = Injector::new(tracee)?;
     let call = |syscall, args: &[Arg]| injector.call("map the simulated clock", syscall, args);
     let fd = call(Sysno::open, &[Str(CLOCK_FILE), Int(libc::O_RDWR.into())])?;
     let protection = libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC;
-    let code = call(Sysno::mmap, &[0, 2 * PAGE_BYTES as i64, protection.into(), libc::MAP_SHARED.into(), fd].map(Int))?;
+    let code = call(
+        Sysno::mmap,
+        &[0, 2 * PAGE_BYTES as i64, protection.into(), libc::MAP_SHARED.into(), fd].map(Int),
+    )?;
     call(Sysno::close, &[Int(fd)])?;
     if !*cpuid_patch::IS_NEEDED {
         injector.call("trap `cpuid`", Sysno::arch_prctl, &[Int(ARCH_SET_CPUID.into()), Int(0)])?;
@@ -42,7 +50,9 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), Proc
     injector.restore()?;
 
     // A program without a vDSO makes system calls instead.
-    let Some([_, vdso]) = entries.find(|[key, _]| *key == libc::AT_SYSINFO_EHDR) else { return Ok(()) };
+    let Some([_, vdso]) = entries.find(|[key, _]| *key == libc::AT_SYSINFO_EHDR) else {
+        return Ok(());
+    };
     for (function, offset) in find_vdso_functions(tracee, vdso).map_err(cannot("parse the vDSO"))? {
         const JUMP_OPCODE: u64 = 0xe9;
         const JUMP_BYTES: u64 = 5;
@@ -62,7 +72,10 @@ fn find_vdso_functions(tracee: Tracee, base: u64) -> io::Result<Vec<(u64, u64)>>
     let (symbols, names) = table.ok().flatten().ok_or(io::ErrorKind::InvalidData)?;
     let functions = symbols.iter().filter_map(|symbol| {
         let name = names.get(symbol.st_name as usize).ok()?;
-        VDSO_FUNCTIONS.iter().find(|(known, _)| *known == name).map(|(_, offset)| (base + symbol.st_value, *offset))
+        VDSO_FUNCTIONS
+            .iter()
+            .find(|(known, _)| *known == name)
+            .map(|(_, offset)| (base + symbol.st_value, *offset))
     });
     Ok(functions.collect())
 }
@@ -81,16 +94,41 @@ pub(super) fn emulate_instruction(tracee: Tracee, now_ns: u64) -> Result<Option<
         return Ok(None);
     }
     let registers = tracee.registers()?;
-    let with_time = user_regs_struct { rax: now_ns & 0xffff_ffff, rdx: now_ns >> 32, ..registers };
+    let with_time = user_regs_struct {
+        rax: now_ns & 0xffff_ffff,
+        rdx: now_ns >> 32,
+        ..registers
+    };
     let (instruction, emulated) = match tracee.read::<[u8; 3]>(registers.rip) {
-        Ok([0x0f, 0x31, _]) => (Instruction::Rdtsc, user_regs_struct { rip: registers.rip + 2, ..with_time }),
+        Ok([0x0f, 0x31, _]) => (
+            Instruction::Rdtsc,
+            user_regs_struct {
+                rip: registers.rip + 2,
+                ..with_time
+            },
+        ),
         // rdtscp
-        Ok([0x0f, 0x01, 0xf9]) => {
-            (Instruction::Rdtsc, user_regs_struct { rip: registers.rip + 3, rcx: 0, ..with_time })
-        }
+        Ok([0x0f, 0x01, 0xf9]) => (
+            Instruction::Rdtsc,
+            user_regs_struct {
+                rip: registers.rip + 3,
+                rcx: 0,
+                ..with_time
+            },
+        ),
         Ok([first, second, _]) if [CPUID, PATCHED_CPUID].contains(&[first, second]) => {
             let [rax, rbx, rcx, rdx] = hardware::cpuid(registers.rax as u32, registers.rcx as u32).map(u64::from);
-            (Instruction::Cpuid, user_regs_struct { rip: registers.rip + 2, rax, rbx, rcx, rdx, ..registers })
+            (
+                Instruction::Cpuid,
+                user_regs_struct {
+                    rip: registers.rip + 2,
+                    rax,
+                    rbx,
+                    rcx,
+                    rdx,
+                    ..registers
+                },
+            )
         }
         _ => return Ok(None),
     };

@@ -34,7 +34,12 @@ pub(super) struct Incoming<T> {
 
 impl<T> Incoming<T> {
     pub(super) fn new(receive: impl Fn() -> Arrival<T> + 'static) -> Incoming<T> {
-        Incoming { arrival: receive(), receive: Box::new(receive), first: None, waiters: Arc::default() }
+        Incoming {
+            arrival: receive(),
+            receive: Box::new(receive),
+            first: None,
+            waiters: Arc::default(),
+        }
     }
 
     pub(super) fn peek(&mut self) -> Option<&Result<T, Errno>> {
@@ -60,7 +65,9 @@ impl<T> Incoming<T> {
     /// Returns whether an item has arrived, and wakes `waker` when that may have changed.
     pub(super) fn poll(&mut self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);
-        self.peek().map_or(PollFlags::empty(), |item| if item.is_ok() { READABLE } else { PollFlags::POLLERR })
+        self.peek().map_or(PollFlags::empty(), |item| {
+            if item.is_ok() { READABLE } else { PollFlags::POLLERR }
+        })
     }
 }
 

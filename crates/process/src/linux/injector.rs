@@ -54,28 +54,39 @@ impl Injector {
 
     /// Returns the process to the state that it had before the first call.
     pub(super) fn restore(self) -> Result<(), ProcessError> {
-        self.tracee.write_code(self.original_registers.rip, self.original_code)?;
+        self.tracee
+            .write_code(self.original_registers.rip, self.original_code)?;
         self.tracee.set_registers(self.original_registers)
     }
 
     /// Performs a system call and returns its result. `action` describes the call in an error.
     pub(super) fn call(&self, action: &'static str, syscall: Sysno, args: &[Arg]) -> Result<i64, ProcessError> {
-        self.run(syscall, args).map(|(result, _)| result as i64).map_err(cannot(action))
+        self.run(syscall, args)
+            .map(|(result, _)| result as i64)
+            .map_err(cannot(action))
     }
 
     /// Creates a copy of the process, with the flags of clone(2).
     pub(super) fn clone_process(&self, flags: i32) -> io::Result<Injector> {
         let (_, child) = self.run(Sysno::clone, &[Arg::Int(flags.into())])?;
-        Ok(Injector { tracee: child.ok_or(Errno::ECHILD)?, ..*self })
+        Ok(Injector {
+            tracee: child.ok_or(Errno::ECHILD)?,
+            ..*self
+        })
     }
 
     /// Performs a system call. Returns its result and the process that it created, if any. A successful `execve`
     /// returns 0 at [`Stop::Exec`].
     pub(super) fn run(&self, syscall: Sysno, args: &[Arg]) -> io::Result<(u64, Option<Tracee>)> {
         let mut free = self.scratch_end;
-        let args: Vec<u64> = args.iter().map(|arg| self.place(*arg, &mut free)).collect::<Result<_, _>>()?;
-        let registers =
-            user_regs_struct { orig_rax: NO_SYSCALL, ..with_syscall(self.original_registers, syscall, &args) };
+        let args: Vec<u64> = args
+            .iter()
+            .map(|arg| self.place(*arg, &mut free))
+            .collect::<Result<_, _>>()?;
+        let registers = user_regs_struct {
+            orig_rax: NO_SYSCALL,
+            ..with_syscall(self.original_registers, syscall, &args)
+        };
         self.tracee.set_registers(registers).map_err(io::Error::other)?;
         let (mut child, mut boundaries) = (None, 0);
         while boundaries < 2 {
@@ -87,7 +98,10 @@ impl Injector {
                 Stop::Syscall | Stop::Signal(_) => {}
             }
         }
-        Ok((syscall_result(self.tracee.registers().map_err(io::Error::other)?.rax)?, child))
+        Ok((
+            syscall_result(self.tracee.registers().map_err(io::Error::other)?.rax)?,
+            child,
+        ))
     }
 
     /// Copies the data of `arg` to the memory below `free`, and returns the value of its register.

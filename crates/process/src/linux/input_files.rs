@@ -8,8 +8,9 @@ use crate::fixed_paths::{FIXED_ROOT, PROJECT_TREE, real_path};
 use std::path::Path;
 
 /// The programs that only run others, without their version numbers.
-const INTERPRETERS: [&str; 11] =
-    ["bash", "dash", "env", "java", "node", "perl", "python", "ruby", "setpriv", "sh", "unshare"];
+const INTERPRETERS: [&str; 11] = [
+    "bash", "dash", "env", "java", "node", "perl", "python", "ruby", "setpriv", "sh", "unshare",
+];
 /// The beginnings of the names under which a project keeps caches and installed packages.
 const GENERATED: [&str; 5] = ["__pycache__", "node_modules", "python3.", "pyvenv.cfg", "site-packages"];
 
@@ -23,9 +24,11 @@ impl Machine {
     pub(super) fn record_file(&self, path: &Path, resolved: &Path) {
         let project_dir = self.sandbox.project_dir().filter(|dir| dir.parent().is_some());
         let is_in_project = project_dir.is_some_and(|dir| path.starts_with(PROJECT_TREE) || resolved.starts_with(dir));
-        let is_generated = resolved
-            .iter()
-            .any(|part| GENERATED.iter().any(|name| part.as_encoded_bytes().starts_with(name.as_bytes())));
+        let is_generated = resolved.iter().any(|part| {
+            GENERATED
+                .iter()
+                .any(|name| part.as_encoded_bytes().starts_with(name.as_bytes()))
+        });
         self.record_input(resolved, is_in_project && !is_generated);
         // Python reads the bytecode of a module instead of its source, unless that has changed.
         if let Some(cache) = resolved.parent().filter(|dir| dir.ends_with("__pycache__")) {
@@ -46,7 +49,12 @@ impl Machine {
         if is_machine_path(path) {
             let path = real_path(path, self.sandbox.project_dir());
             self.host.sim_state().with_inputs(|inputs| {
-                if is_system { &mut inputs.programs } else { &mut inputs.files }.insert(path);
+                if is_system {
+                    &mut inputs.programs
+                } else {
+                    &mut inputs.files
+                }
+                .insert(path);
             });
         }
     }

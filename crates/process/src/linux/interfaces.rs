@@ -73,8 +73,9 @@ impl Interface {
 
     /// Returns a `struct ifinfomsg` with its attributes.
     fn describe_link(&self) -> Vec<u8> {
-        let header =
-            [u32::from(self.hardware_type) << 16, self.index, self.flags as u32, 0].map(u32::to_ne_bytes).concat();
+        let header = [u32::from(self.hardware_type) << 16, self.index, self.flags as u32, 0]
+            .map(u32::to_ne_bytes)
+            .concat();
         let name = attribute(libc::IFLA_IFNAME, format!("{}\0", self.name).as_bytes());
         let mtu = attribute(libc::IFLA_MTU, &self.mtu.to_ne_bytes());
         [header, name, mtu, attribute(libc::IFLA_ADDRESS, &self.hardware_address)].concat()
@@ -82,11 +83,24 @@ impl Interface {
 
     /// Returns a `struct ifaddrmsg` with its attributes.
     fn describe_address(&self) -> Vec<u8> {
-        let scope = if self.address.is_loopback() { libc::RT_SCOPE_HOST } else { libc::RT_SCOPE_UNIVERSE };
-        let header =
-            [[AF_INET as u8, self.prefix_bits, libc::IFA_F_PERMANENT as u8, scope], self.index.to_ne_bytes()].concat();
+        let scope = if self.address.is_loopback() {
+            libc::RT_SCOPE_HOST
+        } else {
+            libc::RT_SCOPE_UNIVERSE
+        };
+        let header = [
+            [AF_INET as u8, self.prefix_bits, libc::IFA_F_PERMANENT as u8, scope],
+            self.index.to_ne_bytes(),
+        ]
+        .concat();
         let [address, local] = [libc::IFA_ADDRESS, libc::IFA_LOCAL].map(|kind| attribute(kind, &self.address.octets()));
-        [header, address, local, attribute(libc::IFA_LABEL, format!("{}\0", self.name).as_bytes())].concat()
+        [
+            header,
+            address,
+            local,
+            attribute(libc::IFA_LABEL, format!("{}\0", self.name).as_bytes()),
+        ]
+        .concat()
     }
 
     /// Returns a `struct ifreq` with this name and `value`.
@@ -108,7 +122,12 @@ pub(super) fn respond(host: HostId, request: &[u8]) -> Option<Vec<u8>> {
         bytemuck::try_pod_read_unaligned::<[u32; 4]>(request.get(..HEADER_BYTES)?).ok()?;
     let message = |kind: u16, body: &[u8]| {
         let kind_and_flags = u32::from(kind) | (libc::NLM_F_MULTI as u32) << 16;
-        let header = [(HEADER_BYTES + body.len()) as u32, kind_and_flags, sequence, NETLINK_PORT];
+        let header = [
+            (HEADER_BYTES + body.len()) as u32,
+            kind_and_flags,
+            sequence,
+            NETLINK_PORT,
+        ];
         [bytemuck::cast_slice(&header), body].concat()
     };
     let (interfaces, family) = (interfaces(host), i32::from(*request.get(HEADER_BYTES)?));

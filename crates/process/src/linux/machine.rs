@@ -48,7 +48,11 @@ struct TimedRandom {
 impl TimedRandom {
     fn next(&self, host: &Host) -> u64 {
         let ([last_ms, count], now_ms) = (self.position.get(), host.now_ns() / 1_000_000);
-        self.position.set(if now_ms > last_ms { [now_ms, 0] } else { [last_ms, count + 1] });
+        self.position.set(if now_ms > last_ms {
+            [now_ms, 0]
+        } else {
+            [last_ms, count + 1]
+        });
         rng::hash(self.seed, &self.position.get())
     }
 }
@@ -79,13 +83,21 @@ impl Machine {
     pub(super) fn new(host: &Host) -> Result<Machine, ProcessError> {
         let sim_state = host.sim_state();
         let ids = (1..).map(HostId).take_while(|id| sim_state.has_host(*id));
-        let hosts: String = ids.map(|id| format!("{} {}\n", host_address(id), sim_state.host_name(id))).collect();
+        let hosts: String = ids
+            .map(|id| format!("{} {}\n", host_address(id), sim_state.host_name(id)))
+            .collect();
         let sandbox = Sandbox::new(host.name(), &format!("127.0.0.1 localhost\n{hosts}"))?;
         let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
-        let root = sandbox.outside_path(WRITABLE_ROOT).metadata().map_err(cannot("access a sandbox"))?;
+        let root = sandbox
+            .outside_path(WRITABLE_ROOT)
+            .metadata()
+            .map_err(cannot("access a sandbox"))?;
         let file_times = FileTimes::new(&root, clock.read(CLOCK_REALTIME));
         let stream = |purpose: u64| TimedRandom {
-            seed: rng::hash(sim_state.seed(), &[purpose, host.id().0.into(), host.reboot_count().into()]),
+            seed: rng::hash(
+                sim_state.seed(),
+                &[purpose, host.id().0.into(), host.reboot_count().into()],
+            ),
             position: Cell::default(),
         };
         sim_state.with_inputs(|inputs| inputs.machine.clone_from(&REAL_MACHINE));
@@ -125,27 +137,52 @@ impl Machine {
         // A new mount has none of the pages that the kernel cached before a power loss.
         if self.has_simulated_disk && self.processes.borrow().is_empty() {
             let explain = |error| diagnose().explain(format!("cannot mount the simulated disk: {error}"));
-            self.host.serve_data_dir(self.sandbox.mount_fuse().map_err(explain).map_err(ProcessError::Environment)?);
-            self.file_times.set_disk_device(self.sandbox.data_device().map_err(cannot("find the simulated disk"))?);
+            self.host.serve_data_dir(
+                self.sandbox
+                    .mount_fuse()
+                    .map_err(explain)
+                    .map_err(ProcessError::Environment)?,
+            );
+            self.file_times
+                .set_disk_device(self.sandbox.data_device().map_err(cannot("find the simulated disk"))?);
         }
         for (name, contents) in command.files {
             let path = Path::new(DATA_DIR).join(name).display().to_string();
             let installed = self.host.run_local::<InstalledFiles>();
-            let is_new = installed.0.borrow_mut().insert((self.host.disk_wipe_count(), path.clone()));
+            let is_new = installed
+                .0
+                .borrow_mut()
+                .insert((self.host.disk_wipe_count(), path.clone()));
             if (is_new || !path.starts_with(DATA_DIR)) && !self.sandbox.has_file(&path) {
-                self.host.install_in_data_dir(|| self.sandbox.create_file(&path, contents.as_bytes()))?;
+                self.host
+                    .install_in_data_dir(|| self.sandbox.create_file(&path, contents.as_bytes()))?;
             }
         }
-        self.sandbox.provide(&command.paths).map_err(cannot("create the fixed paths of a program"))?;
-        command.named_files.iter().for_each(|path| self.record_input(path, true));
-        let ChildEnds { stdin, stdout, output, status } = ends;
+        self.sandbox
+            .provide(&command.paths)
+            .map_err(cannot("create the fixed paths of a program"))?;
+        command
+            .named_files
+            .iter()
+            .for_each(|path| self.record_input(path, true));
+        let ChildEnds {
+            stdin,
+            stdout,
+            output,
+            status,
+        } = ends;
         let stdout = stdout.map_or_else(|| Object::Output(output.clone()), Object::PipeWriter);
         let streams = [Object::PipeReader(stdin), stdout, Object::Output(output.clone())];
-        let descriptors = (0..).zip(streams.map(|object| Descriptor::new(object, false))).collect();
-        let process =
-            Process { status: Some(status), ..Process::new(self.sandbox.exec(command)?, descriptors, output) };
+        let descriptors = (0..)
+            .zip(streams.map(|object| Descriptor::new(object, false)))
+            .collect();
+        let process = Process {
+            status: Some(status),
+            ..Process::new(self.sandbox.exec(command)?, descriptors, output)
+        };
         let process = self.add_process(process);
-        self.on_exec(&process).inspect_err(|_| self.end_process(&process, None))?;
+        self.on_exec(&process)
+            .inspect_err(|_| self.end_process(&process, None))?;
         Ok(process)
     }
 
@@ -158,13 +195,19 @@ impl Machine {
     /// Prepares a process that has loaded a new program.
     pub(super) fn on_exec(&self, process: &Process) -> Result<(), ProcessError> {
         let tracee = process.leader;
-        let program = tracee.proc_path("exe").read_link().map_err(cannot("identify a program"))?;
+        let program = tracee
+            .proc_path("exe")
+            .read_link()
+            .map_err(cannot("identify a program"))?;
         self.record_executable(&program, process.status.is_some());
         let is_replacement = !process.program.replace(program.display().to_string()).is_empty();
         if is_replacement && process.status.is_some() {
             process.output.program.replace(file_name(&program));
         }
-        process.descriptors.borrow_mut().retain(|fd, _| tracee.has_descriptor(*fd));
+        process
+            .descriptors
+            .borrow_mut()
+            .retain(|fd, _| tracee.has_descriptor(*fd));
         process.fault_action.take();
         process.timers.take();
         process.aio_contexts.take();
@@ -173,13 +216,19 @@ impl Machine {
         let mut random_bytes = [0; 16];
         self.fill_random(&mut random_bytes);
         image::prepare(tracee, random_bytes)?;
-        if *cpuid_patch::IS_NEEDED { self.patch_cpuid(tracee, None) } else { Ok(()) }
+        if *cpuid_patch::IS_NEEDED {
+            self.patch_cpuid(tracee, None)
+        } else {
+            Ok(())
+        }
     }
 
     /// Calls [`cpuid_patch::apply`], and records for the report if the program could still find `rdrand`.
     pub(super) fn patch_cpuid(&self, tracee: Tracee, address: Option<u64>) -> Result<(), ProcessError> {
         if !cpuid_patch::apply(tracee, address)? && std::arch::is_x86_feature_detected!("rdrand") {
-            self.host.sim_state().with_limits(|limits| limits.has_hardware_randomness = true);
+            self.host
+                .sim_state()
+                .with_limits(|limits| limits.has_hardware_randomness = true);
         }
         Ok(())
     }
@@ -187,7 +236,14 @@ impl Machine {
     /// Kills a process unless it has ended, and waits until it is gone. `wait_status` is `None` if the simulator ends
     /// the process, which its [`Child`](crate::Child) then does not learn.
     pub(super) fn end_process(&self, process: &Rc<Process>, wait_status: Option<i32>) {
-        let Some(index) = self.processes.borrow().iter().position(|known| Rc::ptr_eq(known, process)) else { return };
+        let Some(index) = self
+            .processes
+            .borrow()
+            .iter()
+            .position(|known| Rc::ptr_eq(known, process))
+        else {
+            return;
+        };
         self.processes.borrow_mut().remove(index);
         process.leader.kill(Signal::SIGKILL);
         // The kernel reports the death of the first thread only after those of the others.
@@ -207,7 +263,9 @@ impl Machine {
             (Some(sender), status) => drop(sender.send_replace(status)),
             (None, Some(status)) => {
                 let program = file_name(&*process.program.borrow());
-                process.output.on_descendant_exit(&program, status, process.stack_trace_ns.get());
+                process
+                    .output
+                    .on_descendant_exit(&program, status, process.stack_trace_ns.get());
             }
             (None, None) => {}
         }
@@ -226,7 +284,9 @@ impl Machine {
             SIGSTOP | SIGCONT => self.processes.borrow().iter().for_each(|process| {
                 let has_signal =
                     |thread: Tracee| thread.signals().is_ok_and(|set| set.pending & signal_bit(SIGSTOP) != 0);
-                process.is_stopped.set(process.threads.borrow().iter().any(|(thread, _)| has_signal(*thread)));
+                process
+                    .is_stopped
+                    .set(process.threads.borrow().iter().any(|(thread, _)| has_signal(*thread)));
             }),
             _ => {}
         }
@@ -236,7 +296,11 @@ impl Machine {
     fn end_killed_processes(&self) {
         let processes = self.processes.borrow().clone();
         for process in processes {
-            if process.leader.signals().is_ok_and(|signals| signals.pending & signal_bit(SIGKILL) != 0) {
+            if process
+                .leader
+                .signals()
+                .is_ok_and(|signals| signals.pending & signal_bit(SIGKILL) != 0)
+            {
                 self.end_process(&process, Some(SIGKILL));
             }
         }
@@ -247,15 +311,23 @@ impl HostPrograms for Machine {
     fn processes(&self) -> Vec<ProcessInfo> {
         let describe = |process: &Rc<Process>| {
             let name = file_name(&*process.program.borrow());
-            let is_piped = process.file(1).is_some_and(|stdout| matches!(stdout.object, Object::PipeWriter(_)));
+            let is_piped = process
+                .file(1)
+                .is_some_and(|stdout| matches!(stdout.object, Object::PipeWriter(_)));
             let is_auxiliary = is_piped || ["sh", "bash", "dash"].contains(&name.as_str());
-            ProcessInfo { pid: process.leader.0.as_raw(), name, is_auxiliary }
+            ProcessInfo {
+                pid: process.leader.0.as_raw(),
+                name,
+                is_auxiliary,
+            }
         };
         self.processes.borrow().iter().map(describe).collect()
     }
 
     fn send_signal(&self, pid: i32, signal: &str) -> bool {
-        let Ok(signal) = format!("SIG{signal}").parse() else { return false };
+        let Ok(signal) = format!("SIG{signal}").parse() else {
+            return false;
+        };
         Tracee(Pid::from_raw(pid)).kill(signal);
         self.on_signal_sent(signal as i32);
         true
@@ -264,7 +336,12 @@ impl HostPrograms for Machine {
     fn detach(&self, pid: i32) {
         // A debugger that this thread starts would inherit them.
         super::raw::remove_traps();
-        for process in self.processes.borrow().iter().filter(|process| process.leader.0.as_raw() == pid) {
+        for process in self
+            .processes
+            .borrow()
+            .iter()
+            .filter(|process| process.leader.0.as_raw() == pid)
+        {
             process.leader.kill(Signal::SIGSTOP);
             process.threads.borrow().iter().for_each(|(thread, _)| thread.detach());
         }
@@ -275,6 +352,10 @@ impl HostPrograms for Machine {
     }
 
     fn write_back(&self) -> std::io::Result<()> {
-        if self.has_simulated_disk { self.sandbox.write_back() } else { Ok(()) }
+        if self.has_simulated_disk {
+            self.sandbox.write_back()
+        } else {
+            Ok(())
+        }
     }
 }

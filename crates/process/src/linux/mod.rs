@@ -88,6 +88,8 @@ pub(crate) fn spawn(host: &Host, command: &ResolvedCommand, ends: ChildEnds) -> 
         let mut targets = machine.processes.borrow().clone();
         // Only the process of a command has a status, and its descendants share its output.
         targets.retain(|known| Rc::ptr_eq(&output, &known.output) && (includes_descendants || known.status.is_some()));
-        targets.iter().for_each(|target| _ = machine.send_signal(target.leader.0.as_raw(), signal));
+        targets
+            .iter()
+            .for_each(|target| _ = machine.send_signal(target.leader.0.as_raw(), signal));
     }))
 }

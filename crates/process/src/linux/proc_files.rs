@@ -15,24 +15,33 @@ const PROCESS_PAGES: [u64; 2] = [1 << 16, 1 << 12];
 /// and signals.
 const STABLE_STAT_FIELDS: [std::ops::RangeInclusive<usize>; 6] = [4..=8, 20..=20, 26..=28, 32..=34, 38..=38, 45..=51];
 /// The lines of `/proc/PID/status` that are the same in every run.
-const STABLE_STATUS_LINES: [&str; 10] =
-    ["Name", "Umask", "Tgid", "Pid", "PPid", "Threads", "SigPnd", "SigBlk", "SigIgn", "SigCgt"];
+const STABLE_STATUS_LINES: [&str; 10] = [
+    "Name", "Umask", "Tgid", "Pid", "PPid", "Threads", "SigPnd", "SigBlk", "SigIgn", "SigCgt",
+];
 
 /// Returns the contents of the file at `path` in `/proc` for `thread` of `process`, if the simulator provides it.
 pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tracee) -> Option<String> {
     let describe_cpu =
         |id| format!("processor\t: {id}\nphysical id\t: 0\ncore id\t\t: {id}\ncpu cores\t: {CPU_COUNT}\n\n");
-    let (total_kib, free_kib, uptime) =
-        (MEMORY_BYTES >> 10, MEMORY_BYTES >> 11, clock.now() / (NANOS_PER_SECOND / 100));
+    let (total_kib, free_kib, uptime) = (
+        MEMORY_BYTES >> 10,
+        MEMORY_BYTES >> 11,
+        clock.now() / (NANOS_PER_SECOND / 100),
+    );
     Some(match path {
         "cpuinfo" => (0..CPU_COUNT).map(describe_cpu).collect(),
         "meminfo" => format!("MemTotal: {total_kib} kB\nMemFree: {free_kib} kB\nMemAvailable: {free_kib} kB\n"),
         "uptime" => format!("{0}.{1:02} {0}.{1:02}\n", uptime / 100, uptime % 100),
         "loadavg" => "0.00 0.00 0.00 1/100 100\n".to_owned(),
         "stat" => {
-            let cpus: String = (0..CPU_COUNT).map(|id| format!("cpu{id} 0 0 0 {uptime} 0 0 0 0 0 0\n")).collect();
+            let cpus: String = (0..CPU_COUNT)
+                .map(|id| format!("cpu{id} 0 0 0 {uptime} 0 0 0 0 0 0\n"))
+                .collect();
             let boot_time = clock.offset(nix::libc::CLOCK_REALTIME) / NANOS_PER_SECOND;
-            format!("cpu  0 0 0 {} 0 0 0 0 0 0\n{cpus}ctxt 0\nbtime {boot_time}\n", uptime * u64::from(CPU_COUNT))
+            format!(
+                "cpu  0 0 0 {} 0 0 0 0 0 0\n{cpus}ctxt 0\nbtime {boot_time}\n",
+                uptime * u64::from(CPU_COUNT)
+            )
         }
         "sys/kernel/pid_max" => "4194304\n".to_owned(),
         "sys/net/core/somaxconn" => "4096\n".to_owned(),
@@ -44,7 +53,11 @@ pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tra
                 "status" => describe_status,
                 _ => return None,
             };
-            let own_id = if directory.contains("self") { process.sandbox_id()? } else { 0 };
+            let own_id = if directory.contains("self") {
+                process.sandbox_id()?
+            } else {
+                0
+            };
             let directory = match directory {
                 "thread-self" => format!("{own_id}/task/{}", thread.sandbox_id().ok()?),
                 _ => directory.replacen("self", &own_id.to_string(), 1),
@@ -60,7 +73,11 @@ pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tra
 
 /// Returns the state that stands for the real one. Every traced thread is stopped.
 fn state(real: &str) -> &'static str {
-    if real.starts_with('Z') { "Z (zombie)" } else { "S (sleeping)" }
+    if real.starts_with('Z') {
+        "Z (zombie)"
+    } else {
+        "S (sleeping)"
+    }
 }
 
 fn describe_stat(real: &str) -> Option<String> {
@@ -75,7 +92,10 @@ fn describe_stat(real: &str) -> Option<String> {
         _ if STABLE_STAT_FIELDS.iter().any(|fields| fields.contains(&number)) => value,
         _ => "0",
     };
-    Some(format!("{name}) {}\n", Vec::from_iter((3..).zip(fields.split_ascii_whitespace()).map(field)).join(" ")))
+    Some(format!(
+        "{name}) {}\n",
+        Vec::from_iter((3..).zip(fields.split_ascii_whitespace()).map(field)).join(" ")
+    ))
 }
 
 fn describe_status(real: &str) -> Option<String> {

@@ -101,7 +101,11 @@ impl Process {
 
     /// Returns the file of `fd` if the simulator implements it.
     pub(super) fn file(&self, fd: i32) -> Option<Rc<OpenFile>> {
-        if let Descriptor::Simulated(file) = self.descriptor(fd)? { Some(file) } else { None }
+        if let Descriptor::Simulated(file) = self.descriptor(fd)? {
+            Some(file)
+        } else {
+            None
+        }
     }
 
     /// Records what `fd` refers to. `None` means that it is closed, or that the kernel handles it alone.

@@ -127,7 +127,11 @@ pub(super) fn trace_from_start(command: &mut Command) {
 /// Resumes a stopped tracee, until its next system call begins or ends if `stops_at_syscall` is set. A `signal` other
 /// than 0 is delivered. nix cannot do this for real-time signals.
 pub(super) fn resume(tracee: Pid, stops_at_syscall: bool, signal: i32) -> Result<(), Errno> {
-    let request = if stops_at_syscall { libc::PTRACE_SYSCALL } else { libc::PTRACE_CONT } as c_uint;
+    let request = if stops_at_syscall {
+        libc::PTRACE_SYSCALL
+    } else {
+        libc::PTRACE_CONT
+    } as c_uint;
     // SAFETY: These two requests access no memory of this process.
     Errno::result(unsafe { libc::syscall(libc::SYS_ptrace, request, tracee.as_raw(), 0usize, signal as usize) })
         .map(drop)
@@ -227,7 +231,11 @@ extern "C" fn on_fault(signal: i32, info: *mut libc::siginfo_t, context: *mut c_
     if control_cpuid(ARCH_GET_CPUID, false) == 0 {
         return trap_cpuid(false);
     }
-    match PREVIOUS_HANDLER.get().and_then(|action| action.as_ref().ok()).map(SigAction::handler) {
+    match PREVIOUS_HANDLER
+        .get()
+        .and_then(|action| action.as_ref().ok())
+        .map(SigAction::handler)
+    {
         Some(SigHandler::SigAction(handler)) => handler(signal, info, context),
         Some(SigHandler::Handler(handler)) => handler(signal),
         // SAFETY: The default action runs no code of this process.

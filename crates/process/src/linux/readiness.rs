@@ -20,7 +20,10 @@ pub(super) fn socket_events(readiness: Readiness) -> PollFlags {
     events.set(READABLE, readiness.has_data || readiness.is_read_closed);
     events.set(WRITABLE, readiness.has_room);
     events.set(POLLRDHUP, readiness.is_read_closed);
-    events.set(PollFlags::POLLHUP, readiness.is_read_closed && readiness.is_write_closed);
+    events.set(
+        PollFlags::POLLHUP,
+        readiness.is_read_closed && readiness.is_write_closed,
+    );
     events.set(PollFlags::POLLERR, readiness.has_error);
     events
 }

@@ -38,8 +38,12 @@ const SCRATCH_BYTES: i64 = 64 << 20;
 /// The devices of the machine that programs may open. None of them holds data or reaches outside the sandbox.
 const DEVICES: [&str; 6] = ["full", "fuse", "null", "random", "urandom", "zero"];
 /// The symbolic links in `/dev`, with their targets.
-const DEVICE_LINKS: [(&str, &str); 4] =
-    [("fd", "/proc/self/fd"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")];
+const DEVICE_LINKS: [(&str, &str); 4] = [
+    ("fd", "/proc/self/fd"),
+    ("stdin", "fd/0"),
+    ("stdout", "fd/1"),
+    ("stderr", "fd/2"),
+];
 
 /// The namespaces of a host. All other processes in them must have been reaped before this is dropped.
 pub(super) struct Sandbox {
@@ -54,20 +58,34 @@ impl Sandbox {
         Sandbox::create(host_name, hosts).map_err(|error| {
             let diagnosis = diagnose();
             // FUSE is listed for the runs that follow, but cannot have caused this error.
-            if diagnosis.is_met_without_disk() { error } else { ProcessError::Environment(diagnosis.explain(error)) }
+            if diagnosis.is_met_without_disk() {
+                error
+            } else {
+                ProcessError::Environment(diagnosis.explain(error))
+            }
         })
     }
 
     fn create(host_name: &str, hosts: &str) -> Result<Sandbox, ProcessError> {
-        let mut sandbox = Sandbox { init: start_init()?, project_dir: OnceCell::new() };
-        let (protection, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
+        let mut sandbox = Sandbox {
+            init: start_init()?,
+            project_dir: OnceCell::new(),
+        };
+        let (protection, flags) = (
+            libc::PROT_READ | libc::PROT_WRITE,
+            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
+        );
         let args = [0, SCRATCH_BYTES, protection.into(), flags.into(), -1].map(Int);
         sandbox.init.scratch_end = (sandbox.init.call("allocate memory", Sysno::mmap, &args)? + SCRATCH_BYTES) as u64;
         sandbox.map_user().map_err(cannot("become root in a user namespace"))?;
         sandbox.mount_file_systems(hosts)?;
         sandbox.reset_inherited_state(host_name)?;
         // `sendfile` and Unix sockets need this later, and would pass its error on to the program.
-        sandbox.init.tracee.copy_descriptor(0).map_err(cannot("copy a file descriptor"))?;
+        sandbox
+            .init
+            .tracee
+            .copy_descriptor(0)
+            .map_err(cannot("copy a file descriptor"))?;
         sandbox.install_filter()?;
         Ok(sandbox)
     }
@@ -92,7 +110,8 @@ impl Sandbox {
     }
 
     fn mount_file_systems(&self, hosts: &str) -> Result<(), ProcessError> {
-        self.mount("", "/", libc::MS_REC | libc::MS_PRIVATE, "").map_err(cannot("mount in a user namespace"))?;
+        self.mount("", "/", libc::MS_REC | libc::MS_PRIVATE, "")
+            .map_err(cannot("mount in a user namespace"))?;
         // A program that wrote outside the sandbox, as Python does with its bytecode cache, would change the next run.
         self.change_mounts("/", libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NODEV, 0)
             .map_err(cannot("make files read-only"))?;
@@ -101,8 +120,15 @@ impl Sandbox {
             self.mount("tmpfs", WRITABLE_ROOT, 0, "size=4g,nr_inodes=1m")?;
             self.mount("tmpfs", FIXED_ROOT, 0, "size=64m")?;
             self.mount_sys()?;
-            self.mount("proc", "/proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC, "subset=pid")?;
-            [DATA_DIR, TEMP_DIR].into_iter().try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
+            self.mount(
+                "proc",
+                "/proc",
+                libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC,
+                "subset=pid",
+            )?;
+            [DATA_DIR, TEMP_DIR]
+                .into_iter()
+                .try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
             for (name, contents) in [("hosts", hosts), ("nsswitch.conf", "hosts: files\n")] {
                 let (source, target) = (format!("{WRITABLE_ROOT}/.{name}"), format!("/etc/{name}"));
                 if Path::new(&target).exists() {
@@ -119,7 +145,13 @@ impl Sandbox {
     fn change_mounts(&self, path: &str, set: u64, clear: u64) -> io::Result<()> {
         let attributes = [set, clear, 0, 0];
         let attributes = Bytes(bytemuck::cast_slice(&attributes));
-        let args = [Int(libc::AT_FDCWD.into()), Str(path), Int(libc::AT_RECURSIVE.into()), attributes, Int(32)];
+        let args = [
+            Int(libc::AT_FDCWD.into()),
+            Str(path),
+            Int(libc::AT_RECURSIVE.into()),
+            attributes,
+            Int(32),
+        ];
         self.init.run(Sysno::mount_setattr, &args).map(drop)
     }
 
@@ -137,7 +169,9 @@ impl Sandbox {
         for (name, target) in DEVICE_LINKS {
             symlink(target, self.outside_path("/dev").join(name))?;
         }
-        [WRITABLE_ROOT, FIXED_ROOT].into_iter().try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
+        [WRITABLE_ROOT, FIXED_ROOT]
+            .into_iter()
+            .try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
         self.change_mounts("/dev", libc::MOUNT_ATTR_RDONLY, 0)
     }
 
@@ -161,22 +195,37 @@ impl Sandbox {
         call(Sysno::chdir, &[Str("/")])?;
         call(Sysno::umask, &[Int(0o022)])?;
         call(Sysno::personality, &[Int(libc::ADDR_NO_RANDOMIZE.into())])?;
-        call(Sysno::prctl, &[Int(libc::PR_SET_TSC.into()), Int(libc::PR_TSC_SIGSEGV.into())])?;
+        call(
+            Sysno::prctl,
+            &[Int(libc::PR_SET_TSC.into()), Int(libc::PR_TSC_SIGSEGV.into())],
+        )?;
         // Clearing huge pages would take much of a short run's time.
         call(Sysno::prctl, &[Int(libc::PR_SET_THP_DISABLE.into()), Int(1)])?;
-        call(Sysno::rt_sigprocmask, &[Int(libc::SIG_SETMASK.into()), Bytes(&[0; 8]), Int(0), Int(8)])?;
+        call(
+            Sysno::rt_sigprocmask,
+            &[Int(libc::SIG_SETMASK.into()), Bytes(&[0; 8]), Int(0), Int(8)],
+        )?;
         let ignored = self.init.tracee.signals()?.ignored;
         for signal in (1..=64).filter(|signal| ignored & signal_bit(*signal) != 0) {
-            call(Sysno::rt_sigaction, &[Int(signal.into()), Bytes(&[0; 32]), Int(0), Int(8)])?;
+            call(
+                Sysno::rt_sigaction,
+                &[Int(signal.into()), Bytes(&[0; 32]), Int(0), Int(8)],
+            )?;
         }
         call(Sysno::close_range, &[Int(0), Int(i32::MAX.into())])?;
         for _placeholder_of_standard_stream in 0..3 {
-            call(Sysno::socket, &[Int(libc::AF_UNIX.into()), Int(libc::SOCK_STREAM.into())])?;
+            call(
+                Sysno::socket,
+                &[Int(libc::AF_UNIX.into()), Int(libc::SOCK_STREAM.into())],
+            )?;
         }
         for resource in [Resource::Nofile, Resource::Stack, Resource::Core] {
             call(
                 Sysno::setrlimit,
-                &[Int(resource as i64), Bytes(bytemuck::cast_slice(&[enforced_limit(resource); 2]))],
+                &[
+                    Int(resource as i64),
+                    Bytes(bytemuck::cast_slice(&[enforced_limit(resource); 2])),
+                ],
             )?;
         }
         Ok(())
@@ -184,11 +233,19 @@ impl Sandbox {
 
     fn install_filter(&self) -> Result<(), ProcessError> {
         let (filter, address) = (seccomp::filter(), self.init.scratch_end - SCRATCH_BYTES as u64);
-        self.init.tracee.write_slice(address, &filter).map_err(cannot("copy the seccomp filter"))?;
+        self.init
+            .tracee
+            .write_slice(address, &filter)
+            .map_err(cannot("copy the seccomp filter"))?;
         let program = [filter.len() as u64, address];
-        let (mode, flags) = (libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as i64);
+        let (mode, flags) = (
+            libc::SECCOMP_SET_MODE_FILTER.into(),
+            libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as i64,
+        );
         let args = [Int(mode), Int(flags), Bytes(bytemuck::cast_slice(&program))];
-        self.init.call("install a seccomp filter", Sysno::seccomp, &args).map(drop)
+        self.init
+            .call("install a seccomp filter", Sysno::seccomp, &args)
+            .map(drop)
     }
 
     pub(super) fn project_dir(&self) -> Option<&Path> {
@@ -207,10 +264,16 @@ impl Sandbox {
         let link = |path: &Path, target: &Path| {
             let path = self.outside_path(&path.to_string_lossy());
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            if path.symlink_metadata().is_ok() { Ok(()) } else { symlink(target, path) }
+            if path.symlink_metadata().is_ok() {
+                Ok(())
+            } else {
+                symlink(target, path)
+            }
         };
         paths.links.iter().try_for_each(|(path, target)| link(path, target))?;
-        let Some(dir) = paths.project_dir.as_ref().map(fs::canonicalize).transpose()? else { return Ok(()) };
+        let Some(dir) = paths.project_dir.as_ref().map(fs::canonicalize).transpose()? else {
+            return Ok(());
+        };
         if let Some(mounted) = self.project_dir() {
             return (mounted == dir)
                 .then_some(())
@@ -218,7 +281,9 @@ impl Sandbox {
         }
         fs::create_dir_all(self.outside_path(PROJECT_DIR))?;
         self.mount(&dir.to_string_lossy(), PROJECT_DIR, libc::MS_BIND | libc::MS_REC, "")?;
-        let ancestors = Path::new(PROJECT_DIR).ancestors().take_while(|fixed| *fixed != Path::new(FIXED_ROOT));
+        let ancestors = Path::new(PROJECT_DIR)
+            .ancestors()
+            .take_while(|fixed| *fixed != Path::new(FIXED_ROOT));
         for (fixed, real) in ancestors.zip(dir.ancestors()).skip(1) {
             // The user may not be allowed to list an ancestor.
             for entry in fs::read_dir(real).into_iter().flatten().flatten() {
@@ -233,9 +298,16 @@ impl Sandbox {
     pub(super) fn mount_fuse(&self) -> io::Result<File> {
         self.unmount_fuse();
         // The kernel accepts only a device that was opened in the user namespace of the mount.
-        let (fd, _) = self.init.run(Sysno::open, &[Str("/dev/fuse"), Int(libc::O_RDWR.into())])?;
+        let (fd, _) = self
+            .init
+            .run(Sysno::open, &[Str("/dev/fuse"), Int(libc::O_RDWR.into())])?;
         let options = format!("fd={fd},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other");
-        self.mount("fuse", DATA_DIR, libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME, &options)?;
+        self.mount(
+            "fuse",
+            DATA_DIR,
+            libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME,
+            &options,
+        )?;
         let device = self.init.tracee.copy_descriptor(fd as i32)?;
         self.init.run(Sysno::close, &[Int(fd as i64)])?;
         Ok(device)
@@ -244,7 +316,9 @@ impl Sandbox {
     /// Returns the device number of the FUSE file system. Only processes in the sandbox may `stat` its files.
     pub(super) fn data_device(&self) -> io::Result<u64> {
         let parse = |line: &str| {
-            let [_, _, device, _, DATA_DIR, ..] = Vec::from_iter(line.split(' '))[..] else { return None };
+            let [_, _, device, _, DATA_DIR, ..] = Vec::from_iter(line.split(' '))[..] else {
+                return None;
+            };
             let (major, minor) = device.split_once(':')?;
             Some(libc::makedev(major.parse().ok()?, minor.parse().ok()?))
         };
@@ -255,21 +329,31 @@ impl Sandbox {
 
     /// Removes the FUSE file system, if any, and discards the pages that the kernel has not written back.
     fn unmount_fuse(&self) {
-        let _ = self.init.run(Sysno::umount2, &[Str(DATA_DIR), Int((libc::MNT_FORCE | libc::MNT_DETACH).into())]);
+        let _ = self.init.run(
+            Sysno::umount2,
+            &[Str(DATA_DIR), Int((libc::MNT_FORCE | libc::MNT_DETACH).into())],
+        );
     }
 
     /// Has the kernel write the modified pages of shared mappings to the data directory.
     pub(super) fn write_back(&self) -> io::Result<()> {
-        let (fd, _) = self.init.run(Sysno::open, &[Str(DATA_DIR), Int(libc::O_RDONLY.into())])?;
+        let (fd, _) = self
+            .init
+            .run(Sysno::open, &[Str(DATA_DIR), Int(libc::O_RDONLY.into())])?;
         // A program learns of an error from its own next sync.
         let _ = self.init.run(Sysno::syncfs, &[Int(fd as i64)]);
         // The kernel sends requests in order, so all writes have been handled once this one has.
-        self.init.run(Sysno::fstatfs, &[Int(fd as i64), Bytes(&[0; size_of::<libc::statfs>()])])?;
+        self.init.run(
+            Sysno::fstatfs,
+            &[Int(fd as i64), Bytes(&[0; size_of::<libc::statfs>()])],
+        )?;
         self.init.run(Sysno::close, &[Int(fd as i64)]).map(drop)
     }
 
     pub(super) fn has_file(&self, path: &str) -> bool {
-        self.init.run(Sysno::access, &[Str(path), Int(libc::F_OK.into())]).is_ok()
+        self.init
+            .run(Sysno::access, &[Str(path), Int(libc::F_OK.into())])
+            .is_ok()
     }
 
     /// Has the sandbox create a file. A descriptor of the simulator could be inherited by a process that another thread is
@@ -283,14 +367,23 @@ impl Sandbox {
 
     /// Starts a program, and returns its process at [`Stop::Exec`](super::tracee::Stop::Exec).
     pub(super) fn exec(&self, command: &ResolvedCommand) -> Result<Tracee, ProcessError> {
-        let child = self.init.clone_process(libc::SIGCHLD).map_err(cannot("create a process"))?;
+        let child = self
+            .init
+            .clone_process(libc::SIGCHLD)
+            .map_err(cannot("create a process"))?;
         let exec = || {
-            child.call("enter the working directory", Sysno::chdir, &[Str(&command.current_dir.to_string_lossy())])?;
+            child.call(
+                "enter the working directory",
+                Sysno::chdir,
+                &[Str(&command.current_dir.to_string_lossy())],
+            )?;
             child.call("create a process group", Sysno::setsid, &[])?;
             let args = [Str(&command.args[0]), Strings(&command.args), Strings(&command.env)];
             child.call("execute the program", Sysno::execve, &args)
         };
-        exec().map(|_| child.tracee).inspect_err(|_| kill_and_reap(child.tracee))
+        exec()
+            .map(|_| child.tracee)
+            .inspect_err(|_| kill_and_reap(child.tracee))
     }
 
     /// Removes the zombies whose parent is the sandbox's first process.
@@ -323,7 +416,12 @@ pub(super) fn diagnose() -> Diagnosis {
 fn start_init() -> Result<Injector, ProcessError> {
     // Any executable will do, because none of its code runs.
     let mut command = Command::new("/proc/self/exe");
-    command.env_clear().stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    command
+        .env_clear()
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .process_group(0);
     raw::trace_from_start(&mut command);
     let parent = command.spawn().map_err(cannot("start a traced process"))?;
     let parent = Tracee(Pid::from_raw(parent.id() as i32));
@@ -335,7 +433,9 @@ fn start_init() -> Result<Injector, ProcessError> {
         ptrace::setoptions(parent.0, options).map_err(cannot("trace a process"))?;
         let namespaces = libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWNET;
         let flags = namespaces | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC | libc::CLONE_PARENT | libc::SIGCHLD;
-        Injector::new(parent)?.clone_process(flags).map_err(cannot("create namespaces"))
+        Injector::new(parent)?
+            .clone_process(flags)
+            .map_err(cannot("create namespaces"))
     };
     let init = clone_init();
     kill_and_reap(parent);

@@ -43,18 +43,35 @@ pub(super) fn filter() -> Vec<[u32; 2]> {
     let skip_unless_equal = |value: u32, skipped: u32| [BPF_JMP | BPF_JEQ | skipped << 24, value];
     let stop = |action: u32| [BPF_RET, action];
     let allow_if_equal = |value: u32| [skip_unless_equal(value, 1), stop(SECCOMP_RET_ALLOW)];
-    let mut program = vec![load(4), skip_if_equal(ARCH_X86_64), stop(SECCOMP_RET_ERRNO | ENOSYS as u32), load(0)];
+    let mut program = vec![
+        load(4),
+        skip_if_equal(ARCH_X86_64),
+        stop(SECCOMP_RET_ERRNO | ENOSYS as u32),
+        load(0),
+    ];
     // `rt_sigaction` stops a thread only if its first argument is `SIGSEGV`.
-    program.extend([skip_unless_equal(rt_sigaction as u32, 4), load(16), skip_if_equal(SIGSEGV as u32)]);
+    program.extend([
+        skip_unless_equal(rt_sigaction as u32, 4),
+        load(16),
+        skip_if_equal(SIGSEGV as u32),
+    ]);
     program.extend([stop(SECCOMP_RET_ALLOW), stop(SECCOMP_RET_TRACE)]);
     // `mmap` stops it only if it maps code that must be patched.
     if *cpuid_patch::IS_NEEDED {
-        program.extend([skip_unless_equal(mmap as u32, 4), load(32), [BPF_JMP | BPF_JSET | 1 << 16, PROT_EXEC as u32]]);
+        program.extend([
+            skip_unless_equal(mmap as u32, 4),
+            load(32),
+            [BPF_JMP | BPF_JSET | 1 << 16, PROT_EXEC as u32],
+        ]);
         program.extend([stop(SECCOMP_RET_ALLOW), stop(SECCOMP_RET_TRACE)]);
     }
     program.extend(UNTRACED.iter().flat_map(|syscall| allow_if_equal(*syscall as u32)));
     program.extend([skip_if_equal(fcntl as u32), stop(SECCOMP_RET_TRACE), load(24)]);
-    program.extend(UNTRACED_FCNTL.iter().flat_map(|command| allow_if_equal(*command as u32)));
+    program.extend(
+        UNTRACED_FCNTL
+            .iter()
+            .flat_map(|command| allow_if_equal(*command as u32)),
+    );
     program.push(stop(SECCOMP_RET_TRACE));
     program
 }

@@ -58,7 +58,13 @@ pub(super) struct SignalTimer {
 impl SignalTimer {
     /// Sends the signal for `count` expiries, unless it is still pending.
     pub(super) fn expire(&self, count: u64, state: &SignalState) {
-        let Some(signals) = self.thread.unwrap_or(self.process).signals().ok().filter(|_| self.signal != 0) else {
+        let Some(signals) = self
+            .thread
+            .unwrap_or(self.process)
+            .signals()
+            .ok()
+            .filter(|_| self.signal != 0)
+        else {
             return;
         };
         if signals.pending & signal_bit(self.signal) != 0 {

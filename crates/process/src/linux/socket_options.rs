@@ -30,7 +30,13 @@ pub(super) fn buffer_bytes(bytes: i32) -> usize {
 
 /// Applies an option, given the first two integers of its value. Returns `false` if the simulator does not implement it.
 pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, second]: [i32; 2]) -> Result<bool, Errno> {
-    let positive = |max: i32| if (1..=max).contains(&value) { Ok(value as u32) } else { Err(Errno::EINVAL) };
+    let positive = |max: i32| {
+        if (1..=max).contains(&value) {
+            Ok(value as u32)
+        } else {
+            Err(Errno::EINVAL)
+        }
+    };
     match key {
         (SOL_SOCKET, SO_KEEPALIVE) => options.keeps_alive = value != 0,
         (SOL_SOCKET, SO_REUSEADDR) => options.reuses_address = value != 0,

@@ -18,17 +18,26 @@ const LISTENING: u8 = 10;
 pub(super) fn contents(path: &str, machine: &Machine) -> Option<String> {
     let protocol = path.strip_prefix("self/").unwrap_or(path).strip_prefix("net/")?;
     let describe = |descriptor: &Descriptor| {
-        let Descriptor::Simulated(file) = descriptor else { return None };
+        let Descriptor::Simulated(file) = descriptor else {
+            return None;
+        };
         let (local, peer, state) = match (protocol, &file.object) {
-            ("tcp", Object::Tcp(socket)) => {
-                (socket.local_address(), socket.peer_address(), socket.is_listening().then_some(LISTENING))
-            }
-            ("udp", Object::Udp(socket)) => {
-                (socket.borrow().local_address(), socket.borrow().peer_address(), Some(CLOSED))
-            }
+            ("tcp", Object::Tcp(socket)) => (
+                socket.local_address(),
+                socket.peer_address(),
+                socket.is_listening().then_some(LISTENING),
+            ),
+            ("udp", Object::Udp(socket)) => (
+                socket.borrow().local_address(),
+                socket.borrow().peer_address(),
+                Some(CLOSED),
+            ),
             _ => return None,
         };
-        let (peer, state) = peer.map(|peer| (peer, ESTABLISHED)).ok().or(state.map(|state| (UNBOUND, state)))?;
+        let (peer, state) = peer
+            .map(|peer| (peer, ESTABLISHED))
+            .ok()
+            .or(state.map(|state| (UNBOUND, state)))?;
         (local.port() != 0).then(|| format!("{} {} {state:02X}", format_address(local), format_address(peer)))
     };
     // Processes can share a socket.
@@ -38,11 +47,21 @@ pub(super) fn contents(path: &str, machine: &Machine) -> Option<String> {
         .borrow()
         .iter()
         .for_each(|process| rows.extend(process.descriptors.borrow().values().filter_map(describe)));
-    let rows: String = rows.iter().enumerate().map(|(slot, row)| format!("{slot:4}: {row} {ZEROS}\n")).collect();
+    let rows: String = rows
+        .iter()
+        .enumerate()
+        .map(|(slot, row)| format!("{slot:4}: {row} {ZEROS}\n"))
+        .collect();
     ["tcp", "udp"].contains(&protocol).then(|| format!("{HEADER}{rows}"))
 }
 
 fn format_address(address: SocketAddr) -> String {
-    let SocketAddr::V4(address) = address else { unreachable!("the simulated network has only IPv4 addresses") };
-    format!("{:08X}:{:04X}", u32::from_ne_bytes(address.ip().octets()), address.port())
+    let SocketAddr::V4(address) = address else {
+        unreachable!("the simulated network has only IPv4 addresses")
+    };
+    format!(
+        "{:08X}:{:04X}",
+        u32::from_ne_bytes(address.ip().octets()),
+        address.port()
+    )
 }

@@ -73,15 +73,19 @@ impl TcpSocket {
     }
 
     pub(super) fn bind(&self, address: SocketAddr) -> Result<(), Errno> {
-        let State::New(socket) = &mut *self.state.borrow_mut() else { return Err(Errno::EINVAL) };
+        let State::New(socket) = &mut *self.state.borrow_mut() else {
+            return Err(Errno::EINVAL);
+        };
         socket.bind(address).map_err(|error| to_errno(error.kind()))
     }
 
     pub(super) fn listen(&self, backlog: u32) -> Result<(), Errno> {
         let listener = match &mut *self.state.borrow_mut() {
-            State::New(socket) => {
-                Rc::new(std::mem::take(socket).listen(backlog).map_err(|error| to_errno(error.kind()))?)
-            }
+            State::New(socket) => Rc::new(
+                std::mem::take(socket)
+                    .listen(backlog)
+                    .map_err(|error| to_errno(error.kind()))?,
+            ),
             State::Listening(listener, _) => {
                 return listener.set_backlog(backlog).map_err(|error| to_errno(error.kind()));
             }
@@ -101,10 +105,19 @@ impl TcpSocket {
     }
 
     pub(super) fn accept(&self) -> Result<(Rc<TcpSocket>, SocketAddr), Errno> {
-        let State::Listening(_, incoming) = &mut *self.state.borrow_mut() else { return Err(Errno::EINVAL) };
+        let State::Listening(_, incoming) = &mut *self.state.borrow_mut() else {
+            return Err(Errno::EINVAL);
+        };
         let (stream, peer) = incoming.take().ok_or(Errno::EAGAIN)??;
         let (state, options) = (State::Connected(stream).into(), self.options.clone());
-        Ok((Rc::new(TcpSocket { state, options, waiters: Arc::default() }), peer))
+        Ok((
+            Rc::new(TcpSocket {
+                state,
+                options,
+                waiters: Arc::default(),
+            }),
+            peer,
+        ))
     }
 
     /// Starts to connect, or reports the result of an earlier attempt. See connect(2).
@@ -148,7 +161,10 @@ impl TcpSocket {
     pub(super) fn read(&self, max_bytes: usize, peeks: bool) -> Result<Vec<u8>, Errno> {
         let mut bytes = Vec::new();
         let result = self.with_stream(|stream| stream.try_read(max_bytes, peeks, |piece| bytes.extend(piece)));
-        result.map_err(|error| self.take_error().unwrap_or(error))?.map(|()| bytes).map_err(to_errno)
+        result
+            .map_err(|error| self.take_error().unwrap_or(error))?
+            .map(|()| bytes)
+            .map_err(to_errno)
     }
 
     pub(super) fn write(&self, bytes: &[u8]) -> Result<usize, Errno> {
@@ -186,7 +202,9 @@ impl TcpSocket {
     }
 
     pub(super) fn peer_address(&self) -> Result<SocketAddr, Errno> {
-        let State::Connected(stream) = &*self.state.borrow() else { return Err(Errno::ENOTCONN) };
+        let State::Connected(stream) = &*self.state.borrow() else {
+            return Err(Errno::ENOTCONN);
+        };
         stream.peer_addr().map_err(|_| Errno::ENOTCONN)
     }
 

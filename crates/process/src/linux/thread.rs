@@ -74,12 +74,19 @@ pub(super) struct Wait {
 
 impl Wait {
     pub(super) fn until(deadline: Option<Deadline>) -> Wait {
-        Wait { deadline, ..Wait::default() }
+        Wait {
+            deadline,
+            ..Wait::default()
+        }
     }
 
     /// Returns a wait that is restartable unless it has a timeout.
     pub(super) fn restartable(deadline: Option<Deadline>) -> Wait {
-        Wait { deadline, is_restartable: deadline.is_none(), ..Wait::default() }
+        Wait {
+            deadline,
+            is_restartable: deadline.is_none(),
+            ..Wait::default()
+        }
     }
 }
 
@@ -139,7 +146,14 @@ impl Thread {
 
     /// Calls `run` with the simulated disk up to date, and then records the effects of its faults.
     pub(super) fn with_disk<T>(&self, run: impl FnOnce() -> T) -> T {
-        let Machine { host, has_simulated_disk: true, .. } = &*self.machine else { return run() };
+        let Machine {
+            host,
+            has_simulated_disk: true,
+            ..
+        } = &*self.machine
+        else {
+            return run();
+        };
         host.begin_step(Duration::from_nanos(host.now_ns()));
         let result = run();
         host.end_step();
@@ -149,13 +163,20 @@ impl Thread {
     /// Calls [`Thread::schedule`] before a system call, unless that is a lookup.
     pub(super) async fn schedule_call(&mut self, is_lookup: bool) {
         self.lookups = if is_lookup { self.lookups + 1 } else { 0 };
-        if (1..MAX_LOOKUPS).contains(&self.lookups) { self.machine.clock.freeze() } else { self.schedule().await }
+        if (1..MAX_LOOKUPS).contains(&self.lookups) {
+            self.machine.clock.freeze()
+        } else {
+            self.schedule().await
+        }
     }
 
     /// Accounts for the time of a stop, and sometimes lets other threads run.
     pub(super) async fn schedule(&self) {
         let machine = &self.machine;
-        machine.clock.spend(STOP_NS.start + machine.random_below(STOP_NS.end - STOP_NS.start)).await;
+        machine
+            .clock
+            .spend(STOP_NS.start + machine.random_below(STOP_NS.end - STOP_NS.start))
+            .await;
         match machine.random_below(STOPS_PER_DELAY) {
             choice if choice == 0 || self.empty_polls >= MAX_EMPTY_POLLS => {
                 machine.host.sleep(Duration::from_millis(1)).await
@@ -202,7 +223,11 @@ impl Thread {
         mut poll: impl FnMut(&Waker) -> Option<T>,
     ) -> Result<Option<T>, SyscallError> {
         let (machine, mut has_waited) = (self.machine.clone(), false);
-        let mut timeout = pin!(machine.clock.sleep_until(wait.deadline.unwrap_or(machine.clock.after(0))));
+        let mut timeout = pin!(
+            machine
+                .clock
+                .sleep_until(wait.deadline.unwrap_or(machine.clock.after(0)))
+        );
         let mut resumption = pin!(machine.host.resumption());
         poll_fn(|context| {
             // Threads that are woken together run in a random order.
@@ -218,7 +243,11 @@ impl Thread {
                 return Poll::Ready(Ok(Some(value)));
             }
             self.check_signals(wait, context.waker())?;
-            if wait.deadline.is_none() { Poll::Pending } else { timeout.as_mut().poll(context).map(|()| Ok(None)) }
+            if wait.deadline.is_none() {
+                Poll::Pending
+            } else {
+                timeout.as_mut().poll(context).map(|()| Ok(None))
+            }
         })
         .await
     }
@@ -247,13 +276,22 @@ impl Thread {
                 return Err(error);
             }
         }
-        Err(if wait.is_restartable { SyscallError::Restartable } else { Errno::EINTR.into() })
+        Err(if wait.is_restartable {
+            SyscallError::Restartable
+        } else {
+            Errno::EINTR.into()
+        })
     }
 }
 
 impl Drop for Thread {
     fn drop(&mut self) {
-        let is_running = self.process.threads.borrow().iter().any(|(thread, _)| *thread == self.tracee);
+        let is_running = self
+            .process
+            .threads
+            .borrow()
+            .iter()
+            .any(|(thread, _)| *thread == self.tracee);
         if is_running {
             self.machine.end_process(&self.process, None);
         }

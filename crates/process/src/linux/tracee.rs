@@ -60,7 +60,11 @@ pub(super) struct Tracee(pub Pid);
 
 /// Converts an error of `ptrace`, which fails with `ESRCH` if the tracee has been killed.
 fn trace_error(error: Errno) -> ProcessError {
-    if error == Errno::ESRCH { ProcessError::Killed } else { cannot("trace a process")(error) }
+    if error == Errno::ESRCH {
+        ProcessError::Killed
+    } else {
+        cannot("trace a process")(error)
+    }
 }
 
 impl Tracee {
@@ -82,7 +86,11 @@ impl Tracee {
     /// death would not be reported while the other threads are stopped.
     pub(super) fn check_alive(self) -> Result<(), ProcessError> {
         let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT | WaitPidFlag::__WALL;
-        if waitid(Id::Pid(self.0), peek) == Ok(WaitStatus::StillAlive) { Ok(()) } else { Err(ProcessError::Killed) }
+        if waitid(Id::Pid(self.0), peek) == Ok(WaitStatus::StillAlive) {
+            Ok(())
+        } else {
+            Err(ProcessError::Killed)
+        }
     }
 
     /// Waits for the next stop.
@@ -91,7 +99,11 @@ impl Tracee {
         if !libc::WIFSTOPPED(status) {
             return Ok(Stop::Exit(status));
         }
-        let message = || ptrace::getevent(self.0).map(|message| message as i32).map_err(trace_error);
+        let message = || {
+            ptrace::getevent(self.0)
+                .map(|message| message as i32)
+                .map_err(trace_error)
+        };
         Ok(match status >> 16 {
             libc::PTRACE_EVENT_SECCOMP => Stop::Syscall,
             libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
@@ -122,9 +134,12 @@ impl Tracee {
     /// Ends the tracing of the thread, without executing the system call at which it has stopped.
     pub(super) fn detach(self) {
         // These fail only if the thread no longer exists.
-        let _ = self
-            .registers()
-            .and_then(|registers| self.set_registers(user_regs_struct { orig_rax: NO_SYSCALL, ..registers }));
+        let _ = self.registers().and_then(|registers| {
+            self.set_registers(user_regs_struct {
+                orig_rax: NO_SYSCALL,
+                ..registers
+            })
+        });
         let _ = ptrace::detach(self.0, None);
     }
 
@@ -166,14 +181,16 @@ impl Tracee {
         let pid = rustix::process::Pid::from_raw(self.0.as_raw()).ok_or(Errno::ESRCH)?;
         let copy =
             pidfd_open(pid, PidfdFlags::empty()).and_then(|pidfd| pidfd_getfd(pidfd, fd, PidfdGetfdFlags::empty()));
-        copy.map(File::from).map_err(|error| Errno::from_raw(error.raw_os_error()))
+        copy.map(File::from)
+            .map_err(|error| Errno::from_raw(error.raw_os_error()))
     }
 
     /// Returns the ID that the thread has in the sandbox.
     pub(super) fn sandbox_id(self) -> Result<u32, Errno> {
         let status = std::fs::read_to_string(self.proc_path("status")).map_err(|_| Errno::ESRCH)?;
         let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
-        ids.and_then(|ids| ids.split_whitespace().next_back()?.parse().ok()).ok_or(Errno::ESRCH)
+        ids.and_then(|ids| ids.split_whitespace().next_back()?.parse().ok())
+            .ok_or(Errno::ESRCH)
     }
 
     pub(super) fn signals(self) -> Result<Signals, ProcessError> {
@@ -181,10 +198,17 @@ impl Tracee {
         let status = String::from_utf8_lossy(&status);
         let set = |name: &str| {
             let value = status.lines().find_map(|line| line.strip_prefix(name));
-            value.and_then(|value| u64::from_str_radix(value.trim(), 16).ok()).unwrap_or(0)
+            value
+                .and_then(|value| u64::from_str_radix(value.trim(), 16).ok())
+                .unwrap_or(0)
         };
         let pending = set("SigPnd:") | set("ShdPnd:");
-        Ok(Signals { pending, blocked: set("SigBlk:"), ignored: set("SigIgn:"), caught: set("SigCgt:") })
+        Ok(Signals {
+            pending,
+            blocked: set("SigBlk:"),
+            ignored: set("SigIgn:"),
+            caught: set("SigCgt:"),
+        })
     }
 
     /// Reads a word of code, which may be write-protected or unreadable.
@@ -214,13 +238,25 @@ impl Tracee {
     pub(super) fn read_slice<T: Pod>(self, address: u64, count: usize) -> Result<Vec<T>, Errno> {
         let mut values = vec![T::zeroed(); count];
         let bytes = bytemuck::cast_slice_mut(&mut values);
-        self.gather(&[RemoteIoVec { base: address as usize, len: bytes.len() }], bytes)?;
+        self.gather(
+            &[RemoteIoVec {
+                base: address as usize,
+                len: bytes.len(),
+            }],
+            bytes,
+        )?;
         Ok(values)
     }
 
     pub(super) fn write_slice<T: Pod>(self, address: u64, values: &[T]) -> Result<(), Errno> {
         let bytes = bytemuck::cast_slice(values);
-        self.scatter(&[RemoteIoVec { base: address as usize, len: bytes.len() }], bytes)
+        self.scatter(
+            &[RemoteIoVec {
+                base: address as usize,
+                len: bytes.len(),
+            }],
+            bytes,
+        )
     }
 
     pub(super) fn read<T: Pod>(self, address: u64) -> Result<T, Errno> {
@@ -238,7 +274,11 @@ impl Tracee {
 
     /// Writes an optional result, unless `address` is null.
     pub(super) fn write_optional<T: Pod>(self, address: u64, value: T) -> Result<(), Errno> {
-        if address == 0 { Ok(()) } else { self.write(address, value) }
+        if address == 0 {
+            Ok(())
+        } else {
+            self.write(address, value)
+        }
     }
 
     /// Reads a null-terminated path.
@@ -259,17 +299,38 @@ impl Tracee {
 
 /// Returns the arguments of a system call.
 pub(super) fn syscall_args(registers: &user_regs_struct) -> [u64; 6] {
-    [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8, registers.r9]
+    [
+        registers.rdi,
+        registers.rsi,
+        registers.rdx,
+        registers.r10,
+        registers.r8,
+        registers.r9,
+    ]
 }
 
 /// Returns `registers` with another system call. Missing arguments are zero.
 pub(super) fn with_syscall(registers: user_regs_struct, syscall: Sysno, args: &[u64]) -> user_regs_struct {
     let [rdi, rsi, rdx, r10, r8, r9] = std::array::from_fn(|index| args.get(index).copied().unwrap_or(0));
-    user_regs_struct { rax: syscall as u64, orig_rax: syscall as u64, rdi, rsi, rdx, r10, r8, r9, ..registers }
+    user_regs_struct {
+        rax: syscall as u64,
+        orig_rax: syscall as u64,
+        rdi,
+        rsi,
+        rdx,
+        r10,
+        r8,
+        r9,
+        ..registers
+    }
 }
 
 /// Converts the value that a system call returned in `rax`.
 pub(super) fn syscall_result(rax: u64) -> Result<u64, Errno> {
     const MAX_ERRNO: i64 = 4095;
-    if (-MAX_ERRNO..0).contains(&(rax as i64)) { Err(Errno::from_raw(-(rax as i32))) } else { Ok(rax) }
+    if (-MAX_ERRNO..0).contains(&(rax as i64)) {
+        Err(Errno::from_raw(-(rax as i32)))
+    } else {
+        Ok(rax)
+    }
 }

@@ -36,7 +36,9 @@ impl UdpSocket {
             return Err(Errno::EINVAL);
         }
         let socket = Rc::new(complete(net::UdpSocket::bind(address))?);
-        self.receive_buffer_bytes.into_iter().for_each(|bytes| socket.set_receive_buffer(bytes));
+        self.receive_buffer_bytes
+            .into_iter()
+            .for_each(|bytes| socket.set_receive_buffer(bytes));
         let receiver = socket.clone();
         let incoming = Incoming::new(move || {
             let receiver = receiver.clone();
@@ -69,7 +71,8 @@ impl UdpSocket {
             return Err(Errno::EMSGSIZE);
         }
         let to = to.or(self.peer_address().ok()).ok_or(Errno::EDESTADDRREQ)?;
-        self.take_error().map_or_else(|| complete(self.socket()?.send_to(bytes, to)), Err)
+        self.take_error()
+            .map_or_else(|| complete(self.socket()?.send_to(bytes, to)), Err)
     }
 
     pub(super) fn take_error(&mut self) -> Option<Errno> {
@@ -80,21 +83,34 @@ impl UdpSocket {
 
     pub(super) fn set_receive_buffer(&mut self, bytes: usize) {
         self.receive_buffer_bytes = Some(bytes);
-        self.bound.iter().for_each(|bound| bound.socket.set_receive_buffer(bytes));
+        self.bound
+            .iter()
+            .for_each(|bound| bound.socket.set_receive_buffer(bytes));
     }
 
     pub(super) fn receive(&mut self, peeks: bool) -> Result<Datagram, Errno> {
         self.take_error().map_or(Ok(()), Err)?;
         let incoming = &mut self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming;
-        if peeks { incoming.peek().cloned() } else { incoming.take() }.unwrap_or(Err(Errno::EAGAIN))
+        if peeks {
+            incoming.peek().cloned()
+        } else {
+            incoming.take()
+        }
+        .unwrap_or(Err(Errno::EAGAIN))
     }
 
     pub(super) fn local_address(&self) -> SocketAddr {
-        self.bound.as_ref().and_then(|bound| bound.socket.local_addr().ok()).unwrap_or(UNBOUND)
+        self.bound
+            .as_ref()
+            .and_then(|bound| bound.socket.local_addr().ok())
+            .unwrap_or(UNBOUND)
     }
 
     pub(super) fn peer_address(&self) -> Result<SocketAddr, Errno> {
-        self.bound.as_ref().and_then(|bound| bound.socket.peer_addr().ok()).ok_or(Errno::ENOTCONN)
+        self.bound
+            .as_ref()
+            .and_then(|bound| bound.socket.peer_addr().ok())
+            .ok_or(Errno::ENOTCONN)
     }
 
     /// Returns the current events, and wakes `waker` when they may have changed.

@@ -27,7 +27,11 @@ pub(super) struct Message<F> {
 
 impl<F> From<Vec<u8>> for Message<F> {
     fn from(bytes: Vec<u8>) -> Message<F> {
-        Message { bytes, files: Vec::new(), sender: Vec::new() }
+        Message {
+            bytes,
+            files: Vec::new(),
+            sender: Vec::new(),
+        }
     }
 }
 
@@ -73,8 +77,23 @@ impl<F: Clone> UnixSocket<F> {
     pub(super) fn new(socket_type: i32, owner: u32) -> UnixSocket<F> {
         let (messages, unread_bytes, is_closed, is_reset, readers, writers) = Default::default();
         let address = UNNAMED.to_vec().into();
-        let inbox = Rc::new(Inbox { messages, unread_bytes, is_closed, is_reset, address, owner, readers, writers });
-        UnixSocket { socket_type, inbox, peer: None.into(), capacity: None.into(), backlog: RefCell::default() }
+        let inbox = Rc::new(Inbox {
+            messages,
+            unread_bytes,
+            is_closed,
+            is_reset,
+            address,
+            owner,
+            readers,
+            writers,
+        });
+        UnixSocket {
+            socket_type,
+            inbox,
+            peer: None.into(),
+            capacity: None.into(),
+            backlog: RefCell::default(),
+        }
     }
 
     /// Connects two new sockets to each other.
@@ -94,7 +113,11 @@ impl<F: Clone> UnixSocket<F> {
 
     /// Returns the address of the peer and the ID of its process.
     pub(super) fn peer(&self) -> Result<(Vec<u8>, u32), Errno> {
-        self.peer.borrow().as_ref().map(|peer| (peer.address.borrow().clone(), peer.owner)).ok_or(Errno::ENOTCONN)
+        self.peer
+            .borrow()
+            .as_ref()
+            .map(|peer| (peer.address.borrow().clone(), peer.owner))
+            .ok_or(Errno::ENOTCONN)
     }
 
     pub(super) fn listen(&self, backlog: u32) -> Result<(), Errno> {
@@ -111,8 +134,15 @@ impl<F: Clone> UnixSocket<F> {
     }
 
     pub(super) fn accept(&self) -> Result<UnixSocket<F>, Errno> {
-        self.capacity.get().filter(|_| !self.inbox.is_closed.get()).ok_or(Errno::EINVAL)?;
-        self.backlog.borrow_mut().pop_front().inspect(|_| self.inbox.writers.notify()).ok_or(Errno::EAGAIN)
+        self.capacity
+            .get()
+            .filter(|_| !self.inbox.is_closed.get())
+            .ok_or(Errno::EINVAL)?;
+        self.backlog
+            .borrow_mut()
+            .pop_front()
+            .inspect(|_| self.inbox.writers.notify())
+            .ok_or(Errno::EAGAIN)
     }
 
     /// Wakes `waker` when this socket may have room for another connection or datagram.
@@ -145,7 +175,10 @@ impl<F: Clone> UnixSocket<F> {
 
     /// Sends to `to`, or else to the peer. Returns the number of bytes sent.
     pub(super) fn write(&self, bytes: &[u8], files: &[F], to: Option<&UnixSocket<F>>) -> Result<usize, Errno> {
-        let peer = to.map(|to| to.inbox.clone()).or_else(|| self.peer.borrow().clone()).ok_or(Errno::ENOTCONN)?;
+        let peer = to
+            .map(|to| to.inbox.clone())
+            .or_else(|| self.peer.borrow().clone())
+            .ok_or(Errno::ENOTCONN)?;
         let length = match self.socket_type {
             SOCK_DGRAM if peer.is_closed.get() => return Err(Errno::ECONNREFUSED),
             _ if peer.is_closed.get() => return Err(Errno::EPIPE),
@@ -155,8 +188,17 @@ impl<F: Clone> UnixSocket<F> {
             _ if bytes.len() > CAPACITY_BYTES => return Err(Errno::EMSGSIZE),
             _ => bytes.len(),
         };
-        let sender = Some(self.address()).filter(|address| *address != UNNAMED).unwrap_or_default();
-        push(&peer, Message { bytes: bytes[..length].to_vec(), files: files.to_vec(), sender });
+        let sender = Some(self.address())
+            .filter(|address| *address != UNNAMED)
+            .unwrap_or_default();
+        push(
+            &peer,
+            Message {
+                bytes: bytes[..length].to_vec(),
+                files: files.to_vec(),
+                sender,
+            },
+        );
         Ok(length)
     }
 
@@ -172,11 +214,17 @@ impl<F: Clone> UnixSocket<F> {
                 false => Err(Errno::EAGAIN),
             };
         };
-        let mut read = Message { sender: first.sender.clone(), ..Vec::new().into() };
+        let mut read = Message {
+            sender: first.sender.clone(),
+            ..Vec::new().into()
+        };
         let (is_stream, mut whole_messages) = (self.socket_type == SOCK_STREAM, 0);
         for message in messages.iter_mut() {
-            let length =
-                if is_stream { message.bytes.len().min(max_bytes - read.bytes.len()) } else { message.bytes.len() };
+            let length = if is_stream {
+                message.bytes.len().min(max_bytes - read.bytes.len())
+            } else {
+                message.bytes.len()
+            };
             read.bytes.extend(&message.bytes[..length]);
             read.files.extend(message.files.iter().cloned());
             whole_messages += usize::from(length == message.bytes.len());

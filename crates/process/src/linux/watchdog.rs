@@ -63,7 +63,9 @@ fn poll(watched: &Weak<Mutex<Activity>>) {
         let Some(shared) = watched.upgrade() else { return };
         let mut activity = lock(&shared);
         let Some(thread) = activity.running else { continue };
-        let Some((is_asleep, ticks)) = sample(thread) else { continue };
+        let Some((is_asleep, ticks)) = sample(thread) else {
+            continue;
+        };
         if std::mem::replace(&mut last_wait, activity.waits) != activity.waits {
             (first_ticks, slept) = (ticks, Duration::ZERO);
         }

@@ -14,14 +14,22 @@ fn assert_eventually(condition: impl Fn() -> bool) {
 }
 
 fn entries(dir: &str) -> Vec<PathBuf> {
-    std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect()
+    std::fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect()
 }
 
 /// Returns the numbers of this process's threads, descriptors, mounts and mappings of a sandbox's files.
 fn resources() -> [usize; 4] {
     let count = |file, word| std::fs::read_to_string(file).unwrap().matches(word).count();
     let (mounts, mappings) = (count("/proc/self/mounts", "\n"), count("/proc/self/maps", ".clock"));
-    [entries("/proc/self/task").len(), entries("/proc/self/fd").len(), mounts, mappings]
+    [
+        entries("/proc/self/task").len(),
+        entries("/proc/self/fd").len(),
+        mounts,
+        mappings,
+    ]
 }
 
 fn run_repeatedly(program: &str) {
@@ -30,12 +38,23 @@ fn run_repeatedly(program: &str) {
     let before = resources();
     for seed in 0..200 {
         let (has_simulated_disk, has_runtime_per_host) = (seed & 1 != 0, seed & 2 != 0);
-        let run = |args: &[&str]| Run { seed, has_simulated_disk, has_runtime_per_host, ..Run::new(args) };
+        let run = |args: &[&str]| Run {
+            seed,
+            has_simulated_disk,
+            has_runtime_per_host,
+            ..Run::new(args)
+        };
         match seed % 3 {
             0 => assert_eq!(run(&["sh", "-c", "sleep 99 > file & echo done"]).output(), "done\n"),
             1 => assert!(run(&[program, "syscall"]).try_output().is_err()),
             _ => {
-                let panicking = || Run { panics: true, ..run(&[program, "idle"]) }.output();
+                let panicking = || {
+                    Run {
+                        panics: true,
+                        ..run(&[program, "idle"])
+                    }
+                    .output()
+                };
                 assert!(std::panic::catch_unwind(panicking).is_err());
             }
         }
@@ -59,7 +78,11 @@ fn runs_leak_nothing_however_they_end() {
 }
 
 fn overflow_stack(depth: u64) -> u64 {
-    if std::hint::black_box(true) { 1 + overflow_stack(std::hint::black_box(depth)) } else { depth }
+    if std::hint::black_box(true) {
+        1 + overflow_stack(std::hint::black_box(depth))
+    } else {
+        depth
+    }
 }
 
 fn run_until_killed(program: &str) {
@@ -68,7 +91,12 @@ fn run_until_killed(program: &str) {
         std::io::stdin().lines().next();
         overflow_stack(0);
     };
-    Run { has_simulated_disk: true, on_line, ..Run::new(&[program, "idle"]) }.output();
+    Run {
+        has_simulated_disk: true,
+        on_line,
+        ..Run::new(&[program, "idle"])
+    }
+    .output();
 }
 
 #[test]
@@ -78,10 +106,22 @@ fn processes_die_with_the_simulator() {
     }
     let program = Executable::compile("limits.c", &[]);
     for is_killed in [true, false] {
-        let mut command = rerun(&["prlimit", "--core=0"], "cleanup::processes_die_with_the_simulator", &program.path());
-        let mut simulator =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        assert!(BufReader::new(simulator.stdout.as_mut().unwrap()).lines().any(|line| line.unwrap() == "ready"));
+        let mut command = rerun(
+            &["prlimit", "--core=0"],
+            "cleanup::processes_die_with_the_simulator",
+            &program.path(),
+        );
+        let mut simulator = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        assert!(
+            BufReader::new(simulator.stdout.as_mut().unwrap())
+                .lines()
+                .any(|line| line.unwrap() == "ready")
+        );
         let threads = entries(&format!("/proc/{}/task", simulator.id()));
         let processes: Vec<PathBuf> = threads.iter().flat_map(|thread| descendants(thread)).collect();
         assert_eq!(processes.len(), 3);
@@ -91,7 +131,10 @@ fn processes_die_with_the_simulator() {
         let output = simulator.wait_with_output().unwrap();
         // The simulator's handler of `SIGSEGV` must pass a real fault on to Rust's.
         let has_overflowed = String::from_utf8_lossy(&output.stderr).contains("has overflowed its stack");
-        assert_eq!((output.status.signal(), has_overflowed), (Some(if is_killed { 9 } else { 6 }), !is_killed));
+        assert_eq!(
+            (output.status.signal(), has_overflowed),
+            (Some(if is_killed { 9 } else { 6 }), !is_killed)
+        );
         // A zombie has no executable. Reaping it is the task of the machine's first process.
         assert_eventually(|| processes.iter().all(|process| !process.join("exe").exists()));
     }

@@ -13,7 +13,13 @@ fn assert_conforms(args: &[String]) {
     let native = stdout(Command::new(&args[0]).args(&args[1..]).current_dir(&dir));
     for seed in 0..4 {
         let (has_simulated_disk, has_runtime_per_host) = (seed & 1 != 0, seed & 2 != 0);
-        let output = Run { seed, has_simulated_disk, has_runtime_per_host, ..Run::new(args) }.output();
+        let output = Run {
+            seed,
+            has_simulated_disk,
+            has_runtime_per_host,
+            ..Run::new(args)
+        }
+        .output();
         assert_data_eq!(output, native.as_str().raw());
     }
 }
@@ -32,13 +38,21 @@ fn signals_threads_and_processes_behave_as_on_linux() {
 #[test]
 fn probes_differ_from_linux_only_as_documented() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let command = ["python3", "-BIS", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/probes.py")];
+    let command = [
+        "python3",
+        "-BIS",
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/probes.py"),
+    ];
     let probes: Vec<Value> = serde_json::from_str(&stdout(Command::new(command[0]).args(&command[1..]))).unwrap();
     let recorded = std::fs::read_to_string(root.join("tests/conformance/linux.tsv")).unwrap();
     let recorded: BTreeMap<&str, &str> = recorded.lines().filter_map(|line| line.split_once('\t')).collect();
     let difference = |probe: &Value| {
         let name = probe["name"].as_str().unwrap();
-        let run = Run { nodes: 2, faults: probe["faults"].to_string(), ..Run::new(&[&command[..], &[name]].concat()) };
+        let run = Run {
+            nodes: 2,
+            faults: probe["faults"].to_string(),
+            ..Run::new(&[&command[..], &[name]].concat())
+        };
         let result = run.try_output().unwrap_or_else(|error| error.to_string());
         let (linux, result) = (recorded.get(name).unwrap_or(&"not measured"), result.trim());
         (*linux != result).then(|| format!("| `{name}` | `{linux}` | `{result}` |\n"))

@@ -6,7 +6,14 @@ use std::process::Command;
 
 /// Returns the output of the probe with each kind of disk and executor.
 fn probe(path: &str) -> String {
-    let run = |is_set| Run { has_simulated_disk: is_set, has_runtime_per_host: is_set, ..Run::new(&[path]) }.output();
+    let run = |is_set| {
+        Run {
+            has_simulated_disk: is_set,
+            has_runtime_per_host: is_set,
+            ..Run::new(&[path])
+        }
+        .output()
+    };
     run(false) + &run(true)
 }
 
@@ -19,15 +26,29 @@ fn seed_determines_everything_that_a_program_observes() {
         let executable = Executable::compile("probe.c", flags);
         let path = executable.path();
         let expected = probe(&path);
-        assert!(!expected.contains("exit status") && !expected.contains("signal:"), "{expected}");
+        assert!(
+            !expected.contains("exit status") && !expected.contains("signal:"),
+            "{expected}"
+        );
         std::thread::scope(|scope| {
             for _ in 0..3 {
                 scope.spawn(|| snapbox::assert_data_eq!(probe(&path), snapbox::IntoData::raw(expected.as_str())));
             }
         });
-        let elsewhere = ["-C", "/", "TZ=EST5", "nice", "prlimit", "--nofile=99:", "--stack=33554432:"];
-        let output =
-            stdout(&mut rerun(&elsewhere, "determinism::seed_determines_everything_that_a_program_observes", &path));
+        let elsewhere = [
+            "-C",
+            "/",
+            "TZ=EST5",
+            "nice",
+            "prlimit",
+            "--nofile=99:",
+            "--stack=33554432:",
+        ];
+        let output = stdout(&mut rerun(
+            &elsewhere,
+            "determinism::seed_determines_everything_that_a_program_observes",
+            &path,
+        ));
         assert!(output.contains(&expected), "{output}\ndiffers from\n{expected}");
     }
 }
@@ -63,7 +84,11 @@ fn patching_hides_rdrand_from_programs_and_libraries() {
     let test = "determinism::patching_hides_rdrand_from_programs_and_libraries";
     let run = || {
         let output = stdout(&mut rerun(&["SCHISM_PATCH_CPUID=1"], test, &executable.path()));
-        output.lines().find(|line| line.contains("rdrand 0, constant a20f, number")).expect(&output).to_string()
+        output
+            .lines()
+            .find(|line| line.contains("rdrand 0, constant a20f, number"))
+            .expect(&output)
+            .to_string()
     };
     assert_eq!(run(), run());
 }
@@ -83,9 +108,20 @@ fn patching_hides_the_processor_from_go() {
 #[test]
 fn seeds_vary_entropy_and_thread_order_and_expose_a_lost_update() {
     let executable = Executable::compile("probe.c", &[]);
-    let outputs: Vec<String> = (0..4).map(|seed| Run { seed, ..Run::new(&[executable.path()]) }.output()).collect();
+    let outputs: Vec<String> = (0..4)
+        .map(|seed| {
+            Run {
+                seed,
+                ..Run::new(&[executable.path()])
+            }
+            .output()
+        })
+        .collect();
     let lines = |kind: &str| -> BTreeSet<&str> {
-        outputs.iter().map(|output| output.lines().find(|line| line.contains(kind)).unwrap()).collect()
+        outputs
+            .iter()
+            .map(|output| output.lines().find(|line| line.contains(kind)).unwrap())
+            .collect()
     };
     for kind in ["order", "getrandom", "urandom", "AT_RANDOM"] {
         assert_eq!(lines(kind).len(), outputs.len(), "{:?}", lines(kind));
@@ -103,7 +139,13 @@ fn program_observes_neither_the_machine_nor_its_own_lookups() {
     let machine = "/dev/host/0/bin/program, Simulated x86-64-v3 processor, Linux 5.12.0, 4096 files\n";
     assert!(expected.starts_with(machine), "{expected}");
     assert_eq!(Run::new(&[&second.path(), "500"]).output(), expected);
-    let elsewhere = ["SCHISM_PATCH_CPUID=1", "prlimit", "--nofile=512:512", "setarch", "--uname-2.6"];
+    let elsewhere = [
+        "SCHISM_PATCH_CPUID=1",
+        "prlimit",
+        "--nofile=512:512",
+        "setarch",
+        "--uname-2.6",
+    ];
     let test = "determinism::program_observes_neither_the_machine_nor_its_own_lookups";
     let output = stdout(&mut rerun(&elsewhere, test, &second.path()));
     assert!(output.contains(&expected), "{output}\ndiffers from\n{expected}");

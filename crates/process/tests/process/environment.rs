@@ -10,17 +10,28 @@ fn all_sources_describe_the_same_hardware() {
     let cpus = "nproc; getconf _NPROCESSORS_CONF; grep -c processor /proc/cpuinfo; cat /sys/devices/system/cpu/*";
     assert_eq!(Run::new(&["sh", "-c", cpus]).output(), "2\n2\n2\n0-1\n0-1\n0-1\n");
     let memory = "echo $(($(getconf _PHYS_PAGES) * 4)); grep MemTotal /proc/meminfo";
-    assert_eq!(Run::new(&["sh", "-c", memory]).output(), "8388608\nMemTotal: 8388608 kB\n");
+    assert_eq!(
+        Run::new(&["sh", "-c", memory]).output(),
+        "8388608\nMemTotal: 8388608 kB\n"
+    );
 }
 
 #[test]
 fn python_of_a_version_manager_runs_without_its_environment() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let wrapper = format!("{}/python3", dir.path().display());
-    fs::write(&wrapper, "#!/bin/sh\n[ \"$HOME\" != /dev/shm/data ] && exec python3 \"$@\"").unwrap();
+    fs::write(
+        &wrapper,
+        "#!/bin/sh\n[ \"$HOME\" != /dev/shm/data ] && exec python3 \"$@\"",
+    )
+    .unwrap();
     fs::set_permissions(&wrapper, Permissions::from_mode(0o755)).unwrap();
     // The first use is during a run, when a new process would inherit the simulator's traps.
-    Run { on_line: |host, path| drop(Command::new(path).spawn(host)), ..Run::new(&["echo", &wrapper]) }.output();
+    Run {
+        on_line: |host, path| drop(Command::new(path).spawn(host)),
+        ..Run::new(&["echo", &wrapper])
+    }
+    .output();
     assert_eq!(Run::new(&[&wrapper, "-ISc", "print('started')"]).output(), "started\n");
 }
 
@@ -33,10 +44,19 @@ fn project_has_a_fixed_path_from_which_its_neighbours_are_reachable() {
     let script =
         r#"echo "$0"; cd "$(dirname "$0")"; pwd -P; cat ../../config; touch new || touch ../new || echo read-only"#;
     fs::write(project.join("run.sh"), script).unwrap();
-    let command = Command::new("sh").args([project.join("run.sh").to_str().unwrap()]).project_dir(&project).piped();
-    let output = Run { command, ..Run::new(&["sh"]) }.output();
+    let command = Command::new("sh")
+        .args([project.join("run.sh").to_str().unwrap()])
+        .project_dir(&project)
+        .piped();
+    let output = Run {
+        command,
+        ..Run::new(&["sh"])
+    }
+    .output();
     assert!(
-        output.starts_with(&format!("{PROJECT_DIR}/run.sh\n{PROJECT_DIR}\ntwo levels up\nread-only\n")),
+        output.starts_with(&format!(
+            "{PROJECT_DIR}/run.sh\n{PROJECT_DIR}\ntwo levels up\nread-only\n"
+        )),
         "{output}"
     );
 }

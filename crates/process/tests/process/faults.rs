@@ -5,14 +5,27 @@ use schism_sim::disk::CrashModel;
 
 /// Returns the run of a function of `faults.py`. The fault, a list of JSON fields, lasts from 1 s to 2 s.
 fn run(function: &str, nodes: u16, fault: &str) -> Run {
-    let faults =
-        if fault.is_empty() { "[]".into() } else { format!(r#"[{{"at_ms": 1000, "for_ms": 1000, {fault}}}]"#) };
-    Run { nodes, faults, ..Run::new(&[&python("faults.py")[..], &[function.into()]].concat()) }
+    let faults = if fault.is_empty() {
+        "[]".into()
+    } else {
+        format!(r#"[{{"at_ms": 1000, "for_ms": 1000, {fault}}}]"#)
+    };
+    Run {
+        nodes,
+        faults,
+        ..Run::new(&[&python("faults.py")[..], &[function.into()]].concat())
+    }
 }
 
 #[track_caller]
 fn assert_prints(run: Run, expected: &str) {
-    let outputs = [false, true].map(|has_runtime_per_host| Run { has_runtime_per_host, ..run.clone() }.output());
+    let outputs = [false, true].map(|has_runtime_per_host| {
+        Run {
+            has_runtime_per_host,
+            ..run.clone()
+        }
+        .output()
+    });
     assert_eq!(outputs, [expected; 2]);
 }
 
@@ -25,30 +38,58 @@ fn loopback_is_private_and_only_simulated_hosts_are_reachable() {
 #[test]
 fn partition_and_pause_delay_a_reply() {
     assert_prints(run("echo", 2, ""), "b'hello' at once None\n");
-    assert_prints(run("echo", 2, r#""fault": "partition", "groups": [["n1"], ["n2"]]"#), "b'hello' late None\n");
-    assert_prints(run("echo", 2, r#""fault": "pause", "target": "n2""#), "b'hello' late None\n");
+    assert_prints(
+        run("echo", 2, r#""fault": "partition", "groups": [["n1"], ["n2"]]"#),
+        "b'hello' late None\n",
+    );
+    assert_prints(
+        run("echo", 2, r#""fault": "pause", "target": "n2""#),
+        "b'hello' late None\n",
+    );
 }
 
 #[test]
 fn crash_closes_connections_and_ports() {
-    assert_prints(run("echo", 2, r#""fault": "crash", "target": "n2""#), "b'' at once ECONNREFUSED\n");
+    assert_prints(
+        run("echo", 2, r#""fault": "crash", "target": "n2""#),
+        "b'' at once ECONNREFUSED\n",
+    );
 }
 
 #[test]
 fn clock_offset_moves_only_the_wall_clock() {
-    assert_prints(run("clocks", 1, r#""fault": "clock", "target": "n1", "offset_ms": 60000"#), "60\n0\n");
-    assert_prints(run("clocks", 1, r#""fault": "clock", "target": "n1", "offset_ms": -60000"#), "-60\n0\n");
+    assert_prints(
+        run("clocks", 1, r#""fault": "clock", "target": "n1", "offset_ms": 60000"#),
+        "60\n0\n",
+    );
+    assert_prints(
+        run("clocks", 1, r#""fault": "clock", "target": "n1", "offset_ms": -60000"#),
+        "-60\n0\n",
+    );
 }
 
 #[test]
 fn absolute_wait_follows_a_step_of_the_wall_clock() {
-    assert_prints(run("absolute_waits", 1, r#""fault": "clock", "target": "n1", "offset_ms": 60000"#), "1 ECANCELED\n");
+    assert_prints(
+        run(
+            "absolute_waits",
+            1,
+            r#""fault": "clock", "target": "n1", "offset_ms": 60000"#,
+        ),
+        "1 ECANCELED\n",
+    );
 }
 
 #[test]
 fn only_a_reboot_restarts_the_monotonic_clock_and_clears_memory() {
-    assert_prints(run("uptime", 1, r#""fault": "crash", "target": "n1""#), "True True True\n");
-    assert_prints(run("uptime", 1, r#""fault": "power_loss", "target": "n1""#), "False False False\n");
+    assert_prints(
+        run("uptime", 1, r#""fault": "crash", "target": "n1""#),
+        "True True True\n",
+    );
+    assert_prints(
+        run("uptime", 1, r#""fault": "power_loss", "target": "n1""#),
+        "False False False\n",
+    );
 }
 
 #[test]
@@ -62,7 +103,10 @@ fn reset_ends_connections_but_not_the_listener() {
 fn corrupt_file_damages_the_selected_file() {
     let fault = r#""fault": "corrupt_file", "target": "n1", "file": "snap""#;
     assert_prints(run("damage", 1, fault), "(0, True) (1, True)\n");
-    assert_prints(run("damage", 1, &format!(r#"{fault}, "truncate": true"#)), "(0, True) (0, False)\n");
+    assert_prints(
+        run("damage", 1, &format!(r#"{fault}, "truncate": true"#)),
+        "(0, True) (0, False)\n",
+    );
 }
 
 #[test]
@@ -76,7 +120,10 @@ fn clock_drift_moves_both_clocks() {
 #[test]
 fn crash_keeps_all_writes() {
     for has_simulated_disk in [false, true] {
-        let run = Run { has_simulated_disk, ..run("durability", 1, r#""fault": "crash", "target": "n1""#) };
+        let run = Run {
+            has_simulated_disk,
+            ..run("durability", 1, r#""fault": "crash", "target": "n1""#)
+        };
         assert_prints(run, "config=new dsync=new fsync=new mmap=new msync=new write=new\n");
     }
 }
@@ -91,7 +138,13 @@ fn power_loss_keeps_only_synced_writes() {
 fn posix_does_not_keep_the_name_of_a_synced_file() {
     let run = run("new_file", 1, r#""fault": "power_loss", "target": "n1""#);
     assert_prints(run.clone(), "True\n");
-    assert_prints(Run { crash_model: CrashModel::Posix, ..run }, "False\n");
+    assert_prints(
+        Run {
+            crash_model: CrashModel::Posix,
+            ..run
+        },
+        "False\n",
+    );
 }
 
 #[test]
@@ -114,14 +167,27 @@ fn disk_faults_delay_or_fail_a_sync() {
     let slow_disk = r#""fault": "slow_disk", "target": "n1", "extra_ms": 500"#;
     assert_prints(run("sync", 1, slow_disk), "9999 0.5\n9999 0.0\n");
     assert_prints(run("synchronous_write", 1, slow_disk), "1 0.5\n");
-    assert_prints(run("sync", 1, r#""fault": "disk_errors", "target": "n1""#), "EIO 0.0\n9999 0.0\n");
-    assert_prints(run("sync", 1, r#""fault": "full_disk", "target": "n1""#), "ENOSPC 0.0\n9999 0.0\n");
+    assert_prints(
+        run("sync", 1, r#""fault": "disk_errors", "target": "n1""#),
+        "EIO 0.0\n9999 0.0\n",
+    );
+    assert_prints(
+        run("sync", 1, r#""fault": "full_disk", "target": "n1""#),
+        "ENOSPC 0.0\n9999 0.0\n",
+    );
 }
 
 /// Returns the output for one way of syncing under `fault`, which a power loss follows.
 fn overlapping_sync(way: &str, fault: &str, crash_model: CrashModel) -> String {
-    let mut run = run(&format!("overlapping_sync {way}"), 1, &format!(r#"{fault}, "target": "n1""#));
-    run.faults = run.faults.replace(']', r#", {"at_ms": 2100, "for_ms": 1, "fault": "power_loss", "target": "n1"}]"#);
+    let mut run = run(
+        &format!("overlapping_sync {way}"),
+        1,
+        &format!(r#"{fault}, "target": "n1""#),
+    );
+    run.faults = run.faults.replace(
+        ']',
+        r#", {"at_ms": 2100, "for_ms": 1, "fault": "power_loss", "target": "n1"}]"#,
+    );
     Run { crash_model, ..run }.output()
 }
 
@@ -129,10 +195,17 @@ fn overlapping_sync(way: &str, fault: &str, crash_model: CrashModel) -> String {
 fn every_way_of_syncing_covers_only_earlier_changes_and_is_subject_to_faults() {
     let slow_disk = r#""fault": "slow_disk", "extra_ms": 500"#;
     for way in ["fsync", "fdatasync", "directory", "msync", "dsync", "sync", "syncfs"] {
-        let failure = if way == "sync" { "ok 0.0\nnone\n" } else { "EIO 0.0\nnone\n" };
+        let failure = if way == "sync" {
+            "ok 0.0\nnone\n"
+        } else {
+            "EIO 0.0\nnone\n"
+        };
         let faults = [slow_disk, r#""fault": "lost_sync""#, r#""fault": "disk_errors""#];
         let outputs = faults.map(|fault| overlapping_sync(way, fault, CrashModel::Ext4));
         assert_eq!(outputs, ["ok 0.5\na\n", "ok 0.0\nnone\n", failure], "{way}");
     }
-    assert_eq!(overlapping_sync("directory", slow_disk, CrashModel::Posix), "ok 0.5\na\n");
+    assert_eq!(
+        overlapping_sync("directory", slow_disk, CrashModel::Posix),
+        "ok 0.5\na\n"
+    );
 }

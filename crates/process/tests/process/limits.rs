@@ -41,13 +41,19 @@ fn shared_port_is_a_limit_and_not_an_error_of_the_program() {
 sockets = [socket(type=SOCK_DGRAM) for _ in range(2)]
 for udp, host in zip(sockets, ['n1', {second}]): udp.setsockopt(SOL_SOCKET, SO_REUSEPORT, host == {second} == 'n1'); udp.bind((host, 80))"
         );
-        assert_aborts(&Run::new(&["python3", "-ISc", &script]), "several UDP sockets on one port");
+        assert_aborts(
+            &Run::new(&["python3", "-ISc", &script]),
+            "several UDP sockets on one port",
+        );
     }
 }
 
 #[test]
 fn spinning_thread_is_detected() {
-    assert_aborts(&Run::new(&[&Executable::compile("limits.c", &[]).path(), "spin"]), "ran for 10 s without waiting");
+    assert_aborts(
+        &Run::new(&[&Executable::compile("limits.c", &[]).path(), "spin"]),
+        "ran for 10 s without waiting",
+    );
 }
 
 #[test]
@@ -58,7 +64,10 @@ fn only_harmless_devices_and_no_named_pipes_can_be_opened() {
     let script = format!(
         "ls /dev; echo > /dev/null && echo null; ln -s {fifo} link; for f in {fifo} link; do (: <> $f) 2> /dev/null || echo refused; done"
     );
-    let output = Run::new(&["sh", "-c", &script]).try_output().unwrap().replace("fuse\n", "");
+    let output = Run::new(&["sh", "-c", &script])
+        .try_output()
+        .unwrap()
+        .replace("fuse\n", "");
     let expected = "fd full host null random shm stderr stdin stdout urandom zero null refused refused";
     assert_eq!(Vec::from_iter(output.split_whitespace()).join(" "), expected);
 }
@@ -75,7 +84,14 @@ fn kill_from_outside_is_not_an_exit_status() {
     let program = Executable::compile("limits.c", &[]);
     for on_line in [kill::<1>, kill::<2>] {
         for seed in 0..5 {
-            assert_aborts(&Run { seed, on_line, ..Run::new(&[&program.path(), "idle"]) }, "killed from outside");
+            assert_aborts(
+                &Run {
+                    seed,
+                    on_line,
+                    ..Run::new(&[&program.path(), "idle"])
+                },
+                "killed from outside",
+            );
         }
     }
 }
@@ -83,16 +99,27 @@ fn kill_from_outside_is_not_an_exit_status() {
 #[test]
 fn forbidden_namespaces_are_explained() {
     if let Some(path) = rerun_argument() {
-        return assert_aborts_with(&Run::new(&[path]), AbortCause::MissingRequirement, "cannot create namespaces");
+        return assert_aborts_with(
+            &Run::new(&[path]),
+            AbortCause::MissingRequirement,
+            "cannot create namespaces",
+        );
     }
     let forbid = r#"echo 0 > /proc/sys/user/max_user_namespaces && exec "$@""#;
     let wrapper = ["unshare", "--map-root-user", "sh", "-c", forbid, "sh"];
-    assert_passes(&mut rerun(&wrapper, "limits::forbidden_namespaces_are_explained", "true"));
+    assert_passes(&mut rerun(
+        &wrapper,
+        "limits::forbidden_namespaces_are_explained",
+        "true",
+    ));
 }
 
 #[test]
 fn real_network_and_files_are_out_of_reach() {
-    let (listener, dir) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
+    let (listener, dir) = (
+        std::net::TcpListener::bind("127.0.0.1:0").unwrap(),
+        tempfile::tempdir().unwrap(),
+    );
     let (port, path) = (listener.local_addr().unwrap().port(), dir.path().join("socket"));
     let _unix_listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
     let script = format!(
@@ -101,7 +128,10 @@ print(socket().connect_ex(('127.0.0.1', {port})) != 0, socket(AF_UNIX).connect_e
 open({path:?} + '.new', 'w')"
     );
     let output = Run::new(&["python3", "-ISc", &script]).output();
-    assert!(output.starts_with("True True\n") && output.contains("Read-only file system"), "{output}");
+    assert!(
+        output.starts_with("True True\n") && output.contains("Read-only file system"),
+        "{output}"
+    );
     listener.set_nonblocking(true).unwrap();
     assert_eq!(listener.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
 }

@@ -61,7 +61,9 @@ pub(crate) fn rerun_argument() -> Option<String> {
 pub(crate) fn rerun(wrapper: &[&str], test: &str, argument: &str) -> process::Command {
     let mut command = process::Command::new("env");
     command.args(wrapper).arg(std::env::current_exe().unwrap());
-    command.args([test, "--exact", "--nocapture"]).env("SCHISM_RERUN_ARGUMENT", argument);
+    command
+        .args([test, "--exact", "--nocapture"])
+        .env("SCHISM_RERUN_ARGUMENT", argument);
     command
 }
 
@@ -74,8 +76,12 @@ pub(crate) fn assert_passes(command: &mut process::Command) {
 /// descendants.
 pub(crate) fn descendants(thread: &Path) -> Vec<PathBuf> {
     let children = std::fs::read_to_string(thread.join("children")).unwrap_or_default();
-    let children = children.split_whitespace().map(|pid| PathBuf::from(format!("/proc/{pid}/task/{pid}")));
-    children.flat_map(|child| [vec![child.clone()], descendants(&child)].concat()).collect()
+    let children = children
+        .split_whitespace()
+        .map(|pid| PathBuf::from(format!("/proc/{pid}/task/{pid}")));
+    children
+        .flat_map(|child| [vec![child.clone()], descendants(&child)].concat())
+        .collect()
 }
 
 /// A simulation in which each node runs the same command. It ends when the program of n1 exits.
@@ -115,14 +121,24 @@ impl Run {
 
     /// Returns the output of n1, followed by its exit status and its errors unless it succeeds.
     pub(crate) fn try_output(&self) -> Result<String, SimulationError> {
-        let site = SiteSpec { name: "site".into(), nodes: self.nodes, has_clients: false, is_witness: false };
+        let site = SiteSpec {
+            name: "site".into(),
+            nodes: self.nodes,
+            has_clients: false,
+            is_witness: false,
+        };
         let topology = Topology::from_sites([site]);
         let schedule: FaultSchedule = serde_json::from_str(&self.faults).unwrap();
         let spec = SimulationSpec {
             seed: self.seed,
             simulator: SimulatorKind::Fast,
             tick_ms: 1,
-            duration_ms: schedule.faults.iter().map(|fault| fault.at_ms + fault.for_ms.unwrap_or(1)).max().unwrap_or(0),
+            duration_ms: schedule
+                .faults
+                .iter()
+                .map(|fault| fault.at_ms + fault.for_ms.unwrap_or(1))
+                .max()
+                .unwrap_or(0),
             latency_ns: SimulationSpec::latency_matrix(&topology, |_, _| 5_000_000),
             topology,
             baseline: Default::default(),
@@ -131,8 +147,17 @@ impl Run {
             patterns: Default::default(),
             message_faults: None,
         };
-        let _interposition = self.has_runtime_per_host.then(|| interpose::start_interposition(self.seed).unwrap());
-        simulate(&spec, &Rc::new(Workload { run: self.clone(), result: Rc::default() })).map(|(_, output)| output)
+        let _interposition = self
+            .has_runtime_per_host
+            .then(|| interpose::start_interposition(self.seed).unwrap());
+        simulate(
+            &spec,
+            &Rc::new(Workload {
+                run: self.clone(),
+                result: Rc::default(),
+            }),
+        )
+        .map(|(_, output)| output)
     }
 
     pub(crate) fn output(&self) -> String {
@@ -160,8 +185,13 @@ impl SimWorkload for Workload {
             if run.has_simulated_disk {
                 host.sim_state().expect_disk_faults();
             }
-            let mut child =
-                run.command.env("START_TIME", interpose::simulated_start_time().as_secs_f64().to_string()).spawn(&host);
+            let mut child = run
+                .command
+                .env(
+                    "START_TIME",
+                    interpose::simulated_start_time().as_secs_f64().to_string(),
+                )
+                .spawn(&host);
             if host.name() != "n1" {
                 return;
             }
@@ -183,7 +213,10 @@ impl SimWorkload for Workload {
     }
 
     fn is_done(&self, _now_ns: u64) -> bool {
-        assert!(!self.run.panics || self.result.output.borrow().is_empty(), "the requested panic");
+        assert!(
+            !self.run.panics || self.result.output.borrow().is_empty(),
+            "the requested panic"
+        );
         self.result.has_exited.get()
     }
 

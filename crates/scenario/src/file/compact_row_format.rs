@@ -32,12 +32,27 @@ fn row_error(problem: impl Into<String>) -> RowError {
 
 /// Writes an operation as a row.
 pub(super) fn write_op(op: &ScriptedOp, out: &mut String) {
-    let ScriptedOp { id, client, at_us, op, fixed_expectation, node } = op;
+    let ScriptedOp {
+        id,
+        client,
+        at_us,
+        op,
+        fixed_expectation,
+        node,
+    } = op;
     let text = match op {
         // `?` marks the expected value as a placeholder. The placeholder's value follows the `?`, unless it is the
         // default (absent).
-        Op::Cas { key, expected: None, new } if !fixed_expectation => format!("cas {key} ?->{new}"),
-        Op::Cas { key, expected: Some(seen), new } if !fixed_expectation => format!("cas {key} ?{seen}->{new}"),
+        Op::Cas {
+            key,
+            expected: None,
+            new,
+        } if !fixed_expectation => format!("cas {key} ?->{new}"),
+        Op::Cas {
+            key,
+            expected: Some(seen),
+            new,
+        } if !fixed_expectation => format!("cas {key} ?{seen}->{new}"),
         other => other.to_string(),
     };
     let node = node.map_or_else(String::new, |node| format!(", \"{node}\""));
@@ -51,8 +66,14 @@ pub(super) fn read_op(row: &DeValue) -> Result<ScriptedOp, RowError> {
         [id, client, at_us, text, node] => (id, client, at_us, text, Some(node.get_ref().as_str())),
         _ => return Err(row_error("expected four elements in a script row")),
     };
-    let node = node.map(|name| name.and_then(parse_node).ok_or_else(|| row_error("expected a node, such as `n1`")));
-    let text = text.get_ref().as_str().ok_or_else(|| row_error("expected the operation to be a string"))?;
+    let node = node.map(|name| {
+        name.and_then(parse_node)
+            .ok_or_else(|| row_error("expected a node, such as `n1`"))
+    });
+    let text = text
+        .get_ref()
+        .as_str()
+        .ok_or_else(|| row_error("expected the operation to be a string"))?;
     let (op, fixed_expectation) =
         parse_operation(text).ok_or_else(|| row_error(format!("invalid operation `{text}`")))?;
     Ok(ScriptedOp {
@@ -79,7 +100,13 @@ pub(crate) fn parse_operation(text: &str) -> Option<(Op, bool)> {
         "delete" => (Op::Delete { key: key(rest)? }, false),
         "put" => {
             let (name, value) = rest.split_once('=')?;
-            (Op::Put { key: key(name)?, value: value.parse().ok()? }, false)
+            (
+                Op::Put {
+                    key: key(name)?,
+                    value: value.parse().ok()?,
+                },
+                false,
+            )
         }
         "cas" => {
             let (name, change) = rest.split_once(' ')?;
@@ -93,7 +120,14 @@ pub(crate) fn parse_operation(text: &str) -> Option<(Op, bool)> {
                 "absent" if fixed => None,
                 value => Some(value.parse().ok()?),
             };
-            (Op::Cas { key: key(name)?, expected, new: new.parse().ok()? }, fixed)
+            (
+                Op::Cas {
+                    key: key(name)?,
+                    expected,
+                    new: new.parse().ok()?,
+                },
+                fixed,
+            )
         }
         _ => return None,
     })
@@ -132,23 +166,33 @@ pub(super) fn read_message_fault(row: &DeValue, topology: &Topology) -> Result<M
         // Built-in services that external programs can call run on the `WORLD` host.
         let world = (name == topology.host_name(HostId::WORLD)).then_some(HostId::WORLD);
         topology.host_by_name(&name).or(world).ok_or_else(|| {
-            (format!("unknown host `{name}`"), format!("allowed: {}", topology.host_names[1..].join(", ")))
+            (
+                format!("unknown host `{name}`"),
+                format!("allowed: {}", topology.host_names[1..].join(", ")),
+            )
         })
     };
     let (from, to) = (host(from.get_ref())?, host(to.get_ref())?);
     let kind = text(kind.get_ref());
     let kinds = MessageKind::ALL;
-    let kind = kinds.iter().copied().find(|known| known.name() == kind).ok_or_else(|| {
-        (
-            format!("unknown message kind `{kind}`"),
-            crate::name_suggestions::allowed_names_help(&kind, kinds.iter().map(|kind| kind.name()).collect()),
-        )
-    })?;
+    let kind = kinds
+        .iter()
+        .copied()
+        .find(|known| known.name() == kind)
+        .ok_or_else(|| {
+            (
+                format!("unknown message kind `{kind}`"),
+                crate::name_suggestions::allowed_names_help(&kind, kinds.iter().map(|kind| kind.name()).collect()),
+            )
+        })?;
     let n = match n.get_ref().as_str() {
         Some(text) => text
             .split_once('.')
             .and_then(|(operation, attempt)| {
-                let attempt = AttemptId { operation: operation.parse().ok()?, attempt: attempt.parse().ok()? };
+                let attempt = AttemptId {
+                    operation: operation.parse().ok()?,
+                    attempt: attempt.parse().ok()?,
+                };
                 Some(attempt.to_message_number())
             })
             .ok_or_else(|| row_error(format!("expected `operation.attempt`, found `{text}`")))?,
@@ -165,12 +209,18 @@ pub(super) fn read_message_fault(row: &DeValue, topology: &Topology) -> Result<M
         None if fault_kind == MessageFaultKind::Lose => 0,
         None => return Err(row_error("missing delay")),
     };
-    Ok(MessageFault { key: MessageKey { from, to, kind, n }, action: fault_kind, us })
+    Ok(MessageFault {
+        key: MessageKey { from, to, kind, n },
+        action: fault_kind,
+        us,
+    })
 }
 
 /// Returns the value of a TOML integer in any radix, unless it is negative or too large.
 pub(crate) fn to_unsigned(value: &DeValue) -> Option<u64> {
-    value.as_integer().and_then(|number| u64::from_str_radix(number.as_str(), number.radix()).ok())
+    value
+        .as_integer()
+        .and_then(|number| u64::from_str_radix(number.as_str(), number.radix()).ok())
 }
 
 fn parse_integer<T: TryFrom<u64>>(value: &DeValue, field: &str) -> Result<T, RowError> {

@@ -16,7 +16,11 @@ use toml::de::{DeTable, DeValue};
 
 /// Formats `file:line:column`, or only the file name if `line` is 0.
 fn format_location(file: &str, line: usize, column: usize) -> String {
-    if line == 0 { file.to_string() } else { format!("{file}:{line}:{column}") }
+    if line == 0 {
+        file.to_string()
+    } else {
+        format!("{file}:{line}:{column}")
+    }
 }
 
 /// An error in a scenario file, with its location and help text.
@@ -56,14 +60,29 @@ impl ScenarioError {
             problem: escape_control_chars(&problem).into_owned(),
             help: help.map(|help| escape_control_chars(&help).into_owned()),
             text: mask_control_chars(text).into(),
-            marked_bytes: if line_end - line_start <= MAX_QUOTED_LINE_BYTES { length } else { 0 },
+            marked_bytes: if line_end - line_start <= MAX_QUOTED_LINE_BYTES {
+                length
+            } else {
+                0
+            },
         }
     }
 
     /// Creates an error without a source location, for example for a file that cannot be read.
     pub fn without_location(file: &str, problem: String, help: String) -> ScenarioError {
-        let (file, problem) = (escape_control_chars(file).into_owned(), escape_control_chars(&problem).into_owned());
-        ScenarioError { file, line: 0, column: 0, problem, help: Some(help), text: "".into(), marked_bytes: 0 }
+        let (file, problem) = (
+            escape_control_chars(file).into_owned(),
+            escape_control_chars(&problem).into_owned(),
+        );
+        ScenarioError {
+            file,
+            line: 0,
+            column: 0,
+            problem,
+            help: Some(help),
+            text: "".into(),
+            marked_bytes: 0,
+        }
     }
 
     /// Formats the error as plain text: the message, the source line with a marker, and the help text.
@@ -73,7 +92,11 @@ impl ScenarioError {
         if let Some(line) = line.filter(|_| self.marked_bytes > 0) {
             let width = self.line.to_string().len();
             let gap = " ".repeat(self.column - 1);
-            let marker = "^".repeat(self.marked_bytes.min(line.chars().count().saturating_sub(self.column - 1)).max(1));
+            let marker = "^".repeat(
+                self.marked_bytes
+                    .min(line.chars().count().saturating_sub(self.column - 1))
+                    .max(1),
+            );
             text += &format!("\n{} | {line}\n{:width$} | {gap}{marker}", self.line, "");
         }
         if let Some(help) = &self.help {
@@ -112,7 +135,12 @@ impl<'a> TomlDocument<'a> {
     /// Creates a document with the help texts for a scenario.
     pub fn new(file: &'a str, text: &'a str) -> TomlDocument<'a> {
         let format_help = "for examples of the format, see the scenarios shown by `schism list`";
-        TomlDocument { file, text, format_help, list_help: "write a list in square brackets" }
+        TomlDocument {
+            file,
+            text,
+            format_help,
+            list_help: "write a list in square brackets",
+        }
     }
 
     /// Parses the document into its root table.
@@ -157,7 +185,11 @@ impl<'a> TomlDocument<'a> {
             return Ok(());
         }
         let problem = format!("file is too large: {} bytes, {values} values", self.text.len());
-        let help = format!("allowed: {} bytes, {} values", size_limits::MAX_FILE_BYTES, size_limits::MAX_TOML_VALUES);
+        let help = format!(
+            "allowed: {} bytes, {} values",
+            size_limits::MAX_FILE_BYTES,
+            size_limits::MAX_TOML_VALUES
+        );
         Err(ScenarioError::without_location(self.file, problem, help))
     }
 
@@ -193,7 +225,11 @@ impl<'a> TomlDocument<'a> {
         others: &[&str],
     ) -> Result<T, ScenarioError> {
         let mut rest = DeTable::new();
-        for (key, value) in table.get_ref().iter().filter(|(key, _)| !others.contains(&key.get_ref().as_ref())) {
+        for (key, value) in table
+            .get_ref()
+            .iter()
+            .filter(|(key, _)| !others.contains(&key.get_ref().as_ref()))
+        {
             rest.insert(key.clone(), value.clone());
         }
         self.deserialize_with_siblings(Spanned::new(table.span(), DeValue::Table(rest)), others)
@@ -240,12 +276,12 @@ fn span_of_path(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
                 let scalar = value.get_ref().as_table().is_none() && value.get_ref().as_array().is_none();
                 (if scalar { value.span() } else { key.span() }, value)
             }),
-            PathSegment::Key(name) => {
-                table.and_then(|table| table.get_key_value(name.as_str())).map(|(key, value)| (key.span(), value))
-            }
-            PathSegment::Index(index) => {
-                array.and_then(|array: &toml::de::DeArray| array.get(*index)).map(|value| (value.span(), value))
-            }
+            PathSegment::Key(name) => table
+                .and_then(|table| table.get_key_value(name.as_str()))
+                .map(|(key, value)| (key.span(), value)),
+            PathSegment::Index(index) => array
+                .and_then(|array: &toml::de::DeArray| array.get(*index))
+                .map(|value| (value.span(), value)),
         };
         let Some((next_span, value)) = next else { break };
         span = next_span;

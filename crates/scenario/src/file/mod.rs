@@ -66,7 +66,11 @@ impl RunInput {
     pub fn into_scenario(self, file: &str) -> Result<Scenario, ScenarioError> {
         let RunInput::Scenario(scenario) = self else {
             let help = "use the scenario from which it was recorded".to_owned();
-            return Err(ScenarioError::without_location(file, "the file is a recording".into(), help));
+            return Err(ScenarioError::without_location(
+                file,
+                "the file is a recording".into(),
+                help,
+            ));
         };
         Ok(*scenario)
     }
@@ -78,7 +82,11 @@ impl RunInput {
     pub fn into_recording(self, file: &str) -> Result<Recording, ScenarioError> {
         let RunInput::Recording(recording) = self else {
             let help = "`run` saves a recording when a run fails or when --out is given".to_owned();
-            return Err(ScenarioError::without_location(file, "the file is not a recording".into(), help));
+            return Err(ScenarioError::without_location(
+                file,
+                "the file is not a recording".into(),
+                help,
+            ));
         };
         Ok(*recording)
     }

@@ -28,6 +28,8 @@ pub fn override_nemesis(scenario: &mut Scenario, fields: &str) -> Result<(), Str
         }
     }
 
-    *nemesis = fields.try_into().map_err(|error: toml::de::Error| format_error(&error.message()))?;
+    *nemesis = fields
+        .try_into()
+        .map_err(|error: toml::de::Error| format_error(&error.message()))?;
     Ok(())
 }

@@ -50,7 +50,11 @@ impl RunInput {
         let root = document.parse_any_version()?;
         let root = Spanned::new(root.span(), root.get_ref());
 
-        let latest = if root.get_ref().contains_key("explicit") { RECORDING_VERSION } else { FORMAT_VERSION };
+        let latest = if root.get_ref().contains_key("explicit") {
+            RECORDING_VERSION
+        } else {
+            FORMAT_VERSION
+        };
         let input = match document.version(root.get_ref(), latest)? {
             RECORDING_VERSION => document.parse_recording(&root)?.into(),
             _ => document.parse_version_1(&root)?,
@@ -116,15 +120,23 @@ impl TomlDocument<'_> {
         validation::validate_scenario(&scenario)
             .map_err(|error| self.convert_validation_error(root.get_ref(), error))?;
         let requirements = version_1::requirements(&scenario);
-        let mut recording =
-            self.parse_explicit(root, scenario.settings.clone(), scenario.workload.to_settings(), requirements)?;
+        let mut recording = self.parse_explicit(
+            root,
+            scenario.settings.clone(),
+            scenario.workload.to_settings(),
+            requirements,
+        )?;
         version_1::complete(&mut recording, &scenario, is_sampled);
         Ok(recording.into())
     }
 
     fn parse_scenario(&self, root: &Table) -> Result<Scenario, ScenarioError> {
         let settings = self.deserialize_rest(root, SCENARIO_FIELDS)?;
-        let faults = root.get_ref().get("faults").map(|faults| self.parse_faults(faults)).transpose()?;
+        let faults = root
+            .get_ref()
+            .get("faults")
+            .map(|faults| self.parse_faults(faults))
+            .transpose()?;
         Ok(Scenario {
             settings,
             workload: self.optional(root, "workload")?.unwrap_or_default(),
@@ -164,13 +176,18 @@ impl TomlDocument<'_> {
 
         let head: ExplicitHead = self.deserialize_rest(table, EXPLICIT_FIELDS)?;
         if let Some(nodes) = head.leaders {
-            requirements.recorded_leaders = Some(RecordedLeaders { system: head.system.clone(), nodes });
+            requirements.recorded_leaders = Some(RecordedLeaders {
+                system: head.system.clone(),
+                nodes,
+            });
         }
 
         let topology = settings.topology();
         let read_message_fault = |row: &DeValue| compact_row_format::read_message_fault(row, &topology);
-        let message_faults =
-            table.get_ref().get("message_faults").map(|rows| self.parse_rows(rows, read_message_fault));
+        let message_faults = table
+            .get_ref()
+            .get("message_faults")
+            .map(|rows| self.parse_rows(rows, read_message_fault));
 
         let spec = RunSpec {
             seed: self.parse_seed(self.required(table, "seed")?)?,
@@ -178,31 +195,54 @@ impl TomlDocument<'_> {
             workload,
             script: self.parse_rows(self.required(table, "script")?, compact_row_format::read_op)?,
             faults: self.parse_faults(self.required(table, "schedule")?)?,
-            reactions: PatternSchedule { may_affect_disks: head.may_affect_disks, ..PatternSchedule::default() },
+            reactions: PatternSchedule {
+                may_affect_disks: head.may_affect_disks,
+                ..PatternSchedule::default()
+            },
             skipped_faults: head.skipped_faults,
             message_faults: message_faults.transpose()?,
             requirements,
             ends_on_failure: head.ends_on_failure,
         };
-        Ok(Recording { spec, system: head.system, verdict: head.verdict, inputs: head.inputs })
+        Ok(Recording {
+            spec,
+            system: head.system,
+            verdict: head.verdict,
+            inputs: head.inputs,
+        })
     }
 
     fn optional<T: DeserializeOwned>(&self, table: &Table, field: &str) -> Result<Option<T>, ScenarioError> {
-        table.get_ref().get(field).map(|value| self.deserialize(value)).transpose()
+        table
+            .get_ref()
+            .get(field)
+            .map(|value| self.deserialize(value))
+            .transpose()
     }
 
     fn required<'t>(&self, table: &Table<'t>, field: &str) -> Result<&'t Spanned<DeValue<'t>>, ScenarioError> {
         table.get_ref().get(field).ok_or_else(|| {
-            self.error(table.span(), format!("missing field `{field}`"), format!("write `{field} = ...` here"))
+            self.error(
+                table.span(),
+                format!("missing field `{field}`"),
+                format!("write `{field} = ...` here"),
+            )
         })
     }
 
     /// Parses the faults one at a time, because serde loses the locations of the fields of a flattened, tagged enum.
     fn parse_faults(&self, value: &Spanned<DeValue>) -> Result<Vec<Fault>, ScenarioError> {
         let Some(faults) = value.get_ref().as_array() else {
-            return Err(self.error(value.span(), "expected a list of faults", "write each fault as `[[faults]]`"));
+            return Err(self.error(
+                value.span(),
+                "expected a list of faults",
+                "write each fault as `[[faults]]`",
+            ));
         };
-        let parse = |fault| self.deserialize(fault).map_err(|error| self.find_unknown_name(fault).unwrap_or(error));
+        let parse = |fault| {
+            self.deserialize(fault)
+                .map_err(|error| self.find_unknown_name(fault).unwrap_or(error))
+        };
         faults.iter().map(parse).collect()
     }
 
@@ -220,15 +260,25 @@ impl TomlDocument<'_> {
         allowed.extend(descriptor.fields.iter().map(|field| field.name));
         let key = table.keys().find(|key| !allowed.contains(&key.get_ref().as_ref()))?;
         let name = key.get_ref();
-        Some(self.error(key.span(), format!("unknown field `{name}`"), allowed_names_help(name, allowed)))
+        Some(self.error(
+            key.span(),
+            format!("unknown field `{name}`"),
+            allowed_names_help(name, allowed),
+        ))
     }
 
     /// Parses a seed. Seeds above 2^63 - 1, the largest TOML integer, are written as strings.
     fn parse_seed(&self, value: &Spanned<DeValue>) -> Result<u64, ScenarioError> {
         let quoted = value.get_ref().as_str().and_then(|digits| digits.parse().ok());
-        quoted.or(compact_row_format::to_unsigned(value.get_ref())).ok_or_else(|| {
-            self.error(value.span(), "invalid seed", "allowed: 0 to 18446744073709551615, quoted or unquoted")
-        })
+        quoted
+            .or(compact_row_format::to_unsigned(value.get_ref()))
+            .ok_or_else(|| {
+                self.error(
+                    value.span(),
+                    "invalid seed",
+                    "allowed: 0 to 18446744073709551615, quoted or unquoted",
+                )
+            })
     }
 
     fn parse_rows<T>(
@@ -237,7 +287,11 @@ impl TomlDocument<'_> {
         read: impl Fn(&DeValue) -> Result<T, RowError>,
     ) -> Result<Vec<T>, ScenarioError> {
         let Some(rows) = value.get_ref().as_array() else {
-            return Err(self.error(value.span(), "expected a list of rows", compact_row_format::ROW_FORMAT_HELP));
+            return Err(self.error(
+                value.span(),
+                "expected a list of rows",
+                compact_row_format::ROW_FORMAT_HELP,
+            ));
         };
         rows.iter()
             .map(|row| read(row.get_ref()).map_err(|(problem, help)| self.error(row.span(), problem, help)))

@@ -51,7 +51,10 @@ impl Recording {
             settings: &self.spec.settings,
             workload: self.spec.workload,
             // The leaders are written next to the faults.
-            requirements: Requirements { recorded_leaders: None, ..self.spec.requirements.clone() },
+            requirements: Requirements {
+                recorded_leaders: None,
+                ..self.spec.requirements.clone()
+            },
         };
 
         let mut text = toml::to_string(&head).expect("a validated run should serialize to TOML");
@@ -82,7 +85,11 @@ impl Recording {
             out.push_str(
                 "\n# The XXH128 hashes of the system's files and of the others that it read, and the machine.\n",
             );
-            write!(out, "[explicit.inputs]{}", format!("\n{inputs}").replace("\n[", "\n[explicit.inputs."))?;
+            write!(
+                out,
+                "[explicit.inputs]{}",
+                format!("\n{inputs}").replace("\n[", "\n[explicit.inputs.")
+            )?;
         }
         Ok(())
     }
@@ -112,7 +119,9 @@ impl Recording {
         }
         out.push_str("]\n");
 
-        let Some(message_faults) = &self.spec.message_faults else { return };
+        let Some(message_faults) = &self.spec.message_faults else {
+            return;
+        };
         let topology = self.spec.settings.topology();
         out.push_str("# [from, to, kind, index within the kind or \"operation.attempt\", fault, microseconds]\n");
         out.push_str("message_faults = [\n");
@@ -134,6 +143,8 @@ fn write_list(out: &mut String, name: &str, items: &[impl Serialize]) -> fmt::Re
 
 fn to_inline_toml<T: Serialize>(value: &T) -> String {
     let mut text = String::new();
-    value.serialize(toml::ser::ValueSerializer::new(&mut text)).expect("a validated scenario should serialize to TOML");
+    value
+        .serialize(toml::ser::ValueSerializer::new(&mut text))
+        .expect("a validated scenario should serialize to TOML");
     text
 }

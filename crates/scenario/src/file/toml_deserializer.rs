@@ -29,20 +29,35 @@ pub(crate) enum TypeErrorKind {
 
 impl de::Error for TypeError {
     fn custom<T: std::fmt::Display>(message: T) -> TypeError {
-        TypeError { message: message.to_string(), kind: TypeErrorKind::Other, span: None }
+        TypeError {
+            message: message.to_string(),
+            kind: TypeErrorKind::Other,
+            span: None,
+        }
     }
 
     fn unknown_field(name: &str, allowed: &'static [&'static str]) -> TypeError {
         let kind = TypeErrorKind::UnknownName(name.to_owned(), allowed);
-        TypeError { message: format!("unknown field `{name}`"), kind, span: None }
+        TypeError {
+            message: format!("unknown field `{name}`"),
+            kind,
+            span: None,
+        }
     }
 
     fn unknown_variant(name: &str, allowed: &'static [&'static str]) -> TypeError {
-        TypeError { message: format!("unknown name `{name}`"), ..TypeError::unknown_field(name, allowed) }
+        TypeError {
+            message: format!("unknown name `{name}`"),
+            ..TypeError::unknown_field(name, allowed)
+        }
     }
 
     fn missing_field(name: &'static str) -> TypeError {
-        TypeError { message: format!("missing field `{name}`"), kind: TypeErrorKind::MissingField(name), span: None }
+        TypeError {
+            message: format!("missing field `{name}`"),
+            kind: TypeErrorKind::MissingField(name),
+            span: None,
+        }
     }
 }
 
@@ -69,7 +84,10 @@ impl<'de> de::SeqAccess<'de> for Children<'_> {
         let span = child.span();
         seed.deserialize(ValueDeserializer(child))
             .map(Some)
-            .map_err(|error| TypeError { span: error.span.or(Some(span)), ..error })
+            .map_err(|error| TypeError {
+                span: error.span.or(Some(span)),
+                ..error
+            })
     }
 }
 
@@ -97,9 +115,11 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'_> {
                     .map_err(|_| TypeError::custom("the integer does not fit in 64 bits"))
                     .and_then(|number| visitor.visit_u64(number)),
             },
-            DeValue::Float(number) => {
-                number.as_str().parse().map_err(TypeError::custom).and_then(|number| visitor.visit_f64(number))
-            }
+            DeValue::Float(number) => number
+                .as_str()
+                .parse()
+                .map_err(TypeError::custom)
+                .and_then(|number| visitor.visit_f64(number)),
             DeValue::Boolean(value) => visitor.visit_bool(value),
             DeValue::Datetime(time) => visitor.visit_str(&time.to_string()),
             DeValue::Array(array) => visitor.visit_seq(Children(Vec::from_iter(array).into_iter())),
@@ -110,7 +130,16 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'_> {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TypeError> {
         let is_list = self.0.get_ref().is_array();
         let result = self.deserialize_any(visitor);
-        result.map_err(|error| if is_list { error } else { TypeError { kind: TypeErrorKind::NotAList, ..error } })
+        result.map_err(|error| {
+            if is_list {
+                error
+            } else {
+                TypeError {
+                    kind: TypeErrorKind::NotAList,
+                    ..error
+                }
+            }
+        })
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TypeError> {

@@ -84,13 +84,21 @@ fn invalid<T>(
     problem: impl Into<String>,
     help: impl Into<String>,
 ) -> Result<T, ValidationError> {
-    Err(ValidationError { path, problem: problem.into(), help: help.into() })
+    Err(ValidationError {
+        path,
+        problem: problem.into(),
+        help: help.into(),
+    })
 }
 
 /// Checks that `value` is at most `max`. `name` describes the value.
 fn validate_at_most(path: Vec<PathSegment>, name: &str, value: u64, max: u64) -> ValidationResult {
     if value > max {
-        return invalid(path, format!("{name} ({value}) is out of range"), format!("allowed: up to {max}"));
+        return invalid(
+            path,
+            format!("{name} ({value}) is out of range"),
+            format!("allowed: up to {max}"),
+        );
     }
     Ok(())
 }
@@ -194,14 +202,21 @@ pub(super) fn validate_settings(settings: &RunSettings) -> ValidationResult {
 
 fn validate_name_and_title(settings: &RunSettings) -> ValidationResult {
     if !is_name(&settings.name) {
-        return invalid(path!["name"], format!("invalid scenario name `{}`", settings.name), NAME_HELP);
+        return invalid(
+            path!["name"],
+            format!("invalid scenario name `{}`", settings.name),
+            NAME_HELP,
+        );
     }
     if settings.title.chars().count() > size_limits::MAX_TITLE_CHARS {
         let problem = format!("title is too long ({} characters)", settings.title.chars().count());
         return invalid(
             path!["title"],
             problem,
-            format!("allowed: up to {} characters; put longer text in `description`", size_limits::MAX_TITLE_CHARS),
+            format!(
+                "allowed: up to {} characters; put longer text in `description`",
+                size_limits::MAX_TITLE_CHARS
+            ),
         );
     }
     if settings.title.trim().is_empty() || settings.title.contains('\n') {
@@ -216,10 +231,18 @@ fn validate_name_and_title(settings: &RunSettings) -> ValidationResult {
 
 fn validate_storage(settings: &RunSettings) -> ValidationResult {
     if settings.snapshot_entries == Some(0) {
-        return invalid(path!["snapshot_entries"], "the snapshot interval must not be zero", "allowed: 1 or more");
+        return invalid(
+            path!["snapshot_entries"],
+            "the snapshot interval must not be zero",
+            "allowed: 1 or more",
+        );
     }
     if settings.entries_per_message == Some(0) {
-        return invalid(path!["entries_per_message"], "a message must have room for an entry", "allowed: 1 or more");
+        return invalid(
+            path!["entries_per_message"],
+            "a message must have room for an entry",
+            "allowed: 1 or more",
+        );
     }
     for (field, count) in [
         ("snapshot_entries", settings.snapshot_entries),
@@ -239,15 +262,19 @@ const NAME_HELP: &str = "allowed: up to 64 lower-case letters, digits and hyphen
 fn is_name(name: &str) -> bool {
     name.len() <= size_limits::MAX_NAME_CHARS
         && name.starts_with(|first: char| first.is_ascii_lowercase())
-        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
+        && name
+            .chars()
+            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
 }
 
 fn validate_system_name(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<PathSegment>) -> ValidationResult {
     let allows = |known: &&str| *known == name || *known == BUG_PREFIX && is_injected_bug(name);
     match systems {
-        Some(systems) if !systems.iter().any(allows) && !is_program(name) && !is_system_file(name) => {
-            invalid(path(), format!("unknown system `{name}`"), allowed_names_help(name, systems.to_vec()))
-        }
+        Some(systems) if !systems.iter().any(allows) && !is_program(name) && !is_system_file(name) => invalid(
+            path(),
+            format!("unknown system `{name}`"),
+            allowed_names_help(name, systems.to_vec()),
+        ),
         _ => Ok(()),
     }
 }
@@ -288,7 +315,10 @@ fn validate_sites(settings: &RunSettings) -> ValidationResult {
     let mut names = BTreeSet::new();
     for (index, site) in settings.sites.iter().enumerate() {
         let field_path = |field| path!["sites", index, field];
-        let looks_like_a_node = site.name.strip_prefix('n').is_some_and(|rest| rest.parse::<u32>().is_ok());
+        let looks_like_a_node = site
+            .name
+            .strip_prefix('n')
+            .is_some_and(|rest| rest.parse::<u32>().is_ok());
         if !is_name(&site.name) || looks_like_a_node || site.name == "world" {
             let help = format!("{NAME_HELP}; `world` and node names such as `n1` are reserved");
             return invalid(field_path("name"), format!("invalid site name `{}`", site.name), help);
@@ -301,7 +331,11 @@ fn validate_sites(settings: &RunSettings) -> ValidationResult {
             );
         }
         if site.nodes == 0 && site.clients == 0 {
-            return invalid(field_path("nodes"), "site has no nodes and no clients", "add either, or remove the site");
+            return invalid(
+                field_path("nodes"),
+                "site has no nodes and no clients",
+                "add either, or remove the site",
+            );
         }
         if site.witness && site.standby {
             return invalid(
@@ -321,11 +355,19 @@ fn validate_sites(settings: &RunSettings) -> ValidationResult {
     if !settings.sites.is_empty() && settings.sites.iter().all(|site| site.nodes == 0) {
         return invalid(path!["sites", 0, "nodes"], "no site has nodes", "allowed: 1 or more");
     }
-    if !settings.sites.iter().any(|site| site.nodes > 0 && !site.witness && !site.standby) {
+    if !settings
+        .sites
+        .iter()
+        .any(|site| site.nodes > 0 && !site.witness && !site.standby)
+    {
         let help = "remove `standby` or `witness` from at least one site";
         return invalid(path!["sites"], "every site is a witness or a standby", help);
     }
-    let hosts: usize = settings.sites.iter().map(|site| usize::from(site.nodes) + usize::from(site.clients > 0)).sum();
+    let hosts: usize = settings
+        .sites
+        .iter()
+        .map(|site| usize::from(site.nodes) + usize::from(site.clients > 0))
+        .sum();
     if hosts >= Topology::MAX_HOSTS {
         let help = format!("allowed: {} nodes and client hosts in total", Topology::MAX_HOSTS - 1);
         return invalid(path!["sites"], format!("too many hosts ({hosts})"), help);
@@ -336,7 +378,11 @@ fn validate_sites(settings: &RunSettings) -> ValidationResult {
         return invalid(path!["sites"], format!("too many clients ({clients})"), help);
     }
     if !settings.sites.iter().any(|site| site.clients > 0) {
-        return invalid(path!["sites"], "no site has clients", "set `clients = 1` on at least one site");
+        return invalid(
+            path!["sites"],
+            "no site has clients",
+            "set `clients = 1` on at least one site",
+        );
     }
     Ok(())
 }
@@ -386,36 +432,58 @@ fn validate_timing(settings: &RunSettings) -> ValidationResult {
         return invalid(field_path("heartbeat_ms"), problem, help);
     }
     if timing.election_min_ms >= timing.election_max_ms {
-        let problem =
-            format!("the maximum election timeout ({} ms) must be greater than the minimum", timing.election_max_ms);
+        let problem = format!(
+            "the maximum election timeout ({} ms) must be greater than the minimum",
+            timing.election_max_ms
+        );
         let help = format!("allowed: above `election_min_ms`, which is {}", timing.election_min_ms);
         return invalid(field_path("election_max_ms"), problem, help);
     }
     if timing.attempt_timeout_ms > timing.operation_timeout_ms {
-        let help = format!("allowed: up to `operation_timeout_ms`, which is {}", timing.operation_timeout_ms);
-        return invalid(field_path("attempt_timeout_ms"), "the attempt timeout exceeds the operation timeout", help);
+        let help = format!(
+            "allowed: up to `operation_timeout_ms`, which is {}",
+            timing.operation_timeout_ms
+        );
+        return invalid(
+            field_path("attempt_timeout_ms"),
+            "the attempt timeout exceeds the operation timeout",
+            help,
+        );
     }
     Ok(())
 }
 
 fn validate_latency(settings: &RunSettings) -> ValidationResult {
     let latency = &settings.latency;
-    let mut latencies =
-        vec![(path!["latency", "local_ms"], latency.local_ms), (path!["latency", "wan_ms"], latency.wan_ms)];
+    let mut latencies = vec![
+        (path!["latency", "local_ms"], latency.local_ms),
+        (path!["latency", "wan_ms"], latency.wan_ms),
+    ];
     let site_names = || settings.sites.iter().map(|site| site.name.as_str()).collect::<Vec<_>>();
     let mut pairs = BTreeSet::new();
     for (index, between) in latency.between.iter().enumerate() {
         for (field, name) in [("a", &between.a), ("b", &between.b)] {
             if !site_names().contains(&name.as_str()) {
                 let help = allowed_names_help(name, site_names());
-                return invalid(path!["latency", "between", index, field], format!("unknown site `{name}`"), help);
+                return invalid(
+                    path!["latency", "between", index, field],
+                    format!("unknown site `{name}`"),
+                    help,
+                );
             }
         }
         if between.a == between.b {
             let help = "allowed: two different sites; use `local_ms` for the latency within a site";
-            return invalid(path!["latency", "between", index, "b"], "`a` and `b` are the same site", help);
+            return invalid(
+                path!["latency", "between", index, "b"],
+                "`a` and `b` are the same site",
+                help,
+            );
         }
-        if !pairs.insert((between.a.clone().min(between.b.clone()), between.a.clone().max(between.b.clone()))) {
+        if !pairs.insert((
+            between.a.clone().min(between.b.clone()),
+            between.a.clone().max(between.b.clone()),
+        )) {
             let problem = format!("duplicate latency between `{}` and `{}`", between.a, between.b);
             return invalid(
                 path!["latency", "between", index],
@@ -428,7 +496,11 @@ fn validate_latency(settings: &RunSettings) -> ValidationResult {
     for (value_path, ms) in &latencies {
         if !(1..=DAY_MS).contains(ms) {
             let help = format!("allowed: 1 to {DAY_MS}; messages cannot be delivered instantly");
-            return invalid(value_path.clone(), format!("a latency of {ms} ms is out of range"), help);
+            return invalid(
+                value_path.clone(),
+                format!("a latency of {ms} ms is out of range"),
+                help,
+            );
         }
     }
     Ok(())
@@ -450,7 +522,11 @@ fn validate_keys(keys: u32, settings: &RunSettings) -> ValidationResult {
     let clients: u64 = settings.sites.iter().map(|site| u64::from(site.clients)).sum();
     if clients * u64::from(keys) > size_limits::MAX_CLIENT_KEY_PAIRS {
         let help = format!("allowed: 1 to {}", size_limits::MAX_CLIENT_KEY_PAIRS / clients);
-        return invalid(path!["workload", "keys"], format!("too many keys ({keys}) for {clients} clients"), help);
+        return invalid(
+            path!["workload", "keys"],
+            format!("too many keys ({keys}) for {clients} clients"),
+            help,
+        );
     }
 
     for (field, names) in [("clients", &settings.names.clients), ("keys", &settings.names.keys)] {
@@ -474,7 +550,12 @@ fn validate_workload(scenario: &Scenario) -> ValidationResult {
     let field_path = |field| path!["workload", field];
     validate_workload_count("operations", workload.operations, size_limits::MAX_OPERATIONS)?;
 
-    let weights = [("get", workload.get), ("put", workload.put), ("delete", workload.delete), ("cas", workload.cas)];
+    let weights = [
+        ("get", workload.get),
+        ("put", workload.put),
+        ("delete", workload.delete),
+        ("cas", workload.cas),
+    ];
     for (field, weight) in weights {
         validate_at_most(field_path(field), "weight", weight.into(), MAX_COUNT)?;
     }
@@ -483,8 +564,15 @@ fn validate_workload(scenario: &Scenario) -> ValidationResult {
         return invalid(path!["workload"], "all operation weights are zero", help);
     }
     if workload.start_ms >= scenario.settings.timing.duration_ms {
-        let help = format!("allowed: below `timing.duration_ms`, which is {}", scenario.settings.timing.duration_ms);
-        return invalid(field_path("start_ms"), "the workload starts after the end of the run", help);
+        let help = format!(
+            "allowed: below `timing.duration_ms`, which is {}",
+            scenario.settings.timing.duration_ms
+        );
+        return invalid(
+            field_path("start_ms"),
+            "the workload starts after the end of the run",
+            help,
+        );
     }
     Ok(())
 }
@@ -494,9 +582,17 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
     let generates_nothing = nemesis.faults == 0 && nemesis.patterns.is_empty() && nemesis.failover_ms == 0;
     if nemesis.faults > 1000 || generates_nothing {
         let problem = format!("number of faults ({}) is out of range", nemesis.faults);
-        return invalid(field_path("faults"), problem, "allowed: 1 to 1000; omit `[nemesis]` to generate no faults");
+        return invalid(
+            field_path("faults"),
+            problem,
+            "allowed: 1 to 1000; omit `[nemesis]` to generate no faults",
+        );
     }
-    if nemesis.patterns.iter().any(|pattern| topology.node_count < pattern.min_nodes()) {
+    if nemesis
+        .patterns
+        .iter()
+        .any(|pattern| topology.node_count < pattern.min_nodes())
+    {
         return invalid(
             field_path("patterns"),
             "patterns need at least three nodes",
@@ -505,12 +601,22 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
     }
     if nemesis.until_ms > duration_ms {
         let help = format!("allowed: up to `timing.duration_ms`, which is {duration_ms}");
-        return invalid(field_path("until_ms"), "faults would continue after the end of the run", help);
+        return invalid(
+            field_path("until_ms"),
+            "faults would continue after the end of the run",
+            help,
+        );
     }
     if nemesis.failover_ms > duration_ms - nemesis.until_ms {
-        let help =
-            format!("allowed: up to `timing.duration_ms` - `until_ms`, which is {}", duration_ms - nemesis.until_ms);
-        return invalid(field_path("failover_ms"), "the leader would remain isolated after the end of the run", help);
+        let help = format!(
+            "allowed: up to `timing.duration_ms` - `until_ms`, which is {}",
+            duration_ms - nemesis.until_ms
+        );
+        return invalid(
+            field_path("failover_ms"),
+            "the leader would remain isolated after the end of the run",
+            help,
+        );
     }
     if nemesis.min_ms == 0 || nemesis.min_ms > nemesis.max_ms {
         let help = format!("allowed: 1 to `max_ms`, which is {}", nemesis.max_ms);
@@ -522,8 +628,10 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
     }
     let window = nemesis.until_ms.saturating_sub(nemesis.start_ms);
     if nemesis.max_ms > window {
-        let problem =
-            format!("maximum fault duration ({} ms) exceeds the time from `start_ms` to `until_ms`", nemesis.max_ms);
+        let problem = format!(
+            "maximum fault duration ({} ms) exceeds the time from `start_ms` to `until_ms`",
+            nemesis.max_ms
+        );
         return invalid(
             field_path("max_ms"),
             problem,
@@ -539,7 +647,11 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
         ("torn_percent", nemesis.torn_percent),
     ] {
         if percent > 100 {
-            return invalid(field_path(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
+            return invalid(
+                field_path(field),
+                format!("percentage ({percent}) is out of range"),
+                "allowed: 0 to 100",
+            );
         }
     }
     let possible = Nemesis::possible_kinds(topology);
@@ -551,7 +663,11 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
         }
     }
     if topology.node_count == 1 && nemesis.faults > 0 {
-        return invalid(path!["nemesis"], "cannot generate faults for a single node", "remove `[nemesis]`");
+        return invalid(
+            path!["nemesis"],
+            "cannot generate faults for a single node",
+            "remove `[nemesis]`",
+        );
     }
     Ok(())
 }
@@ -569,16 +685,28 @@ pub(crate) fn validate_expectation(
             ("inconclusive_percent", tolerance.inconclusive_percent),
         ];
         if let Some((field, percent)) = percentages.into_iter().find(|(_, percent)| *percent > 100) {
-            return invalid(field_path(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
+            return invalid(
+                field_path(field),
+                format!("percentage ({percent}) is out of range"),
+                "allowed: 0 to 100",
+            );
         }
     }
     for (index, bound) in expectation.availability.iter().enumerate() {
         let field_path = |field: &'static str| path!["expect", system.to_string(), "availability", index, field];
-        let client_sites: Vec<&str> =
-            sites.into_iter().flatten().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
+        let client_sites: Vec<&str> = sites
+            .into_iter()
+            .flatten()
+            .filter(|site| site.clients > 0)
+            .map(|site| site.name.as_str())
+            .collect();
         if sites.is_some() && !client_sites.contains(&bound.site.as_str()) {
             let problem = format!("site `{}` does not exist or has no clients", bound.site);
-            return invalid(field_path("site"), problem, allowed_names_help(&bound.site, client_sites));
+            return invalid(
+                field_path("site"),
+                problem,
+                allowed_names_help(&bound.site, client_sites),
+            );
         }
         for (field, fraction) in [("at_least", bound.at_least), ("at_most", bound.at_most)] {
             if fraction.is_some_and(|fraction| !(0.0..=1.0).contains(&fraction)) {
@@ -612,19 +740,37 @@ fn validate_spec(spec: &RunSpec) -> ValidationResult {
     if let Some(leader) = &spec.requirements.required_leader {
         validate_required_leader(path!["requirements", "required_leader"], leader, &topology)?;
     }
-    validate_schedule(&spec.faults, &topology, spec.settings.timing.duration_ms)
-        .or_else(|error| invalid(path!["explicit", "schedule", error.fault, error.field], error.problem, error.help))?;
+    validate_schedule(&spec.faults, &topology, spec.settings.timing.duration_ms).or_else(|error| {
+        invalid(
+            path!["explicit", "schedule", error.fault, error.field],
+            error.problem,
+            error.help,
+        )
+    })?;
     let sizes = [
         ("script", spec.script.len(), size_limits::MAX_OPERATIONS as usize),
-        ("message_faults", spec.message_faults.as_ref().map_or(0, Vec::len), size_limits::MAX_MESSAGE_FAULTS),
+        (
+            "message_faults",
+            spec.message_faults.as_ref().map_or(0, Vec::len),
+            size_limits::MAX_MESSAGE_FAULTS,
+        ),
     ];
     for (field, size, max) in sizes {
         if size > max {
-            return invalid(path!["explicit", field], format!("too many rows ({size})"), format!("allowed: {max}"));
+            return invalid(
+                path!["explicit", field],
+                format!("too many rows ({size})"),
+                format!("allowed: {max}"),
+            );
         }
     }
     for (index, fault) in spec.message_faults.iter().flatten().enumerate() {
-        validate_at_most(path!["explicit", "message_faults", index], "delay in microseconds", fault.us, DAY_MS * 1000)?;
+        validate_at_most(
+            path!["explicit", "message_faults", index],
+            "delay in microseconds",
+            fault.us,
+            DAY_MS * 1000,
+        )?;
     }
     validate_script(&spec.script, &spec.settings, "explicit")
 }
@@ -632,21 +778,38 @@ fn validate_spec(spec: &RunSpec) -> ValidationResult {
 /// Validates `workload.script` and `workload.clients`.
 fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
     let workload = &scenario.workload;
-    validate_at_most(path!["workload", "clients", "quiet_ms"], "duration", workload.clients.quiet_ms, DAY_MS)?;
+    validate_at_most(
+        path!["workload", "clients", "quiet_ms"],
+        "duration",
+        workload.clients.quiet_ms,
+        DAY_MS,
+    )?;
     if workload.clients.cold_keys >= workload.keys {
         let help = format!("allowed: 0 to {}; or raise `workload.keys`", workload.keys - 1);
-        return invalid(path!["workload", "clients", "cold_keys"], "all keys would be cold", help);
+        return invalid(
+            path!["workload", "clients", "cold_keys"],
+            "all keys would be cold",
+            help,
+        );
     }
     let mut script = Vec::new();
     for (index, listed) in workload.script.iter().enumerate() {
         let op = listed.to_scripted(index).or_else(|field| {
             let help = "`op` is `get k1`, `put k1=2`, `delete k1`, `cas k1 2->3`, `cas k1 absent->3` or `cas k1 ?->3`, \
                         and `node` is a name such as `n1`";
-            invalid(path!["workload", "script", index, field], format!("invalid `{field}`"), help)
+            invalid(
+                path!["workload", "script", index, field],
+                format!("invalid `{field}`"),
+                help,
+            )
         })?;
         if op.op.key().0 >= workload.keys {
             let help = format!("allowed: k0 to k{}; or raise `workload.keys`", workload.keys - 1);
-            return invalid(path!["workload", "script", index, "op"], format!("unknown key {}", op.op.key()), help);
+            return invalid(
+                path!["workload", "script", index, "op"],
+                format!("unknown key {}", op.op.key()),
+                help,
+            );
         }
         script.push(op);
     }
@@ -667,18 +830,33 @@ fn validate_script(script: &[ScriptedOp], settings: &RunSettings, table: &'stati
             return invalid(row_path(), problem, format!("allowed: 0 to {}", clients - 1));
         }
         if let Some(node) = op.node.filter(|node| !(1..=nodes).contains(&node.index())) {
-            return invalid(row_path(), format!("unknown node `n{}`", node.0), format!("allowed: n1 to n{nodes}"));
+            return invalid(
+                row_path(),
+                format!("unknown node `n{}`", node.0),
+                format!("allowed: n1 to n{nodes}"),
+            );
         }
         if op.at_us >= settings.timing.duration_ms * 1000 {
             let help = format!("allowed: below {} microseconds", settings.timing.duration_ms * 1000);
             return invalid(row_path(), "operation is scheduled after the end of the run", help);
         }
         if last.is_some_and(|(id, at_us)| op.id <= id || op.at_us < at_us) {
-            return invalid(row_path(), "operation is out of order", "IDs must increase and times must not decrease");
+            return invalid(
+                row_path(),
+                "operation is out of order",
+                "IDs must increase and times must not decrease",
+            );
         }
         last = Some((op.id, op.at_us));
-        if let Some(value) = op.op.written_value().filter(|value| !(1..SCRIPT_VALUES_END).contains(value)) {
-            let help = format!("allowed: 1 to {}; larger values are reserved for probes", SCRIPT_VALUES_END - 1);
+        if let Some(value) = op
+            .op
+            .written_value()
+            .filter(|value| !(1..SCRIPT_VALUES_END).contains(value))
+        {
+            let help = format!(
+                "allowed: 1 to {}; larger values are reserved for probes",
+                SCRIPT_VALUES_END - 1
+            );
             return invalid(row_path(), format!("the value {value} is out of range"), help);
         }
         if let Some(value) = op.op.written_value().filter(|value| !written.insert(*value)) {

@@ -75,15 +75,28 @@ pub(super) fn generate(
 
 /// Samples the settings, the workload and the nemesis of `seed`.
 fn sample(base: &Scenario, swarm: &SwarmConfig, profile: &SystemProfile, seed: u64) -> Scenario {
-    let scenario = Scenario { swarm: None, ..base.clone() };
+    let scenario = Scenario {
+        swarm: None,
+        ..base.clone()
+    };
     if base.is_run_as_written(seed, profile) {
         return scenario;
     }
-    let (topology, ranges, configuration) =
-        (base.settings.topology(), NemesisRanges::default(), profile.configuration(seed));
+    let (topology, ranges, configuration) = (
+        base.settings.topology(),
+        NemesisRanges::default(),
+        profile.configuration(seed),
+    );
     let sampler = FaultParameterSampler::with_stream_name("adaptive", &topology, &ranges, seed);
-    let mut adaptive =
-        AdaptiveSampler { scenario, swarm, profile, configuration, sampler, failover_ms: 0, outage_end_ms: 0 };
+    let mut adaptive = AdaptiveSampler {
+        scenario,
+        swarm,
+        profile,
+        configuration,
+        sampler,
+        failover_ms: 0,
+        outage_end_ms: 0,
+    };
     adaptive.sample_cluster();
     adaptive.sample_timing();
     if profile.has_long_outage(seed) {
@@ -122,44 +135,82 @@ impl Scenario {
     }
 
     fn suits_elections_of(&self, profile: &SystemProfile) -> bool {
-        profile.failover_ms.is_some_and(|ms| ms <= self.settings.timing.election_max_ms)
+        profile
+            .failover_ms
+            .is_some_and(|ms| ms <= self.settings.timing.election_max_ms)
     }
 }
 
 impl AdaptiveSampler<'_> {
     fn sample_cluster(&mut self) {
-        let (nodes, swarm, sampler) = (self.profile.nodes_of(&self.configuration), self.swarm, &mut self.sampler);
+        let (nodes, swarm, sampler) = (
+            self.profile.nodes_of(&self.configuration),
+            self.swarm,
+            &mut self.sampler,
+        );
         let clients = sampler.log_uniform_in(swarm.clients.map(u64::from)) as u16;
-        let fewest_keys = if self.configuration.has(Setting::BurstsOnManyKeys) { swarm.keys[1] / 4 } else { 0 };
+        let fewest_keys = if self.configuration.has(Setting::BurstsOnManyKeys) {
+            swarm.keys[1] / 4
+        } else {
+            0
+        };
         let keys = sampler.log_uniform_in([swarm.keys[0].max(fewest_keys), swarm.keys[1]].map(u64::from)) as u32;
-        let shape = SwarmConfig { nodes: [nodes; 2], clients: [clients; 2], keys: [keys; 2], ..swarm.clone() };
+        let shape = SwarmConfig {
+            nodes: [nodes; 2],
+            clients: [clients; 2],
+            keys: [keys; 2],
+            ..swarm.clone()
+        };
         sample_shape(&mut self.scenario, &shape, sampler);
     }
 
     fn sample_timing(&mut self) {
         let has_peers = self.scenario.settings.topology().node_count > 1;
         let (timing, profile) = (&mut self.scenario.settings.timing, self.profile);
-        let (latency_ms, has_long_timeouts) =
-            (profile.latency_ms.unwrap_or(0), self.configuration.has(Setting::LongTimeouts));
-        let election_ms = profile.failover_ms.or(profile.election_ms).filter(|_| has_peers).unwrap_or(0);
+        let (latency_ms, has_long_timeouts) = (
+            profile.latency_ms.unwrap_or(0),
+            self.configuration.has(Setting::LongTimeouts),
+        );
+        let election_ms = profile
+            .failover_ms
+            .or(profile.election_ms)
+            .filter(|_| has_peers)
+            .unwrap_or(0);
         let outage_ms = election_ms.max(profile.restart_ms.unwrap_or(0) / RESTART_FAILOVERS);
         // A single measurement can be much shorter than usual, and a system without a leader has no election at all.
         let shortest_ms = (timing.election_max_ms / 2).max(MIN_FAILOVER_LATENCIES * latency_ms);
         let (is_instant, is_quick) = (outage_ms < shortest_ms, outage_ms <= 2 * shortest_ms);
         // A system that never seems to wait may still have timeouts, which no measurement shows.
-        let stretch = if is_instant && has_peers && has_long_timeouts { self.sampler.uniform_between(2, 4) } else { 1 };
+        let stretch = if is_instant && has_peers && has_long_timeouts {
+            self.sampler.uniform_between(2, 4)
+        } else {
+            1
+        };
         self.failover_ms = outage_ms.max(shortest_ms) * stretch;
         (timing.failover_ms, timing.response_ms) = (Some(self.failover_ms), profile.latency_ms);
-        let failovers = if is_quick { QUICK_DURATION_FAILOVERS } else { DURATION_FAILOVERS };
+        let failovers = if is_quick {
+            QUICK_DURATION_FAILOVERS
+        } else {
+            DURATION_FAILOVERS
+        };
         let [min_ms, max_ms] = failovers.map(|count| count * self.failover_ms);
-        timing.duration_ms = self.sampler.log_uniform_in([min_ms, max_ms.min(LONG_RUN_MS).max(min_ms)]);
+        timing.duration_ms = self
+            .sampler
+            .log_uniform_in([min_ms, max_ms.min(LONG_RUN_MS).max(min_ms)]);
         let usual_ms = timing.attempt_timeout_ms.max(MIN_TIMEOUT_LATENCIES * latency_ms);
         timing.attempt_timeout_ms = match has_long_timeouts {
-            true => self.sampler.log_uniform_in([usual_ms, usual_ms.max(MAX_FAILOVERS * self.failover_ms)]),
-            false => self.sampler.choose(&[usual_ms.div_ceil(2), usual_ms]).max(MIN_TIMEOUT_LATENCIES * latency_ms),
+            true => self
+                .sampler
+                .log_uniform_in([usual_ms, usual_ms.max(MAX_FAILOVERS * self.failover_ms)]),
+            false => self
+                .sampler
+                .choose(&[usual_ms.div_ceil(2), usual_ms])
+                .max(MIN_TIMEOUT_LATENCIES * latency_ms),
         };
         timing.operation_timeout_ms = (MAX_FAILOVERS * self.failover_ms).max(2 * timing.attempt_timeout_ms);
-        timing.late_refusal_ms = profile.latency_ms.map(|ms| (LATE_REFUSAL_LATENCIES * ms).max(timing.heartbeat_ms));
+        timing.late_refusal_ms = profile
+            .latency_ms
+            .map(|ms| (LATE_REFUSAL_LATENCIES * ms).max(timing.heartbeat_ms));
     }
 
     /// Starts the run with an outage after which the other nodes must have served again.
@@ -180,14 +231,21 @@ impl AdaptiveSampler<'_> {
     }
 
     fn sample_workload(&mut self) {
-        let (clients, timing) = (self.scenario.settings.client_sites().len() as u64, &self.scenario.settings.timing);
+        let (clients, timing) = (
+            self.scenario.settings.client_sites().len() as u64,
+            &self.scenario.settings.timing,
+        );
         let (workload, sampler, configuration) = (&mut self.scenario.workload, &mut self.sampler, &self.configuration);
         let (operations, duration_ms) = (u64::from(workload.operations), timing.duration_ms);
         let usual_ms = DURATION_FAILOVERS[1] * self.failover_ms;
         let operations =
             sampler.log_uniform_in([operations.div_ceil(3), operations * 2]) * duration_ms.max(usual_ms) / usual_ms;
         // A slow server may handle one request at a time.
-        let capacity = self.profile.latency_ms.filter(|_| timing.time_scale() > 1).map(|ms| duration_ms / ms);
+        let capacity = self
+            .profile
+            .latency_ms
+            .filter(|_| timing.time_scale() > 1)
+            .map(|ms| duration_ms / ms);
         workload.operations = operations.min(capacity.unwrap_or(u64::MAX)) as u32;
         workload.start_ms = workload.start_ms.min(duration_ms / 8);
         let (has_outage, has_cold_keys) = (self.outage_end_ms > 0, configuration.has(Setting::ColdKeys));
@@ -199,7 +257,10 @@ impl AdaptiveSampler<'_> {
         let mut sample_if = |is_enabled: bool, range: [u64; 2]| if is_enabled { sampler.uniform_in(range) } else { 0 };
         workload.clients = ClientBehaviour {
             read_only: sample_if(has_readers, [0, clients / 3]) as u32,
-            pinned: sample_if(configuration.has(Setting::PinnedClients), [clients.div_ceil(2), clients]) as u32,
+            pinned: sample_if(
+                configuration.has(Setting::PinnedClients),
+                [clients.div_ceil(2), clients],
+            ) as u32,
             burst: sample_if(!configuration.has(Setting::SteadyLoad), [2, clients.clamp(2, 8)]) as u32,
             spread_bursts: configuration.has(Setting::BurstsOnManyKeys),
             quiet_ms: sample_if(has_pauses, [self.failover_ms, duration_ms / 2]),
@@ -216,8 +277,10 @@ impl AdaptiveSampler<'_> {
     }
 
     fn sample_faults(&mut self) {
-        let (topology, duration_ms) =
-            (self.scenario.settings.topology(), self.scenario.settings.timing.duration_ms - self.outage_end_ms);
+        let (topology, duration_ms) = (
+            self.scenario.settings.topology(),
+            self.scenario.settings.timing.duration_ms - self.outage_end_ms,
+        );
         let base = self.scenario.nemesis.take().unwrap_or_default();
         let is_useful = |kind: &FaultKindId| match *kind {
             // The configuration sets the clocks. More faults would add up to more than the system assumes.
@@ -248,7 +311,11 @@ impl AdaptiveSampler<'_> {
         let bounds = SwarmConfig {
             max_stall_ms: MAX_FAILOVERS * self.failover_ms / 2,
             max_fault_ms: (MAX_FAILOVERS * self.failover_ms).min(duration_ms / 4),
-            triggered_percent: if self.profile.records_log { self.swarm.triggered_percent } else { 0 },
+            triggered_percent: if self.profile.records_log {
+                self.swarm.triggered_percent
+            } else {
+                0
+            },
             ..self.swarm.clone()
         };
         let mut nemesis = bounds.sample_nemesis(&self.scenario, &all_kinds, &mut self.sampler);
@@ -258,7 +325,11 @@ impl AdaptiveSampler<'_> {
         }
         let has_background_faults = topology.node_count > 1 && (self.profile.records_log || self.sampler.one_in(3));
         let max_faults = MAX_TIMED_FAULTS << u32::from(self.profile.records_log);
-        nemesis.faults = if has_background_faults { self.sampler.log_uniform_in([1, max_faults]) as u32 } else { 0 };
+        nemesis.faults = if has_background_faults {
+            self.sampler.log_uniform_in([1, max_faults]) as u32
+        } else {
+            0
+        };
         (nemesis.correlated_percent, nemesis.torn_percent) =
             (self.sampler.choose(&[0, 50]), self.sampler.choose(&[0, 50]));
         nemesis.patterns = self.sample_patterns(nemesis.patterns, topology.node_count);
@@ -267,9 +338,16 @@ impl AdaptiveSampler<'_> {
         if self.profile.records_log && self.profile.tolerates(FaultKindId::Messages) && self.sampler.one_in(3) {
             let [loss_ppm, reorder_ppm, duplicate_ppm] =
                 [(); 3].map(|()| self.sampler.log_uniform_in(BACKGROUND_PPM) as u32);
-            let reorder_ms = self.sampler.log_uniform_in([1, self.scenario.settings.timing.election_min_ms]);
-            self.scenario.settings.messages =
-                MessageChaos { loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms: 2 };
+            let reorder_ms = self
+                .sampler
+                .log_uniform_in([1, self.scenario.settings.timing.election_min_ms]);
+            self.scenario.settings.messages = MessageChaos {
+                loss_ppm,
+                reorder_ppm,
+                reorder_ms,
+                duplicate_ppm,
+                jitter_ms: 2,
+            };
         }
         self.sample_disks(nemesis.until_ms);
         self.sample_clocks(nemesis.until_ms);
@@ -280,12 +358,19 @@ impl AdaptiveSampler<'_> {
 
     /// Adds a fault that lasts from the end of the long outage to `until_ms`.
     fn add_background(&mut self, until_ms: u64, kind: impl Into<FaultKind>) {
-        self.scenario.faults.push(background_fault(self.outage_end_ms, until_ms - self.outage_end_ms, kind));
+        self.scenario.faults.push(background_fault(
+            self.outage_end_ms,
+            until_ms - self.outage_end_ms,
+            kind,
+        ));
     }
 
     fn node_targets(&self) -> Vec<Target> {
         let topology = self.scenario.settings.topology();
-        topology.node_ids().map(|node| topology.host_name(node).into()).collect()
+        topology
+            .node_ids()
+            .map(|node| topology.host_name(node).into())
+            .collect()
     }
 
     /// Makes all disks slow if the configuration says so, and sometimes damages a file on one node.
@@ -299,13 +384,29 @@ impl AdaptiveSampler<'_> {
             let extra_ms = self.sampler.uniform_between(max_ms / 2, max_ms);
             timing.attempt_timeout_ms += 2 * clients * extra_ms;
             timing.operation_timeout_ms = timing.operation_timeout_ms.max(2 * timing.attempt_timeout_ms);
-            nodes.iter().for_each(|node| self.add_background(until_ms, SlowDisk { target: node.clone(), extra_ms }));
+            nodes.iter().for_each(|node| {
+                self.add_background(
+                    until_ms,
+                    SlowDisk {
+                        target: node.clone(),
+                        extra_ms,
+                    },
+                )
+            });
         }
         if self.profile.assumptions.tolerates_corruption && nodes.len() > 2 && self.sampler.one_in(2) {
             let (sampler, window_ms) = (&mut self.sampler, until_ms - self.outage_end_ms);
-            let damage = CorruptFile { target: "@leader".into(), file: String::new(), truncate: sampler.one_in(2) };
+            let damage = CorruptFile {
+                target: "@leader".into(),
+                file: String::new(),
+                truncate: sampler.one_in(2),
+            };
             let at_ms = self.outage_end_ms + sampler.uniform_between(window_ms / 4, window_ms / 2);
-            self.scenario.faults.push(background_fault(at_ms, sampler.log_uniform_in([1, self.failover_ms]), damage));
+            self.scenario.faults.push(background_fault(
+                at_ms,
+                sampler.log_uniform_in([1, self.failover_ms]),
+                damage,
+            ));
         }
     }
 
@@ -323,17 +424,29 @@ impl AdaptiveSampler<'_> {
         let at_ms = self.outage_end_ms + sampler.uniform_between(window_ms / 8, window_ms / 2);
         if loses_disk && (!changes_members || sampler.one_in(2)) {
             let for_ms = sampler.log_uniform_in([1, failover_ms.min(window_ms / 4)]);
-            return self.scenario.faults.push(background_fault(at_ms, for_ms, Wipe { target: node }));
+            return self
+                .scenario
+                .faults
+                .push(background_fault(at_ms, for_ms, Wipe { target: node }));
         }
         let for_ms = sampler.uniform_between(window_ms / 8, window_ms / 3);
-        self.scenario.faults.push(background_fault(at_ms, for_ms, Membership::from_voters(nodes)));
+        self.scenario
+            .faults
+            .push(background_fault(at_ms, for_ms, Membership::from_voters(nodes)));
         // A node fails during the removal or during the addition.
         let kinds = profile.outage_kinds();
         if !kinds.is_empty() && sampler.one_in(2) {
             let delay_ms = sampler.log_uniform_in([1, 8 * profile.latency_ms.unwrap_or(1)]);
-            let when = Some(Trigger { event: TriggerEvent::CommandStarted, delay_ms });
+            let when = Some(Trigger {
+                event: TriggerEvent::CommandStarted,
+                delay_ms,
+            });
             let kind = outage(sampler.choose(&kinds), sampler.random_node_or_role(), false);
-            let fault = background_fault(at_ms + sampler.choose(&[0, for_ms]), failover_ms.min(window_ms / 8), kind);
+            let fault = background_fault(
+                at_ms + sampler.choose(&[0, for_ms]),
+                failover_ms.min(window_ms / 8),
+                kind,
+            );
             self.scenario.faults.push(Fault { when, ..fault });
         }
     }
@@ -358,8 +471,14 @@ impl AdaptiveSampler<'_> {
                 };
                 let assumptions = &self.profile.assumptions;
                 let (offset_ms, drift_ppm) = (error(assumptions.max_offset_ms), error(assumptions.max_drift_ppm));
-                let clock = Clock { target: target.clone(), offset_ms, drift_ppm };
-                self.scenario.faults.push(background_fault(period[0], period[1] - period[0], clock));
+                let clock = Clock {
+                    target: target.clone(),
+                    offset_ms,
+                    drift_ppm,
+                };
+                self.scenario
+                    .faults
+                    .push(background_fault(period[0], period[1] - period[0], clock));
             }
         }
     }
@@ -369,13 +488,27 @@ impl AdaptiveSampler<'_> {
         if !self.configuration.has(Setting::UnevenLatency) {
             return;
         }
-        let (nodes, max_ms) = (self.node_targets(), self.scenario.settings.timing.heartbeat_ms.div_ceil(4));
+        let (nodes, max_ms) = (
+            self.node_targets(),
+            self.scenario.settings.timing.heartbeat_ms.div_ceil(4),
+        );
         self.scenario.settings.messages.jitter_ms += max_ms / 8;
-        for (index, a) in nodes.iter().enumerate().filter(|_| self.profile.tolerates(FaultKindId::Latency)) {
+        for (index, a) in nodes
+            .iter()
+            .enumerate()
+            .filter(|_| self.profile.tolerates(FaultKindId::Latency))
+        {
             for b in &nodes[index + 1..] {
                 let extra_ms = self.sampler.uniform_between(max_ms.div_ceil(2), max_ms);
                 if self.sampler.one_in(2) {
-                    self.add_background(until_ms, Latency { a: vec![a.clone()], b: vec![b.clone()], extra_ms });
+                    self.add_background(
+                        until_ms,
+                        Latency {
+                            a: vec![a.clone()],
+                            b: vec![b.clone()],
+                            extra_ms,
+                        },
+                    );
                 }
             }
         }
@@ -384,13 +517,17 @@ impl AdaptiveSampler<'_> {
     /// Adds the patterns for the system's commands and named processes, so that each makes up none, a part or most of a run.
     fn add_declared_patterns(&mut self, patterns: &mut Vec<FaultPattern>) {
         let (profile, count) = (self.profile, patterns.len());
-        let has_commands = profile.commands.iter().any(|name| name != ADD_MEMBER && name != REMOVE_MEMBER)
+        let has_commands = profile
+            .commands
+            .iter()
+            .any(|name| name != ADD_MEMBER && name != REMOVE_MEMBER)
             && (profile.tolerates(FaultKindId::Command) || profile.tolerates(FaultKindId::LeadershipTransfer));
         let has_processes = profile.has_named_processes
             && (profile.tolerates(FaultKindId::CrashProcess) || profile.tolerates(FaultKindId::PauseProcess));
-        for (applies, pattern) in
-            [(has_commands, FaultPattern::FaultDuringCommand), (has_processes, FaultPattern::ProcessOutage)]
-        {
+        for (applies, pattern) in [
+            (has_commands, FaultPattern::FaultDuringCommand),
+            (has_processes, FaultPattern::ProcessOutage),
+        ] {
             if applies {
                 patterns.extend(vec![pattern; self.sampler.choose(&[0, count.div_ceil(2), 4 * count])]);
             }
@@ -411,11 +548,23 @@ impl AdaptiveSampler<'_> {
         let has_elections = self.profile.failover_ms.is_some();
         patterns.retain(|pattern| pattern.min_nodes() <= nodes && (has_elections || !pattern.needs_election()));
         self.sampler.shuffle(&mut patterns);
-        let count = self.sampler.uniform_between(patterns.len().div_ceil(3) as u64, patterns.len() as u64) as usize;
-        let sequences = if self.configuration.has(Setting::Patterns) { 0 } else { count.div_ceil(2) };
-        patterns.truncate(if self.configuration.has(Setting::Sequences) { 0 } else { count });
-        patterns
-            .extend(vec![FaultPattern::RandomSequence; sequences.max(usize::from(patterns.is_empty() || nodes == 1))]);
+        let count = self
+            .sampler
+            .uniform_between(patterns.len().div_ceil(3) as u64, patterns.len() as u64) as usize;
+        let sequences = if self.configuration.has(Setting::Patterns) {
+            0
+        } else {
+            count.div_ceil(2)
+        };
+        patterns.truncate(if self.configuration.has(Setting::Sequences) {
+            0
+        } else {
+            count
+        });
+        patterns.extend(vec![
+            FaultPattern::RandomSequence;
+            sequences.max(usize::from(patterns.is_empty() || nodes == 1))
+        ]);
         patterns
     }
 }
@@ -452,17 +601,31 @@ mod tests {
     #[test]
     fn samples_are_valid_varied_and_scaled_to_the_system() {
         for failover_ms in [20, 1500, 30_000] {
-            let samples =
-                samples(FaultAssumptions { nodes: vec![3, 1, 4, 5], ..FaultAssumptions::default() }, failover_ms);
-            let sizes: BTreeSet<usize> = samples.iter().map(|sample| sample.settings.topology().node_count).collect();
+            let samples = samples(
+                FaultAssumptions {
+                    nodes: vec![3, 1, 4, 5],
+                    ..FaultAssumptions::default()
+                },
+                failover_ms,
+            );
+            let sizes: BTreeSet<usize> = samples
+                .iter()
+                .map(|sample| sample.settings.topology().node_count)
+                .collect();
             assert_eq!(sizes, [1, 3, 4, 5].into());
-            let clusters = || samples[1..].iter().filter(|sample| sample.settings.topology().node_count > 1);
+            let clusters = || {
+                samples[1..]
+                    .iter()
+                    .filter(|sample| sample.settings.topology().node_count > 1)
+            };
             assert!(clusters().all(|sample| sample.settings.timing.duration_ms >= 8 * failover_ms));
             assert!(samples[1].faults[0].for_ms > Some(samples[1].settings.majority_limit_ms(None)));
             assert!(clusters().any(|sample| sample.settings.timing.attempt_timeout_ms > failover_ms));
             assert!(clusters().any(|sample| sample.workload.clients.cold_keys > 0));
-            let kinds: BTreeSet<&FaultKindId> =
-                samples.iter().flat_map(|sample| &sample.nemesis.as_ref().unwrap().kinds).collect();
+            let kinds: BTreeSet<&FaultKindId> = samples
+                .iter()
+                .flat_map(|sample| &sample.nemesis.as_ref().unwrap().kinds)
+                .collect();
             assert_eq!(kinds.len(), 17, "{kinds:?}");
         }
     }
@@ -470,23 +633,53 @@ mod tests {
     #[test]
     fn only_declared_replacements_and_patterns_are_sampled() {
         let declared = |profile: SystemProfile| {
-            let assumptions = FaultAssumptions { nodes: vec![3], ..profile.assumptions };
+            let assumptions = FaultAssumptions {
+                nodes: vec![3],
+                ..profile.assumptions
+            };
             let samples = sample_service(&SystemProfile { assumptions, ..profile }, 40);
-            let has_fault =
-                |name| samples.iter().flat_map(|sample| &sample.faults).any(|fault| fault.kind.id() == name);
+            let has_fault = |name| {
+                samples
+                    .iter()
+                    .flat_map(|sample| &sample.faults)
+                    .any(|fault| fault.kind.id() == name)
+            };
             let has_pattern = |pattern| {
-                samples.iter().flat_map(|sample| &sample.nemesis).any(|nemesis| nemesis.patterns.contains(&pattern))
+                samples
+                    .iter()
+                    .flat_map(|sample| &sample.nemesis)
+                    .any(|nemesis| nemesis.patterns.contains(&pattern))
             };
             let [command, outage] = [FaultPattern::FaultDuringCommand, FaultPattern::ProcessOutage].map(has_pattern);
-            [has_fault(FaultKindId::Membership), has_fault(FaultKindId::Wipe), command, outage]
+            [
+                has_fault(FaultKindId::Membership),
+                has_fault(FaultKindId::Wipe),
+                command,
+                outage,
+            ]
         };
-        let with_command = |name: &str| SystemProfile { commands: vec![name.to_owned()], ..SystemProfile::default() };
-        let assumptions = FaultAssumptions { tolerates_disk_loss: true, ..FaultAssumptions::default() };
+        let with_command = |name: &str| SystemProfile {
+            commands: vec![name.to_owned()],
+            ..SystemProfile::default()
+        };
+        let assumptions = FaultAssumptions {
+            tolerates_disk_loss: true,
+            ..FaultAssumptions::default()
+        };
         assert_eq!(declared(SystemProfile::default()), [false; 4]);
         assert_eq!(declared(with_command(ADD_MEMBER)), [true, false, false, false]);
-        assert_eq!(declared(SystemProfile { assumptions, ..with_command("compact") }), [false, true, true, false]);
         assert_eq!(
-            declared(SystemProfile { has_named_processes: true, ..SystemProfile::default() }),
+            declared(SystemProfile {
+                assumptions,
+                ..with_command("compact")
+            }),
+            [false, true, true, false]
+        );
+        assert_eq!(
+            declared(SystemProfile {
+                has_named_processes: true,
+                ..SystemProfile::default()
+            }),
             [false, false, false, true]
         );
     }
@@ -502,13 +695,20 @@ mod tests {
             ..FaultAssumptions::default()
         };
         for (seed, sample) in (0..).zip(samples(assumptions.clone(), 1000)) {
-            let (nemesis, faults) = (sample.nemesis.as_ref().unwrap(), materialize(&sample, seed).unwrap().faults);
+            let (nemesis, faults) = (
+                sample.nemesis.as_ref().unwrap(),
+                materialize(&sample, seed).unwrap().faults,
+            );
             assert_eq!(
                 (sample.settings.topology().node_count, &nemesis.excluded_kinds),
                 (5, &assumptions.excluded_faults)
             );
             let is_excessive = |clock: &Clock| clock.drift_ppm.abs() > 70 || clock.offset_ms != 0;
-            assert!(!faults.iter().any(|fault| matches!(&fault.kind, FaultKind::Clock(clock) if is_excessive(clock))));
+            assert!(
+                !faults
+                    .iter()
+                    .any(|fault| matches!(&fault.kind, FaultKind::Clock(clock) if is_excessive(clock)))
+            );
             assert!(faults.iter().all(|fault| {
                 ![FaultKindId::PowerLoss, FaultKindId::SlowDisk, FaultKindId::CorruptFile].contains(&fault.kind.id())
             }));

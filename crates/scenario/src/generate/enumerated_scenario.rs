@@ -31,7 +31,11 @@ pub(super) fn generate(
         max_faults: MAX_FAULTS,
         ..PatternSchedule::default()
     };
-    Ok(RunSpec { reactions, requirements: Requirements::for_enumeration(), ..materialize(&scenario, seed)? })
+    Ok(RunSpec {
+        reactions,
+        requirements: Requirements::for_enumeration(),
+        ..materialize(&scenario, seed)?
+    })
 }
 
 /// Checks that the schedules of `bound` need none of the `excluded` kinds. Without it, they would not all be tested.
@@ -40,7 +44,9 @@ pub(super) fn check_kinds(
     bound: &ScheduleBound,
     excluded: &[FaultKindId],
 ) -> Result<(), ScenarioError> {
-    let Some(kind) = excluded.iter().find(|kind| bound.uses(**kind)) else { return Ok(()) };
+    let Some(kind) = excluded.iter().find(|kind| bound.uses(**kind)) else {
+        return Ok(());
+    };
 
     let problem = format!("cannot enumerate {bound}: the system or the scenario excludes the fault `{kind}`");
     let help = "choose a bound without that fault, or omit the enumeration".to_owned();
@@ -56,7 +62,13 @@ fn fit_to_bound(base: &Scenario, bound: &ScheduleBound, profile: &SystemProfile)
         expectation.availability.clear();
     }
 
-    let site = |n| SiteConfig { name: format!("s{n}"), nodes: 1, clients: 1, witness: false, standby: n > 1 };
+    let site = |n| SiteConfig {
+        name: format!("s{n}"),
+        nodes: 1,
+        clients: 1,
+        witness: false,
+        standby: n > 1,
+    };
     scenario.settings.sites = (1..=bound.nodes).map(site).collect();
 
     let timing = &mut scenario.settings.timing;
@@ -65,7 +77,9 @@ fn fit_to_bound(base: &Scenario, bound: &ScheduleBound, profile: &SystemProfile)
     let failover_ms = configured_ms.max(profile.failover_ms.max(profile.restart_ms).unwrap_or(0));
     let failovers = 1 + bound.phases * bound.length;
     (timing.failover_ms, timing.duration_ms) = (Some(failover_ms), failovers as u64 * failover_ms);
-    timing.attempt_timeout_ms = timing.attempt_timeout_ms.max(MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0));
+    timing.attempt_timeout_ms = timing
+        .attempt_timeout_ms
+        .max(MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0));
     timing.operation_timeout_ms = timing.operation_timeout_ms.max(timing.attempt_timeout_ms);
 
     let workload = &mut scenario.workload;

@@ -13,7 +13,10 @@ pub(super) fn materialize(scenario: &Scenario, seed: u64) -> Result<RunSpec, Sce
     scenario.validate()?;
 
     let script = script(scenario, seed);
-    let patterns = scenario.nemesis.as_ref().map(|nemesis| patterns(nemesis, &scenario.settings, script.len()));
+    let patterns = scenario
+        .nemesis
+        .as_ref()
+        .map(|nemesis| patterns(nemesis, &scenario.settings, script.len()));
     let may_affect_disks = scenario.may_react_with_disk_faults();
 
     Ok(RunSpec {
@@ -22,7 +25,10 @@ pub(super) fn materialize(scenario: &Scenario, seed: u64) -> Result<RunSpec, Sce
         workload: scenario.workload.to_settings(),
         script,
         faults: faults(scenario, seed),
-        reactions: PatternSchedule { may_affect_disks, ..patterns.unwrap_or_default() },
+        reactions: PatternSchedule {
+            may_affect_disks,
+            ..patterns.unwrap_or_default()
+        },
         skipped_faults: Vec::new(),
         message_faults: None,
         requirements: Requirements::for_scenario(scenario),
@@ -33,7 +39,11 @@ pub(super) fn materialize(scenario: &Scenario, seed: u64) -> Result<RunSpec, Sce
 /// Returns the listed faults and those of the nemesis, ordered by start time.
 fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
     let mut faults = scenario.faults.clone();
-    for mut fault in scenario.nemesis.iter().flat_map(|nemesis| nemesis.generate(&scenario.settings.topology(), seed)) {
+    for mut fault in scenario
+        .nemesis
+        .iter()
+        .flat_map(|nemesis| nemesis.generate(&scenario.settings.topology(), seed))
+    {
         // A nemesis does not know the length of the run, which no valid delay exceeds.
         if let Some(trigger) = &mut fault.when {
             trigger.delay_ms = trigger.delay_ms.min(scenario.settings.timing.duration_ms);
@@ -74,11 +84,19 @@ fn patterns(nemesis: &Nemesis, settings: &RunSettings, operations: usize) -> Pat
 fn script(scenario: &Scenario, seed: u64) -> Vec<ScriptedOp> {
     let (workload, client_sites) = (&scenario.workload, scenario.settings.client_sites());
     if !workload.script.is_empty() {
-        return workload.script.iter().enumerate().filter_map(|(index, op)| op.to_scripted(index).ok()).collect();
+        return workload
+            .script
+            .iter()
+            .enumerate()
+            .filter_map(|(index, op)| op.to_scripted(index).ok())
+            .collect();
     }
     let mut script =
         client_script::generate_script(workload, &client_sites, scenario.settings.timing.duration_ms, seed);
-    let counts = [scenario.settings.topology().node_count as u32, client_sites.len() as u32];
+    let counts = [
+        scenario.settings.topology().node_count as u32,
+        client_sites.len() as u32,
+    ];
     client_script::apply_behaviour(&mut script, workload, counts, seed);
     script
 }

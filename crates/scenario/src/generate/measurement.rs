@@ -35,7 +35,12 @@ pub(super) fn profile<E: From<ScenarioError> + Display>(
     only_seed: Option<u64>,
     measure: &dyn Fn(&RunSpec) -> Result<Measurement, E>,
 ) -> Result<SystemProfile, E> {
-    let mut profiler = Profiler { scenario, system, measure, profile: declared_profile(scenario, swarm, system)? };
+    let mut profiler = Profiler {
+        scenario,
+        system,
+        measure,
+        profile: declared_profile(scenario, swarm, system)?,
+    };
 
     let has_served = profiler.measure_latency()?;
     if !has_served {
@@ -152,9 +157,13 @@ impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
         let run = MeasurementRun::Size(nodes);
         let problem = match self.run(run) {
             Ok(measurement) if is_supported(&measurement) => return self.record_violation(run, &measurement),
-            Ok(measurement) => measurement.violation.unwrap_or_else(|| "no write was acknowledged".into()),
+            Ok(measurement) => measurement
+                .violation
+                .unwrap_or_else(|| "no write was acknowledged".into()),
             Err(error) => error.to_string(),
         };
-        self.profile.skipped_sizes.push((nodes, problem.lines().next().unwrap_or_default().to_owned()));
+        self.profile
+            .skipped_sizes
+            .push((nodes, problem.lines().next().unwrap_or_default().to_owned()));
     }
 }

@@ -53,16 +53,23 @@ impl MeasurementRun {
     /// Returns the run that `seed` stands for, if any.
     pub fn from_seed(seed: u64, profile: &SystemProfile) -> Option<MeasurementRun> {
         let sizes = profile.assumptions.nodes.iter().copied().map(MeasurementRun::Size);
-        sizes.chain(MeasurementRun::FAILOVERS).chain([MeasurementRun::Latency]).find(|run| run.seed() == seed)
+        sizes
+            .chain(MeasurementRun::FAILOVERS)
+            .chain([MeasurementRun::Latency])
+            .find(|run| run.seed() == seed)
     }
 
     /// Returns the time for which this run isolates the leader, in milliseconds, or `None` if it does not.
     pub fn isolation_ms(self, profile: &SystemProfile) -> Option<u64> {
-        let MeasurementRun::Failover(number) = self else { return None };
+        let MeasurementRun::Failover(number) = self else {
+            return None;
+        };
         let shortest_ms = MIN_ISOLATION_MS.max(5 * MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0));
         let count = MeasurementRun::FAILOVERS.len() as u32 - u32::from(!profile.promises_failover);
-        let (grown_ms, declared_ms) =
-            (shortest_ms * ISOLATION_GROWTH.pow(number), 2 * profile.election_ms.unwrap_or(0));
+        let (grown_ms, declared_ms) = (
+            shortest_ms * ISOLATION_GROWTH.pow(number),
+            2 * profile.election_ms.unwrap_or(0),
+        );
         let is_new = number == 0 || number < count && grown_ms > declared_ms;
         let applies = is_new && profile.usual_nodes() > 1 && !profile.outage_kinds().is_empty();
         applies.then_some(grown_ms.max(declared_ms))
@@ -74,10 +81,19 @@ impl MeasurementRun {
         scenario.settings.names = DisplayNames::default();
         scenario.settings.expect.clear();
 
-        let nodes = if let MeasurementRun::Size(nodes) = self { nodes } else { profile.usual_nodes() };
+        let nodes = if let MeasurementRun::Size(nodes) = self {
+            nodes
+        } else {
+            profile.usual_nodes()
+        };
         let (clients, has_faults) = (2 * nodes.max(2), matches!(self, MeasurementRun::Failover(_)));
-        scenario.settings.sites =
-            vec![SiteConfig { nodes, clients, witness: false, standby: false, ..base.settings.sites[0].clone() }];
+        scenario.settings.sites = vec![SiteConfig {
+            nodes,
+            clients,
+            witness: false,
+            standby: false,
+            ..base.settings.sites[0].clone()
+        }];
         scenario.settings.latency.between.clear();
 
         let timing = &mut scenario.settings.timing;
@@ -89,25 +105,43 @@ impl MeasurementRun {
         // A system without a warm-up elects its first leader in this time.
         let calm_ms = 2 * timing.election_max_ms;
         let isolation_ms = self.isolation_ms(profile).unwrap_or(0);
-        let calm_ms = if has_faults { calm_ms.max(timing.attempt_timeout_ms).max(isolation_ms / 8) } else { calm_ms };
+        let calm_ms = if has_faults {
+            calm_ms.max(timing.attempt_timeout_ms).max(isolation_ms / 8)
+        } else {
+            calm_ms
+        };
         timing.duration_ms = calm_ms + isolation_ms + RESTART_MS;
         // The isolation must not outlast the limit of `connected_majority`, which is what this run determines.
-        timing.failover_ms = Some(if has_faults { MIN_ISOLATION_MS.max(isolation_ms / 4) } else { calm_ms });
+        timing.failover_ms = Some(if has_faults {
+            MIN_ISOLATION_MS.max(isolation_ms / 4)
+        } else {
+            calm_ms
+        });
 
         let workload = &mut scenario.workload;
         workload.operations = if isolation_ms > 0 { OPERATIONS } else { OPERATIONS / 4 };
         (workload.start_ms, workload.keys, workload.script) = (calm_ms / 4, 3, Vec::new());
-        workload.clients = ClientBehaviour { pinned: clients.into(), ..ClientBehaviour::default() };
+        workload.clients = ClientBehaviour {
+            pinned: clients.into(),
+            ..ClientBehaviour::default()
+        };
         if isolation_ms > 0 {
             let kind = outage(profile.outage_kinds()[0], FaultParameterSampler::leader_target(), false);
             scenario.faults.push(Fault::new(calm_ms, Some(isolation_ms), kind));
         }
         for node in (1..=nodes).filter(|_| has_faults && profile.tolerates(FaultKindId::Crash)) {
-            let crash = Crash { target: format!("n{node}").as_str().into() };
-            scenario.faults.push(Fault::new(calm_ms + isolation_ms, Some(RESTART_MS), crash));
+            let crash = Crash {
+                target: format!("n{node}").as_str().into(),
+            };
+            scenario
+                .faults
+                .push(Fault::new(calm_ms + isolation_ms, Some(RESTART_MS), crash));
         }
 
         // The times are measured even if the faults expose a bug.
-        Ok(RunSpec { ends_on_failure: !has_faults, ..materialize(&scenario, self.seed())? })
+        Ok(RunSpec {
+            ends_on_failure: !has_faults,
+            ..materialize(&scenario, self.seed())?
+        })
     }
 }

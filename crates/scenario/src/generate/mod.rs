@@ -75,7 +75,11 @@ impl Generator {
         measure: &dyn Fn(&RunSpec) -> Result<Measurement, E>,
     ) -> Result<Generator, E> {
         let RunInput::Scenario(scenario) = &mut input else {
-            return Ok(Generator { input, system, profile: None });
+            return Ok(Generator {
+                input,
+                system,
+                profile: None,
+            });
         };
 
         let excluded = &mut system.assumptions.excluded_faults;
@@ -142,7 +146,8 @@ impl Generator {
 
         // Each source avoids the excluded kinds where it can choose another, but only this step guarantees their absence.
         let excluded = &self.system.assumptions.excluded_faults;
-        spec.faults.retain(|fault| fault.origin == Origin::Listed || !excluded.contains(&fault.kind.id()));
+        spec.faults
+            .retain(|fault| fault.origin == Origin::Listed || !excluded.contains(&fault.kind.id()));
         spec.reactions.excluded_kinds.clone_from(excluded);
         Ok(spec)
     }
@@ -160,7 +165,9 @@ impl Generator {
 
     /// Returns `true` if each seed draws its own faults, so that another seed can replace an inconclusive one.
     pub fn is_random(&self) -> bool {
-        let RunInput::Scenario(scenario) = &self.input else { return false };
+        let RunInput::Scenario(scenario) = &self.input else {
+            return false;
+        };
         match self.fault_source(scenario) {
             FaultSource::Fixed => scenario.nemesis.is_some(),
             FaultSource::Swarm(_) | FaultSource::Adaptive(..) => true,
@@ -194,8 +201,13 @@ impl Scenario {
     /// Returns `true` if it depends on the course of a run whether a disk fault starts.
     pub(crate) fn may_react_with_disk_faults(&self) -> bool {
         let topology = self.settings.topology();
-        self.nemesis.iter().any(|nemesis| nemesis.may_react_with_disk_faults(&topology))
-            || self.faults.iter().any(|fault| fault.when.is_some() && fault.kind.is_disk_fault())
+        self.nemesis
+            .iter()
+            .any(|nemesis| nemesis.may_react_with_disk_faults(&topology))
+            || self
+                .faults
+                .iter()
+                .any(|fault| fault.when.is_some() && fault.kind.is_disk_fault())
     }
 }
 
@@ -210,5 +222,9 @@ fn check_size(settings: &RunSettings, nodes: usize, sizes: &[u16]) -> Result<(),
         _ => (format!("declares `nodes = {sizes:?}`"), "choose one of these sizes"),
     };
     let problem = format!("the system {system}, but the scenario has {nodes} nodes");
-    Err(ScenarioError::without_location(&settings.name, problem, help.to_owned()))
+    Err(ScenarioError::without_location(
+        &settings.name,
+        problem,
+        help.to_owned(),
+    ))
 }

@@ -83,7 +83,10 @@ impl SystemProfile {
         let sizes = self.assumptions.nodes.iter().copied().chain([self.usual_nodes(); 2]);
         let mut dimensions = vec![
             sizes.map(Nodes).collect(),
-            [Patterns, Sequences, PatternsAndSequences].into_iter().chain(self.failover_ms.map(|_| Patterns)).collect(),
+            [Patterns, Sequences, PatternsAndSequences]
+                .into_iter()
+                .chain(self.failover_ms.map(|_| Patterns))
+                .collect(),
             vec![SteadyLoad, BurstsOnOneKey, BurstsOnManyKeys],
             vec![RoamingClients, PinnedClients],
             vec![ShortTimeouts, LongTimeouts],
@@ -124,36 +127,66 @@ impl SystemProfile {
         for settings in &dimensions {
             let mut column = Vec::from_iter(settings.iter().cycle().take(rows.len()));
             column.shuffle(&mut stream);
-            rows.iter_mut().zip(column).for_each(|(row, setting)| row.push(*setting));
+            rows.iter_mut()
+                .zip(column)
+                .for_each(|(row, setting)| row.push(*setting));
         }
         // A long outage is costly, and clients must reach the majority throughout it.
         let largest = *self.assumptions.nodes.iter().max().expect("a size is permitted");
         let fixed = |row: u64| match self.has_long_outage(row) {
             true => {
-                let nodes = if row < AS_WRITTEN_INTERVAL { self.usual_nodes() } else { largest };
-                vec![(0, Setting::Nodes(nodes)), (3, Setting::RoamingClients), (4, Setting::ShortTimeouts)]
+                let nodes = if row < AS_WRITTEN_INTERVAL {
+                    self.usual_nodes()
+                } else {
+                    largest
+                };
+                vec![
+                    (0, Setting::Nodes(nodes)),
+                    (3, Setting::RoamingClients),
+                    (4, Setting::ShortTimeouts),
+                ]
             }
             false => Vec::new(),
         };
         rows.iter_mut()
             .step_by(AS_WRITTEN_INTERVAL as usize)
             .for_each(|row| row[0] = Setting::Nodes(self.usual_nodes()));
-        let mut array = CoveringArray { rows: Vec::new(), fixed: Vec::new() };
-        for (number, row) in (0..).zip(&mut rows).filter(|(number, _)| number % AS_WRITTEN_INTERVAL != 0) {
-            fixed(number).into_iter().for_each(|(dimension, setting)| row[dimension] = setting);
-            array.fixed.extend(fixed(number).into_iter().map(|(dimension, _)| (array.rows.len(), dimension)));
+        let mut array = CoveringArray {
+            rows: Vec::new(),
+            fixed: Vec::new(),
+        };
+        for (number, row) in (0..)
+            .zip(&mut rows)
+            .filter(|(number, _)| number % AS_WRITTEN_INTERVAL != 0)
+        {
+            fixed(number)
+                .into_iter()
+                .for_each(|(dimension, setting)| row[dimension] = setting);
+            array.fixed.extend(
+                fixed(number)
+                    .into_iter()
+                    .map(|(dimension, _)| (array.rows.len(), dimension)),
+            );
             array.rows.push(row);
         }
         array.repair(&dimensions, &mut stream);
-        SeedConfiguration { settings: rows.swap_remove((seed % BLOCK_SEEDS) as usize) }
+        SeedConfiguration {
+            settings: rows.swap_remove((seed % BLOCK_SEEDS) as usize),
+        }
     }
 }
 
 /// Returns each pair of settings of different dimensions, with the indices of those dimensions.
 fn all_pairs(dimensions: &[Vec<Setting>]) -> Vec<[(usize, Setting); 2]> {
-    let cells = dimensions.iter().enumerate().flat_map(|(index, all)| all.iter().map(move |setting| (index, *setting)));
+    let cells = dimensions
+        .iter()
+        .enumerate()
+        .flat_map(|(index, all)| all.iter().map(move |setting| (index, *setting)));
     let cells = BTreeSet::from_iter(cells);
-    cells.iter().flat_map(|a| cells.iter().filter(move |b| a.0 < b.0).map(move |b| [*a, *b])).collect()
+    cells
+        .iter()
+        .flat_map(|a| cells.iter().filter(move |b| a.0 < b.0).map(move |b| [*a, *b]))
+        .collect()
 }
 
 /// Rows with one setting for each dimension.
@@ -168,7 +201,12 @@ impl CoveringArray<'_> {
     /// others as possible (Minton et al., "Minimizing Conflicts", Artificial Intelligence 58, 1992).
     fn repair(&mut self, dimensions: &[Vec<Setting>], stream: &mut RngStream) {
         let mut missing = all_pairs(dimensions);
-        missing.retain(|pair| !self.rows.iter().any(|row| pair.iter().all(|(index, setting)| row[*index] == *setting)));
+        missing.retain(|pair| {
+            !self
+                .rows
+                .iter()
+                .any(|row| pair.iter().all(|(index, setting)| row[*index] == *setting))
+        });
         for _ in 0..MAX_REPAIRS {
             let Some(&[a, b]) = missing.choose(stream) else { return };
             let changes = (0..self.rows.len()).flat_map(|row| [(row, a, b), (row, b, a)]);
@@ -177,8 +215,13 @@ impl CoveringArray<'_> {
             }));
             changes.shuffle(stream);
             // Considering only some changes keeps the search from undoing its last one forever.
-            let best = changes.into_iter().take(4).min_by_key(|(row, _, new)| self.unique_pairs(*row, new.0).len());
-            let Some((row, _, (dimension, setting))) = best else { continue };
+            let best = changes
+                .into_iter()
+                .take(4)
+                .min_by_key(|(row, _, new)| self.unique_pairs(*row, new.0).len());
+            let Some((row, _, (dimension, setting))) = best else {
+                continue;
+            };
             missing.extend(self.unique_pairs(row, dimension));
             self.rows[row][dimension] = setting;
             missing.retain(|pair| pair.iter().any(|(index, setting)| self.rows[row][*index] != *setting));
@@ -191,7 +234,9 @@ impl CoveringArray<'_> {
         let similar = Vec::from_iter(self.rows.iter().filter(|other| other[dimension] == own[dimension]));
         let is_unique = |index: &usize| similar.iter().filter(|other| other[*index] == own[*index]).count() == 1;
         let others = (0..own.len()).filter(|index| *index != dimension).filter(is_unique);
-        others.map(|index| [(dimension, own[dimension]), (index, own[index])]).collect()
+        others
+            .map(|index| [(dimension, own[dimension]), (index, own[index])])
+            .collect()
     }
 }
 
@@ -205,9 +250,14 @@ pub struct SettingCoverage {
 impl SettingCoverage {
     /// Creates the coverage of a search without seeds. Sizes that were left out do not count.
     pub fn new(profile: &SystemProfile) -> SettingCoverage {
-        let pairs = all_pairs(&profile.dimensions()).into_iter().map(|pair| pair.map(|(_, setting)| setting));
+        let pairs = all_pairs(&profile.dimensions())
+            .into_iter()
+            .map(|pair| pair.map(|(_, setting)| setting));
         let missing = pairs.filter(|pair| !matches!(pair[0], Setting::Nodes(nodes) if !profile.works_with(nodes)));
-        SettingCoverage { missing: missing.collect(), covered: BTreeSet::new() }
+        SettingCoverage {
+            missing: missing.collect(),
+            covered: BTreeSet::new(),
+        }
     }
 
     /// Adds a seed that has run.
@@ -216,7 +266,8 @@ impl SettingCoverage {
             MeasurementRun::from_seed(seed, profile).is_none() && !seed.is_multiple_of(AS_WRITTEN_INTERVAL);
         if is_sampled && !self.missing.is_empty() {
             let configuration = profile.configuration(seed);
-            self.missing.retain(|pair| !pair.iter().all(|setting| configuration.has(*setting)));
+            self.missing
+                .retain(|pair| !pair.iter().all(|setting| configuration.has(*setting)));
             self.covered.extend(configuration.settings);
         }
     }
@@ -226,7 +277,11 @@ impl SettingCoverage {
         let is_covered = |setting: &Setting| self.covered.contains(setting);
         let settings = BTreeSet::from_iter(self.missing.iter().flatten().filter(|setting| !is_covered(setting)));
         let pairs = self.missing.iter().filter(|pair| pair.iter().all(is_covered));
-        settings.into_iter().map(Setting::to_string).chain(pairs.map(|[a, b]| format!("{a} + {b}"))).collect()
+        settings
+            .into_iter()
+            .map(Setting::to_string)
+            .chain(pairs.map(|[a, b]| format!("{a} + {b}")))
+            .collect()
     }
 }
 
@@ -237,17 +292,35 @@ mod tests {
 
     #[test]
     fn measurement_is_not_taken_for_a_seed_with_a_long_outage() {
-        let assumptions = FaultAssumptions { nodes: vec![3, 1], ..FaultAssumptions::default() };
-        let profile = SystemProfile { assumptions, promises_failover: true, ..SystemProfile::default() };
+        let assumptions = FaultAssumptions {
+            nodes: vec![3, 1],
+            ..FaultAssumptions::default()
+        };
+        let profile = SystemProfile {
+            assumptions,
+            promises_failover: true,
+            ..SystemProfile::default()
+        };
         let seeds = [1, 2, 11, MeasurementRun::Size(1).seed()];
-        assert_eq!(seeds.map(|seed| profile.has_long_outage(seed)), [true, false, true, false]);
+        assert_eq!(
+            seeds.map(|seed| profile.has_long_outage(seed)),
+            [true, false, true, false]
+        );
     }
 
     #[test]
     fn each_block_of_seeds_covers_all_pairs_and_part_of_one_does_not() {
         for (nodes, promises_failover) in [(vec![3, 1, 2, 4, 5], true), (vec![3, 5], false), (vec![1], false)] {
-            let assumptions = FaultAssumptions { nodes, ..FaultAssumptions::default() };
-            let profile = SystemProfile { assumptions, promises_failover, syncs: true, ..SystemProfile::default() };
+            let assumptions = FaultAssumptions {
+                nodes,
+                ..FaultAssumptions::default()
+            };
+            let profile = SystemProfile {
+                assumptions,
+                promises_failover,
+                syncs: true,
+                ..SystemProfile::default()
+            };
             let uncovered = |seeds: std::ops::Range<u64>| {
                 let mut coverage = SettingCoverage::new(&profile);
                 seeds.for_each(|seed| coverage.add(&profile, seed));
@@ -257,7 +330,10 @@ mod tests {
                 assert_eq!(uncovered(first..first + BLOCK_SEEDS), [""; 0]);
             }
             let few = uncovered(0..3);
-            assert!(few.iter().any(|name| name.ends_with("_clocks")) && few.last().unwrap().contains(" + "), "{few:?}");
+            assert!(
+                few.iter().any(|name| name.ends_with("_clocks")) && few.last().unwrap().contains(" + "),
+                "{few:?}"
+            );
         }
     }
 }

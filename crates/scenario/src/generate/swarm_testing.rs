@@ -73,7 +73,12 @@ impl SwarmConfig {
     /// Returns the field name, error message and help text for the first invalid range.
     pub fn validate(&self) -> Result<(), (&'static str, String, String)> {
         let ranges = [
-            ("nodes", self.nodes.map(u64::from), if self.adaptive { 1 } else { 3 }, 15),
+            (
+                "nodes",
+                self.nodes.map(u64::from),
+                if self.adaptive { 1 } else { 3 },
+                15,
+            ),
             ("sites", self.sites.map(u64::from), 1, 15),
             ("clients", self.clients.map(u64::from), 1, 100),
             ("keys", self.keys.map(u64::from), 1, 1000),
@@ -102,7 +107,9 @@ impl SwarmConfig {
     ) -> Nemesis {
         let mut kinds = nemesis.enabled_kinds(&scenario.settings.topology());
         sampler.shuffle(&mut kinds);
-        let mut enabled = kinds.len().min(sampler.uniform_between(1, kinds.len().max(1) as u64) as usize);
+        let mut enabled = kinds
+            .len()
+            .min(sampler.uniform_between(1, kinds.len().max(1) as u64) as usize);
         // Some services have no disk or membership changes, so enable at least one kind that affects every service.
         let is_universal = |kind: &FaultKindId| kind.descriptor().nemesis_policy == NemesisPolicy::ByDefault;
         if !kinds[..enabled].iter().any(is_universal)
@@ -122,7 +129,11 @@ impl SwarmConfig {
             let first = sample_duration(max, sampler);
             // Make half of the ranges a single value. Otherwise, the upper bound would be the larger of two samples and
             // would rarely be small.
-            let second = if sampler.one_in(2) { first } else { sample_duration(max, sampler) };
+            let second = if sampler.one_in(2) {
+                first
+            } else {
+                sample_duration(max, sampler)
+            };
             [first.min(second), first.max(second)]
         };
         let [min_ms, max_ms] = sample_range(self.max_fault_ms, sampler);
@@ -168,7 +179,10 @@ impl Scenario {
         let topology = self.settings.topology();
         let ranges = NemesisRanges::default();
         let mut sampler = FaultParameterSampler::with_stream_name("swarm", &topology, &ranges, seed);
-        let mut sampled = Scenario { swarm: None, ..self.clone() };
+        let mut sampled = Scenario {
+            swarm: None,
+            ..self.clone()
+        };
         sample_shape(&mut sampled, swarm, &mut sampler);
         // Disable background message faults in half of the seeds, because some bugs appear only on a reliable network.
         if sampler.one_in(2) {
@@ -205,7 +219,11 @@ pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler:
     };
     sampled.settings.sites = (0..sites).zip(&names).map(site).collect();
     let has = |name: &String| sampled.settings.sites.iter().any(|site| site.name == *name);
-    sampled.settings.latency.between.retain(|between| has(&between.a) && has(&between.b));
+    sampled
+        .settings
+        .latency
+        .between
+        .retain(|between| has(&between.a) && has(&between.b));
     let [min, max] = swarm.keys.map(u64::from);
     sampled.workload.keys = sampler.uniform_between(min, max) as u32 + sampled.workload.clients.cold_keys;
     sampled.settings.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
@@ -213,7 +231,13 @@ pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler:
     // The file may refer to clients, keys and sites that this seed does not have.
     sampled.settings.names.clients.truncate(clients.into());
     sampled.settings.names.keys.truncate(sampled.workload.keys as usize);
-    let has_clients = |name: &String| sampled.settings.sites.iter().any(|site| site.name == *name && site.clients > 0);
+    let has_clients = |name: &String| {
+        sampled
+            .settings
+            .sites
+            .iter()
+            .any(|site| site.name == *name && site.clients > 0)
+    };
     for expectation in sampled.settings.expect.values_mut() {
         expectation.availability.retain(|bound| has_clients(&bound.site));
     }
@@ -258,7 +282,12 @@ mod tests {
             shapes.insert((sampled.settings.topology().node_count, sampled.settings.sites.len()));
             let faults = swarm.generate(seed).unwrap().faults;
             assert!(!faults.is_empty() && faults.iter().all(|fault| fault.for_ms.is_some()));
-            validate_schedule(&faults, &sampled.settings.topology(), sampled.settings.timing.duration_ms).unwrap();
+            validate_schedule(
+                &faults,
+                &sampled.settings.topology(),
+                sampled.settings.timing.duration_ms,
+            )
+            .unwrap();
             let kinds = sampled.nemesis.as_ref().unwrap().kinds.iter();
             let optional_kinds = [
                 FaultKindId::SlowDisk,
@@ -273,7 +302,10 @@ mod tests {
                 "none of {kinds:?} affects every service"
             );
         }
-        assert!((3..=7).all(|nodes| (1..=3).all(|sites| shapes.contains(&(nodes, sites)))), "{shapes:?}");
+        assert!(
+            (3..=7).all(|nodes| (1..=3).all(|sites| shapes.contains(&(nodes, sites)))),
+            "{shapes:?}"
+        );
     }
 
     /// Stalls must sometimes outlast an election timeout. With fixed ranges they never did, which was the main cause of
@@ -294,12 +326,18 @@ mod tests {
         for (name, magnitude) in magnitudes {
             for threshold in swarm.settings.timing_thresholds_ms() {
                 let count = |is: &dyn Fn(u64) -> bool| sampled.iter().filter(|nemesis| is(magnitude(nemesis))).count();
-                assert!(count(&|ms| ms * 10 < threshold * 9) > 3, "{name} is never below {threshold} ms");
+                assert!(
+                    count(&|ms| ms * 10 < threshold * 9) > 3,
+                    "{name} is never below {threshold} ms"
+                );
                 assert!(
                     count(&|ms| ms * 10 >= threshold * 9 && ms * 4 <= threshold * 5) > 3,
                     "{name} is never near {threshold} ms"
                 );
-                assert!(count(&|ms| ms > threshold * 3 / 2) > 3, "{name} is never far above {threshold} ms");
+                assert!(
+                    count(&|ms| ms > threshold * 3 / 2) > 3,
+                    "{name} is never far above {threshold} ms"
+                );
             }
         }
     }
@@ -307,7 +345,12 @@ mod tests {
     #[test]
     fn swarm_limits_are_respected_and_validated() {
         let mut swarm = swarm_scenario();
-        let bounds = SwarmConfig { max_drift_ppm: 900, max_stall_ms: 40, max_fault_ms: 700, ..SwarmConfig::default() };
+        let bounds = SwarmConfig {
+            max_drift_ppm: 900,
+            max_stall_ms: 40,
+            max_fault_ms: 700,
+            ..SwarmConfig::default()
+        };
         swarm.swarm = Some(bounds);
         for seed in 0..200 {
             let Nemesis { ranges, max_ms, .. } = sample(&swarm, seed).nemesis.unwrap();
@@ -321,7 +364,10 @@ mod tests {
         };
         assert_eq!(invalid_field(|swarm| swarm.nodes = [5, 3]), "nodes");
         assert_eq!(invalid_field(|swarm| swarm.max_drift_ppm = 900_001), "max_drift_ppm");
-        assert_eq!(invalid_field(|swarm| swarm.triggered_percent = 101), "triggered_percent");
+        assert_eq!(
+            invalid_field(|swarm| swarm.triggered_percent = 101),
+            "triggered_percent"
+        );
         assert_eq!(SwarmConfig::default().validate(), Ok(()));
     }
 }

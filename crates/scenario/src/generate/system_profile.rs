@@ -72,13 +72,25 @@ impl SystemProfile {
         let sizes = self.skipped_sizes.iter().map(|(nodes, problem)| {
             format!("a cluster of {nodes} is left out, because it does not work without faults: {problem}")
         });
-        let declared = self.election_ms.map_or("the scenario's".to_owned(), |ms| format!("the declared {ms} ms as"));
+        let declared = self
+            .election_ms
+            .map_or("the scenario's".to_owned(), |ms| format!("the declared {ms} ms as"));
         let failover = self.isolation_ms.filter(|_| self.failover_ms.is_none()).map(|ms| {
-            format!("no node took over within {} s of an isolation; using {declared} election timeout", ms / 1000)
+            format!(
+                "no node took over within {} s of an isolation; using {declared} election timeout",
+                ms / 1000
+            )
         });
         let latency = "no latency could be measured; using the scenario's timeouts".to_owned();
-        let failures = self.failed_measurements.iter().map(|seed| format!("a measurement failed; it is seed {seed}"));
-        sizes.chain(failover).chain(self.latency_ms.is_none().then_some(latency)).chain(failures).collect()
+        let failures = self
+            .failed_measurements
+            .iter()
+            .map(|seed| format!("a measurement failed; it is seed {seed}"));
+        sizes
+            .chain(failover)
+            .chain(self.latency_ms.is_none().then_some(latency))
+            .chain(failures)
+            .collect()
     }
 
     pub(super) fn works_with(&self, nodes: u16) -> bool {

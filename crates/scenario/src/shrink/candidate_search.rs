@@ -44,7 +44,10 @@ impl<'a> ShrinkSearch<'a> {
     ) -> Result<ShrinkSearch<'a>, NotReproducedError> {
         let trial = oracle.run(&recorded.spec);
         if trial.failure(check).is_none() {
-            return Err(NotReproducedError { check, verdict: trial.verdict });
+            return Err(NotReproducedError {
+                check,
+                verdict: trial.verdict,
+            });
         }
         let best = trial.recording.clone().unwrap_or_else(|| recorded.clone());
         let spent_ms = trial.simulated_ms;
@@ -145,7 +148,9 @@ impl<'a> ShrinkSearch<'a> {
         loop {
             let mut batch: Vec<(usize, RunSpec, u64)> = Vec::new();
             while batch.len() < jobs {
-                let Some((index, candidate)) = candidates.next() else { break };
+                let Some((index, candidate)) = candidates.next() else {
+                    break;
+                };
                 let valid = candidate.filter(|candidate| self.is_eligible(candidate));
                 if let Some(candidate) = valid {
                     let key = cache_key(&candidate);
@@ -194,7 +199,10 @@ impl<'a> ShrinkSearch<'a> {
     /// Returns `true` if `candidate` is worth running.
     fn is_eligible(&self, candidate: &RunSpec) -> bool {
         // Even a correct cluster may never serve if a node fails while it is founded, which would be another failure.
-        let requires_service = matches!(self.check, Failure::Check(CheckName::Liveness | CheckName::ConnectedMajority));
+        let requires_service = matches!(
+            self.check,
+            Failure::Check(CheckName::Liveness | CheckName::ConnectedMajority)
+        );
         let disturbs_start_up =
             requires_service && count_start_up_faults(candidate) > count_start_up_faults(self.best());
 
@@ -203,12 +211,19 @@ impl<'a> ShrinkSearch<'a> {
 
     /// Makes an already executed candidate the best one if it reproduces the failure.
     fn accept_if_failing(&mut self, candidate: RunSpec, key: u64) -> bool {
-        if !self.cache.get(&key).is_some_and(|known| self.reproduces_failure(&known.trial, &candidate)) {
+        if !self
+            .cache
+            .get(&key)
+            .is_some_and(|known| self.reproduces_failure(&known.trial, &candidate))
+        {
             return false;
         }
         let known = self.cache.remove(&key).expect("the cache entry was checked above");
-        self.best =
-            known.trial.recording.clone().unwrap_or_else(|| Recording::without_result(candidate, &self.best.system));
+        self.best = known
+            .trial
+            .recording
+            .clone()
+            .unwrap_or_else(|| Recording::without_result(candidate, &self.best.system));
         self.trial = known.trial;
         self.accepted += 1;
         self.oracle.save_progress(&self.best);
@@ -248,7 +263,10 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     fn charge(&mut self, key: u64) {
-        let known = self.cache.get_mut(&key).expect("a candidate should be run before it is charged");
+        let known = self
+            .cache
+            .get_mut(&key)
+            .expect("a candidate should be run before it is charged");
         if !std::mem::replace(&mut known.is_charged, true) {
             self.spent_ms = self.spent_ms.saturating_add(known.trial.simulated_ms);
             self.trials += 1;
@@ -257,7 +275,10 @@ impl<'a> ShrinkSearch<'a> {
 
     /// Runs the uncached candidates of a batch, each on its own thread.
     fn run(&mut self, batch: &[(usize, RunSpec, u64)]) {
-        let unknown: Vec<_> = batch.iter().filter(|(_, _, key)| !self.cache.contains_key(key)).collect();
+        let unknown: Vec<_> = batch
+            .iter()
+            .filter(|(_, _, key)| !self.cache.contains_key(key))
+            .collect();
         let (oracle, check) = (self.oracle, self.check);
         let trials: Vec<(u64, TrialResult)> = match unknown.as_slice() {
             [(_, candidate, key)] => vec![(*key, oracle.run(candidate))],
@@ -278,7 +299,13 @@ impl<'a> ShrinkSearch<'a> {
                 trial.recording = None;
                 trial.probes = Vec::new();
             }
-            self.cache.insert(key, CachedTrial { trial, is_charged: false });
+            self.cache.insert(
+                key,
+                CachedTrial {
+                    trial,
+                    is_charged: false,
+                },
+            );
         }
     }
 }
@@ -298,12 +325,22 @@ fn cites_no_probe(trial: &TrialResult, check: Failure, spec: &RunSpec) -> bool {
 
 /// Counts the faults that start within the first election timeout.
 fn count_start_up_faults(spec: &RunSpec) -> usize {
-    spec.faults.iter().filter(|fault| fault.at_ms < spec.settings.timing.election_min_ms).count()
+    spec.faults
+        .iter()
+        .filter(|fault| fault.at_ms < spec.settings.timing.election_min_ms)
+        .count()
 }
 
 fn cache_key(spec: &RunSpec) -> u64 {
     // The recorded leaders are left out, because the candidate has inherited them from another run.
-    let RunSpec { settings, workload, faults, script, message_faults, .. } = spec;
+    let RunSpec {
+        settings,
+        workload,
+        faults,
+        script,
+        message_faults,
+        ..
+    } = spec;
     let text = serde_json::to_string(&(settings, workload, faults, script, message_faults));
     rng::hash_bytes(0, text.expect("a spec should serialize to JSON").as_bytes())
 }

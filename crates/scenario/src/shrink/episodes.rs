@@ -22,21 +22,38 @@ const MAX_LAST_EPISODES: usize = 3;
 pub(super) fn candidates(base: &RunSpec, evidence: &[u32], at_ms: u64) -> Vec<Option<RunSpec>> {
     let duration_ms = base.settings.timing.duration_ms;
     let episodes = episodes(&base.faults, duration_ms);
-    let times = base.script.iter().filter(|op| evidence.contains(&op.id)).map(|op| op.at_us / 1000);
+    let times = base
+        .script
+        .iter()
+        .filter(|op| evidence.contains(&op.id))
+        .map(|op| op.at_us / 1000);
     // A write is usually lost in the episode that follows it, and a wrong response follows its cause.
-    let following = times.rev().filter_map(|ms| episodes.iter().position(|episode| episode.end >= ms));
+    let following = times
+        .rev()
+        .filter_map(|ms| episodes.iter().position(|episode| episode.end >= ms));
     let mut lasts = Vec::new();
-    for last in episodes.iter().rposition(|episode| episode.start <= at_ms).into_iter().chain(following) {
+    for last in episodes
+        .iter()
+        .rposition(|episode| episode.start <= at_ms)
+        .into_iter()
+        .chain(following)
+    {
         if !lasts.contains(&last) && lasts.len() < MAX_LAST_EPISODES {
             lasts.push(last);
         }
     }
-    let ranges =
-        (0..3).flat_map(|earlier| lasts.iter().filter_map(move |last| Some((last.checked_sub(earlier)?, *last))));
+    let ranges = (0..3).flat_map(|earlier| {
+        lasts
+            .iter()
+            .filter_map(move |last| Some((last.checked_sub(earlier)?, *last)))
+    });
     let cuts = ranges.filter_map(|(first, last)| cut(base, episodes[first].start..episodes[last].end, evidence));
     let nodes = base.settings.topology().node_count as u16;
     let rotations = cuts.flat_map(|cut| (0..nodes).map(move |by| Some(rotate_nodes(&cut, by, nodes))));
-    [cut(base, at_ms.min(duration_ms)..at_ms.min(duration_ms), evidence)].into_iter().chain(rotations).collect()
+    [cut(base, at_ms.min(duration_ms)..at_ms.min(duration_ms), evidence)]
+        .into_iter()
+        .chain(rotations)
+        .collect()
 }
 
 /// Returns the time spans of the episodes, in milliseconds.
@@ -62,23 +79,36 @@ fn spans_run(fault: &Fault, duration_ms: u64) -> bool {
 fn cut(base: &RunSpec, span: Range<u64>, evidence: &[u32]) -> Option<RunSpec> {
     let (from_ms, until_ms) = (span.start.saturating_sub(MARGIN_MS), span.end + MARGIN_MS);
     let kept = edited(base, |spec| {
-        spec.faults.retain(|fault| span.contains(&fault.at_ms) || spans_run(fault, base.settings.timing.duration_ms));
-        spec.script.retain(|op| op.at_us >= from_ms * 1000 || evidence.contains(&op.id));
+        spec.faults
+            .retain(|fault| span.contains(&fault.at_ms) || spans_run(fault, base.settings.timing.duration_ms));
+        spec.script
+            .retain(|op| op.at_us >= from_ms * 1000 || evidence.contains(&op.id));
         // Message faults are identified by their position on a link.
         spec.message_faults = None;
     });
     let kept = truncate(&kept, until_ms).unwrap_or(kept);
-    if from_ms == 0 { Some(kept) } else { remove_interval(&kept, 0, from_ms) }
+    if from_ms == 0 {
+        Some(kept)
+    } else {
+        remove_interval(&kept, 0, from_ms)
+    }
 }
 
 /// Replaces each node in the faults and the script by the one `by` places after it.
 fn rotate_nodes(base: &RunSpec, by: u16, nodes: u16) -> RunSpec {
-    let (topology, rotate) = (base.settings.topology(), |node: HostId| HostId((node.0 - 1 + by) % nodes + 1));
+    let (topology, rotate) = (base.settings.topology(), |node: HostId| {
+        HostId((node.0 - 1 + by) % nodes + 1)
+    });
     let rename = |name: &str| {
-        topology.host_by_name(name).filter(|host| (1..=nodes).contains(&host.0)).map(|node| rotate(node).to_string())
+        topology
+            .host_by_name(name)
+            .filter(|host| (1..=nodes).contains(&host.0))
+            .map(|node| rotate(node).to_string())
     };
     edited(base, |spec| {
-        spec.faults.iter_mut().for_each(|fault| fault.kind = fault.kind.with_renamed_targets(&rename));
+        spec.faults
+            .iter_mut()
+            .for_each(|fault| fault.kind = fault.kind.with_renamed_targets(&rename));
         spec.script.iter_mut().for_each(|op| op.node = op.node.map(rotate));
     })
 }

@@ -15,7 +15,10 @@ pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>, check: Failure) -> 
     let base = search.best().clone();
     let mut rows = Vec::new();
     for (index, fault) in base.faults.iter().enumerate() {
-        rows.push((fault.to_string(), list_reductions::without_faults(&base, index, index + 1)));
+        rows.push((
+            fault.to_string(),
+            list_reductions::without_faults(&base, index, index + 1),
+        ));
     }
     let topology = base.settings.topology();
     match base.message_faults.as_deref().unwrap_or_default() {
@@ -33,7 +36,10 @@ pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>, check: Failure) -> 
         )),
     }
     if base.settings.messages.jitter_ms > 0 {
-        let description = format!("jitter of up to {} ms on every message", base.settings.messages.jitter_ms);
+        let description = format!(
+            "jitter of up to {} ms on every message",
+            base.settings.messages.jitter_ms
+        );
         rows.push((description, list_reductions::without_jitter(&base)));
     }
 

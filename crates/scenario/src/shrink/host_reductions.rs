@@ -40,14 +40,20 @@ pub(super) fn without_clients(base: &RunSpec, from: usize, to: usize) -> Option<
 /// Removes clients that have no operations.
 pub(super) fn without_idle_clients(base: &RunSpec) -> Option<RunSpec> {
     let script = &base.script;
-    retain_hosts(base, |_| true, |client| script.iter().any(|op| op.client as usize == client))
+    retain_hosts(
+        base,
+        |_| true,
+        |client| script.iter().any(|op| op.client as usize == client),
+    )
 }
 
 /// Reassigns the operations of client `removed` to client `into`, and removes client `removed`.
 pub(super) fn merge_clients(base: &RunSpec, removed: usize, into: usize) -> Option<RunSpec> {
     let moved = super::candidate_search::edited(base, |spec| {
         let script = spec.script.iter_mut();
-        script.filter(|op| op.client as usize == removed).for_each(|op| op.client = into as u32);
+        script
+            .filter(|op| op.client as usize == removed)
+            .for_each(|op| op.client = into as u32);
     });
     without_clients(&moved, removed, removed + 1)
 }
@@ -57,33 +63,66 @@ pub(super) fn merge_clients(base: &RunSpec, removed: usize, into: usize) -> Opti
 fn retain_hosts(base: &RunSpec, node: impl Fn(usize) -> bool, client: impl Fn(usize) -> bool) -> Option<RunSpec> {
     let old = base.settings.topology();
     let client_sites = base.settings.client_sites();
-    let retained_nodes =
-        |site: usize| old.sites[site].nodes.iter().filter(|host| node(host.index() - 1)).count() as u16;
+    let retained_nodes = |site: usize| {
+        old.sites[site]
+            .nodes
+            .iter()
+            .filter(|host| node(host.index() - 1))
+            .count() as u16
+    };
     let is_retained = |index: usize| client(index) && retained_nodes(client_sites[index]) > 0;
     let resize = |(index, site): (usize, &SiteConfig)| {
-        let clients =
-            (0..client_sites.len()).filter(|client| client_sites[*client] == index && is_retained(*client)).count();
-        SiteConfig { nodes: retained_nodes(index), clients: clients as u16, ..site.clone() }
+        let clients = (0..client_sites.len())
+            .filter(|client| client_sites[*client] == index && is_retained(*client))
+            .count();
+        SiteConfig {
+            nodes: retained_nodes(index),
+            clients: clients as u16,
+            ..site.clone()
+        }
     };
     let mut smaller = base.clone();
-    smaller.settings.sites = base.settings.sites.iter().enumerate().map(resize).filter(|site| site.nodes > 0).collect();
+    smaller.settings.sites = base
+        .settings
+        .sites
+        .iter()
+        .enumerate()
+        .map(resize)
+        .filter(|site| site.nodes > 0)
+        .collect();
     let has_clients = smaller.settings.sites.iter().any(|site| site.clients > 0);
     if !has_clients || smaller.settings.sites.iter().all(|site| site.witness) {
         return None;
     }
     let named = |name: &String| smaller.settings.sites.iter().any(|site| site.name == *name);
-    smaller.settings.latency.between.retain(|between| named(&between.a) && named(&between.b));
+    smaller
+        .settings
+        .latency
+        .between
+        .retain(|between| named(&between.a) && named(&between.b));
 
     let new = smaller.settings.topology();
     let mapping = HostMapping::new(&old, &new, &node);
     let new_client = |index: u32| (0..index as usize).filter(|client| is_retained(*client)).count() as u32;
-    smaller.faults = smaller.faults.iter().filter_map(|fault| mapping.map_fault(fault)).collect();
+    smaller.faults = smaller
+        .faults
+        .iter()
+        .filter_map(|fault| mapping.map_fault(fault))
+        .collect();
     let script = smaller.script.iter().filter(|op| is_retained(op.client as usize));
     let new_node = |op: &ScriptedOp| mapping.hosts[op.node?.index()];
-    smaller.script = script.map(|op| ScriptedOp { client: new_client(op.client), node: new_node(op), ..*op }).collect();
+    smaller.script = script
+        .map(|op| ScriptedOp {
+            client: new_client(op.client),
+            node: new_node(op),
+            ..*op
+        })
+        .collect();
     if let Some(message_faults) = &mut smaller.message_faults {
-        *message_faults =
-            message_faults.iter().filter_map(|message_fault| mapping.map_message_fault(message_fault)).collect();
+        *message_faults = message_faults
+            .iter()
+            .filter_map(|message_fault| mapping.map_message_fault(message_fault))
+            .collect();
     }
     Some(smaller)
 }
@@ -104,7 +143,10 @@ impl<'a> HostMapping<'a> {
             next += u16::from(is_retained(node));
             hosts.push(is_retained(node).then_some(HostId(next)));
         }
-        hosts.extend(old.client_hosts().map(|(_, host)| new.host_by_name(old.host_name(host))));
+        hosts.extend(
+            old.client_hosts()
+                .map(|(_, host)| new.host_by_name(old.host_name(host))),
+        );
         HostMapping { hosts, old, new }
     }
 
@@ -126,7 +168,9 @@ impl<'a> HostMapping<'a> {
 
     /// Restricts `fault` to the remaining hosts. Returns `None` if it affects none of them.
     fn map_fault(&self, fault: &Fault) -> Option<Fault> {
-        let kind = fault.kind.restrict_to(&RemainingHosts(&|target| self.map_target(target)))?;
+        let kind = fault
+            .kind
+            .restrict_to(&RemainingHosts(&|target| self.map_target(target)))?;
         Some(Fault { kind, ..*fault })
     }
 }

@@ -21,8 +21,10 @@ pub(super) fn without_unused_fields(base: &RunSpec, title: &str) -> RunSpec {
 
     if base.message_faults.is_some() {
         // Jitter is derived by hashing and is not listed in the message faults.
-        bare.settings.messages =
-            MessageChaos { jitter_ms: base.settings.messages.jitter_ms, ..MessageChaos::default() };
+        bare.settings.messages = MessageChaos {
+            jitter_ms: base.settings.messages.jitter_ms,
+            ..MessageChaos::default()
+        };
     }
     bare
 }
@@ -33,19 +35,35 @@ pub(super) fn without_message_faults(base: &RunSpec) -> RunSpec {
 
 /// Removes the message faults with indices in `from..to`.
 pub(super) fn without_message_fault_range(base: &RunSpec, from: usize, to: usize) -> RunSpec {
-    edited(base, |spec| drop(spec.message_faults.as_mut().map(|message_faults| message_faults.drain(from..to))))
+    edited(base, |spec| {
+        drop(
+            spec.message_faults
+                .as_mut()
+                .map(|message_faults| message_faults.drain(from..to)),
+        )
+    })
 }
 
 /// Removes the background jitter.
 pub(super) fn without_jitter(base: &RunSpec) -> RunSpec {
-    let messages = if base.message_faults.is_some() { MessageChaos::default() } else { base.settings.messages };
-    edited(base, |spec| spec.settings.messages = MessageChaos { jitter_ms: 0, ..messages })
+    let messages = if base.message_faults.is_some() {
+        MessageChaos::default()
+    } else {
+        base.settings.messages
+    };
+    edited(base, |spec| {
+        spec.settings.messages = MessageChaos {
+            jitter_ms: 0,
+            ..messages
+        }
+    })
 }
 
 /// Removes the scheduled faults that affect only individual messages.
 pub(super) fn without_scheduled_message_faults(base: &RunSpec) -> RunSpec {
     edited(base, |spec| {
-        spec.faults.retain(|fault| fault.kind.descriptor().family != FaultFamily::Messages);
+        spec.faults
+            .retain(|fault| fault.kind.descriptor().family != FaultFamily::Messages);
     })
 }
 
@@ -66,7 +84,9 @@ pub(super) fn related_operations(base: &RunSpec, evidence: &[u32]) -> Vec<RunSpe
     let keys: BTreeSet<Key> = in_evidence().map(|op| op.op.key()).collect();
     let clients: BTreeSet<u32> = in_evidence().map(|op| op.client).collect();
     let retain_where = |keep: &dyn Fn(u32, u32, Key) -> bool| {
-        edited(base, |spec| spec.script.retain(|op| keep(op.id, op.client, op.op.key())))
+        edited(base, |spec| {
+            spec.script.retain(|op| keep(op.id, op.client, op.op.key()))
+        })
     };
     let mut selections = vec![
         retain_where(&|_, _, _| false),
@@ -103,7 +123,9 @@ pub(super) fn fewer_keys(base: &RunSpec) -> Vec<RunSpec> {
 
 /// Replaces the CAS at position `index` of the script with a put of the same value.
 pub(super) fn replace_cas_with_put(base: &RunSpec, index: usize) -> Option<RunSpec> {
-    let Op::Cas { key, new: value, .. } = base.script.get(index)?.op else { return None };
+    let Op::Cas { key, new: value, .. } = base.script.get(index)?.op else {
+        return None;
+    };
     Some(edited(base, |spec| {
         spec.script[index].op = Op::Put { key, value };
         spec.script[index].fixed_expectation = false;

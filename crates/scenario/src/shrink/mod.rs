@@ -135,7 +135,10 @@ pub fn shrink(
 ) -> Result<ShrinkResult, NotReproducedError> {
     let mut search = ShrinkSearch::new(recorded, check, oracle, limits)?;
     let before = RunSize::from_spec(search.best());
-    let title = format!("{check} under {}, shrunk from a run of {}", recorded.system, recorded.spec.settings.name);
+    let title = format!(
+        "{check} under {}, shrunk from a run of {}",
+        recorded.system, recorded.spec.settings.name
+    );
     reduce_initially(&mut search, &title);
     if search.is_slow() {
         reduce_to_episode(&mut search, check);
@@ -171,7 +174,10 @@ fn make_script_readable(search: &mut ShrinkSearch<'_>, check: Failure) {
 fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: Failure) -> bool {
     let trial = search.best_trial();
     let candidates = script_rewrites::with_scripted_probes(search.best(), &trial.probes, trial.cited_operations(check));
-    if !candidates.into_iter().any(|candidate| search.try_ignoring_budget(candidate)) {
+    if !candidates
+        .into_iter()
+        .any(|candidate| search.try_ignoring_budget(candidate))
+    {
         return false;
     }
 
@@ -194,17 +200,28 @@ pub fn recheck_minimized(
     oracle: &dyn ShrinkOracle,
     limits: &ShrinkLimits,
 ) -> Result<ShrinkResult, NotReproducedError> {
-    Ok(build_result(ShrinkSearch::new(minimized, check, oracle, limits)?, before, check, true))
+    Ok(build_result(
+        ShrinkSearch::new(minimized, check, oracle, limits)?,
+        before,
+        check,
+        true,
+    ))
 }
 
 fn build_result(mut search: ShrinkSearch<'_>, before: RunSize, check: Failure, finished: bool) -> ShrinkResult {
-    let necessity =
-        if can_test_each_fault(&search) { fault_necessity::necessity_table(&mut search, check) } else { Vec::new() };
+    let necessity = if can_test_each_fault(&search) {
+        fault_necessity::necessity_table(&mut search, check)
+    } else {
+        Vec::new()
+    };
     let recording = search.best_recording().clone();
     ShrinkResult {
         before,
         after: RunSize::from_spec(&recording.spec),
-        explanation: search.best_trial().failure(check).map(|failed| failed.explanation.clone()),
+        explanation: search
+            .best_trial()
+            .failure(check)
+            .map(|failed| failed.explanation.clone()),
         necessity,
         trials: search.trial_count(),
         finished,
@@ -221,7 +238,9 @@ fn can_test_each_fault(search: &ShrinkSearch<'_>) -> bool {
 fn reduce_to_episode(search: &mut ShrinkSearch<'_>, check: Failure) {
     let (base, trial) = (search.best().clone(), search.best_trial());
     let evidence = trial.cited_operations(check).to_vec();
-    let at_ms = trial.at_ns.map_or(base.settings.timing.duration_ms, |ns| ns / 1_000_000);
+    let at_ms = trial
+        .at_ns
+        .map_or(base.settings.timing.duration_ms, |ns| ns / 1_000_000);
     search.try_candidates(episodes::candidates(&base, &evidence, at_ms));
     let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
     search.try_candidates(selections.into_iter().map(Some));
@@ -302,7 +321,12 @@ fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
         let without = without(search.best());
         search.try_candidates([Some(without)]);
     }
-    ddmin(search, 1, |spec| spec.faults.len(), |base, from, to| Some(list_reductions::without_faults(base, from, to)));
+    ddmin(
+        search,
+        1,
+        |spec| spec.faults.len(),
+        |base, from, to| Some(list_reductions::without_faults(base, from, to)),
+    );
     let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
     search.try_candidates(selections.into_iter().map(Some));
     // A run that is still large either depends on a race or is slow to shrink.
@@ -311,7 +335,10 @@ fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
     for restart in 0..restarts {
         if size(search).operations > MAX_READABLE_ITEMS || size(search).message_faults > MAX_READABLE_ITEMS {
             let base = search.best().clone();
-            search.try_candidates(random_restart::candidates(&base, rng::hash(granularity as u64, &[restart])));
+            search.try_candidates(random_restart::candidates(
+                &base,
+                rng::hash(granularity as u64, &[restart]),
+            ));
         }
     }
     reduce_operations(search, min_chunk(size(search).operations));
@@ -353,13 +380,22 @@ fn reduce_operations(search: &mut ShrinkSearch<'_>, min_chunk: usize) {
 fn reduce_hosts_and_keys(search: &mut ShrinkSearch<'_>) {
     let base = search.best().clone();
     search.try_candidates([host_reductions::without_idle_clients(&base)]);
-    ddmin(search, 1, host_reductions::client_count, host_reductions::without_clients);
+    ddmin(
+        search,
+        1,
+        host_reductions::client_count,
+        host_reductions::without_clients,
+    );
     ddmin(
         search,
         1,
         |spec| spec.settings.sites.len(),
         |base, from, to| {
-            if to == from + 1 { host_reductions::without_site(base, from) } else { None }
+            if to == from + 1 {
+                host_reductions::without_site(base, from)
+            } else {
+                None
+            }
         },
     );
     ddmin(search, 1, host_reductions::node_count, host_reductions::without_nodes);

@@ -96,11 +96,17 @@ impl FailedCheck {
     pub fn from_violations(violations: &[Violation]) -> Vec<FailedCheck> {
         let mut failed = Vec::<FailedCheck>::new();
         for violation @ Violation { check, certificate } in violations {
-            let index = failed.iter().position(|known| known.check == Failure::Check(*check)).unwrap_or_else(|| {
-                let first = FailedCheck::new(Failure::Check(*check), certificate.to_string());
-                failed.push(FailedCheck { symptoms: BTreeSet::new(), ..first });
-                failed.len() - 1
-            });
+            let index = failed
+                .iter()
+                .position(|known| known.check == Failure::Check(*check))
+                .unwrap_or_else(|| {
+                    let first = FailedCheck::new(Failure::Check(*check), certificate.to_string());
+                    failed.push(FailedCheck {
+                        symptoms: BTreeSet::new(),
+                        ..first
+                    });
+                    failed.len() - 1
+                });
             failed[index].operations.push(certificate.operations.clone());
             failed[index].symptoms.insert(violation.symptom());
         }
@@ -110,13 +116,22 @@ impl FailedCheck {
     /// Creates a failure without a certificate.
     pub fn new(check: Failure, explanation: impl Into<String>) -> FailedCheck {
         let symptoms = [check.to_string()].into();
-        FailedCheck { check, explanation: explanation.into(), operations: Vec::new(), symptoms }
+        FailedCheck {
+            check,
+            explanation: explanation.into(),
+            operations: Vec::new(),
+            symptoms,
+        }
     }
 }
 
 /// Returns the names of the failed checks, separated by commas.
 pub fn join_check_names(failed: &[FailedCheck]) -> String {
-    failed.iter().map(|failed| failed.check.name()).collect::<Vec<_>>().join(", ")
+    failed
+        .iter()
+        .map(|failed| failed.check.name())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 impl TrialResult {
@@ -132,12 +147,17 @@ impl TrialResult {
 
     /// Returns the IDs of the operations in the first certificate of `check`, which is the one that reports show.
     pub(super) fn cited_operations(&self, check: Failure) -> &[u32] {
-        self.failure(check).and_then(|failed| failed.operations.first()).map_or(&[], Vec::as_slice)
+        self.failure(check)
+            .and_then(|failed| failed.operations.first())
+            .map_or(&[], Vec::as_slice)
     }
 
     /// Returns the IDs of the operations in the certificates, which are the most likely to be necessary.
     pub(super) fn certificate_operations(&self) -> Vec<u32> {
-        self.failed.iter().flat_map(|failed| failed.operations.iter().flatten().copied()).collect()
+        self.failed
+            .iter()
+            .flat_map(|failed| failed.operations.iter().flatten().copied())
+            .collect()
     }
 }
 
@@ -162,9 +182,18 @@ mod tests {
             violation(CheckName::LostWrite, "second", &[4]),
         ]);
         assert_eq!(join_check_names(&failed), "lost_write, split_brain");
-        assert_eq!((&*failed[0].explanation, &*failed[0].operations), ("first", &[vec![1, 2], vec![4]][..]));
-        let trial = TrialResult { failed, ..TrialResult::default() };
+        assert_eq!(
+            (&*failed[0].explanation, &*failed[0].operations),
+            ("first", &[vec![1, 2], vec![4]][..])
+        );
+        let trial = TrialResult {
+            failed,
+            ..TrialResult::default()
+        };
         assert_eq!(trial.certificate_operations(), [1, 2, 4, 3]);
-        assert_eq!(trial.failure(Failure::Check(CheckName::SplitBrain)).unwrap().operations, [[3]]);
+        assert_eq!(
+            trial.failure(Failure::Check(CheckName::SplitBrain)).unwrap().operations,
+            [[3]]
+        );
     }
 }

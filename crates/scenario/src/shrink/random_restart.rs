@@ -42,7 +42,12 @@ pub(super) fn candidates(base: &RunSpec, round: u64) -> impl Iterator<Item = Opt
 fn sample(base: &RunSpec, size: usize, number: u64, round: u64) -> RunSpec {
     let choose =
         |salt: u64, bound: u64| rng::scale_below(rng::hash(base.seed, &[size as u64, number, round, salt]), bound);
-    let edges: Vec<u64> = base.faults.iter().flat_map(|fault| [Some(fault.at_ms), fault.end_ms()]).flatten().collect();
+    let edges: Vec<u64> = base
+        .faults
+        .iter()
+        .flat_map(|fault| [Some(fault.at_ms), fault.end_ms()])
+        .flatten()
+        .collect();
     let count = base.script.len();
     // Half of the samples use the operations around the start or end of a fault.
     let first = match edges.is_empty() || number % 4 < 2 {
@@ -50,7 +55,9 @@ fn sample(base: &RunSpec, size: usize, number: u64, round: u64) -> RunSpec {
         false => {
             let edge_us = edges[choose(2, edges.len() as u64) as usize] * 1000;
             let position = base.script.partition_point(|op| op.at_us < edge_us);
-            position.saturating_sub(choose(3, size as u64 + 1) as usize).min(count.saturating_sub(size))
+            position
+                .saturating_sub(choose(3, size as u64 + 1) as usize)
+                .min(count.saturating_sub(size))
         }
     };
     let tick_ms = base.settings.timing.tick_ms;

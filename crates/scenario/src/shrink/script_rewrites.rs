@@ -13,7 +13,9 @@ use std::collections::BTreeMap;
 /// which can determine when and where the cited ones are served.
 pub(super) fn with_scripted_probes(base: &RunSpec, probes: &[ScriptedOp], cited: &[u32]) -> Vec<RunSpec> {
     let is_cited = |probe: &ScriptedOp| cited.contains(&probe.id);
-    let Some(last) = probes.iter().rposition(is_cited) else { return Vec::new() };
+    let Some(last) = probes.iter().rposition(is_cited) else {
+        return Vec::new();
+    };
 
     let only_cited: Vec<ScriptedOp> = probes.iter().copied().filter(is_cited).collect();
     let mut with_earlier = probes[..=last].to_vec();
@@ -21,9 +23,17 @@ pub(super) fn with_scripted_probes(base: &RunSpec, probes: &[ScriptedOp], cited:
     with_earlier.retain(|probe| probe.at_us > 0 || is_cited(probe));
 
     // A certificate cites the last read of a value, which is again a probe unless the value is overwritten first.
-    let put = Op::Put { key: probes[last].op.key(), value: Value::MAX };
+    let put = Op::Put {
+        key: probes[last].op.key(),
+        value: Value::MAX,
+    };
     let mut with_overwrite = with_earlier.clone();
-    with_overwrite.push(ScriptedOp { id: u32::MAX, op: put, fixed_expectation: false, ..probes[last] });
+    with_overwrite.push(ScriptedOp {
+        id: u32::MAX,
+        op: put,
+        fixed_expectation: false,
+        ..probes[last]
+    });
 
     vec![
         add_to_script(base, &only_cited, base.settings.timing.attempt_timeout_ms),
@@ -50,8 +60,9 @@ fn add_to_script(base: &RunSpec, probes: &[ScriptedOp], margin_ms: u64) -> RunSp
 /// Makes each write store its position in the script, counted from 1.
 pub(super) fn with_small_values(base: &RunSpec) -> RunSpec {
     let positions = base.script.iter().zip(1..);
-    let small: BTreeMap<Value, Value> =
-        positions.filter_map(|(scripted, position)| Some((scripted.op.written_value()?, position))).collect();
+    let small: BTreeMap<Value, Value> = positions
+        .filter_map(|(scripted, position)| Some((scripted.op.written_value()?, position)))
+        .collect();
 
     edited(base, |spec| {
         for scripted in &mut spec.script {

@@ -33,7 +33,10 @@ impl<F: Fn(&RunSpec) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
     }
 }
 
-const LIMITS: ShrinkLimits = ShrinkLimits { jobs: 1, simulated_ms: u64::MAX };
+const LIMITS: ShrinkLimits = ShrinkLimits {
+    jobs: 1,
+    simulated_ms: u64::MAX,
+};
 
 /// The failure that the fake oracles report.
 const BROKEN: Failure = Failure::Check(CheckName::Service);
@@ -44,8 +47,17 @@ fn recorded(seed: u64) -> Recording {
     scenario.workload.operations = 200;
 
     let message_fault = |n: u64| {
-        let message_key = MessageKey { from: HostId(1), to: HostId(5), kind: MessageKind::AppendEntries, n: n * 10 };
-        MessageFault { key: message_key, action: MessageFaultKind::Delay, us: 500 }
+        let message_key = MessageKey {
+            from: HostId(1),
+            to: HostId(5),
+            kind: MessageKind::AppendEntries,
+            n: n * 10,
+        };
+        MessageFault {
+            key: message_key,
+            action: MessageFaultKind::Delay,
+            us: 500,
+        }
     };
     let mut spec = scenario.generate(seed).unwrap();
     spec.message_faults = Some((0..30).map(message_fault).collect());
@@ -66,18 +78,46 @@ fn shrinking_keeps_exactly_the_necessary_elements() {
     let first = recorded.spec.faults[1].kind.clone();
     let second = recorded.spec.faults[4].kind.clone();
     let op = recorded.spec.script[50].id;
-    let delayed = |spec: &RunSpec| spec.message_faults.iter().flatten().any(|message_fault| message_fault.key.n == 70);
+    let delayed = |spec: &RunSpec| {
+        spec.message_faults
+            .iter()
+            .flatten()
+            .any(|message_fault| message_fault.key.n == 70)
+    };
     let oracle = FakeOracle(|spec: &RunSpec| {
         has_kind(spec, &first) && has_kind(spec, &second) && has_operation(spec, op) && delayed(spec)
     });
     let shrunk = shrink(&recorded, BROKEN, &oracle, &LIMITS).unwrap();
     assert!(shrunk.finished);
-    let RunSize { faults, message_faults, operations, clients, keys, .. } = shrunk.after;
+    let RunSize {
+        faults,
+        message_faults,
+        operations,
+        clients,
+        keys,
+        ..
+    } = shrunk.after;
     let kinds = if first.name() == second.name() { 1 } else { 2 };
-    assert_eq!((faults, message_faults, operations, clients, keys), (kinds, 1, 1, 1, 1), "{:?}", shrunk.recording.spec);
+    assert_eq!(
+        (faults, message_faults, operations, clients, keys),
+        (kinds, 1, 1, 1, 1),
+        "{:?}",
+        shrunk.recording.spec
+    );
     assert_eq!(shrunk.before.operations, 200);
-    assert!(shrunk.necessity.iter().all(|row| row.needed && row.verdict_without == "passes"), "{:?}", shrunk.necessity);
-    assert_eq!(shrunk.necessity.len(), kinds + 1, "expected one row per fault and message fault, and none for jitter");
+    assert!(
+        shrunk
+            .necessity
+            .iter()
+            .all(|row| row.needed && row.verdict_without == "passes"),
+        "{:?}",
+        shrunk.necessity
+    );
+    assert_eq!(
+        shrunk.necessity.len(),
+        kinds + 1,
+        "expected one row per fault and message fault, and none for jitter"
+    );
     assert_eq!(shrunk.recording.spec.seed, 3, "the seed should be unchanged");
     assert!(shrunk.recording.spec.settings.expect.is_empty() && shrunk.recording.spec.reactions.is_empty());
 
@@ -93,10 +133,20 @@ fn unnecessary_faults_are_removed_when_budget_runs_out() {
     let op = recorded.spec.script[50].id;
     let oracle = FakeOracle(|spec: &RunSpec| has_kind(spec, &kind) && has_operation(spec, op));
     // A budget of two full runs is too small for any reduction.
-    let limits = ShrinkLimits { jobs: 1, simulated_ms: 2 * recorded.spec.settings.timing.duration_ms };
+    let limits = ShrinkLimits {
+        jobs: 1,
+        simulated_ms: 2 * recorded.spec.settings.timing.duration_ms,
+    };
     let shrunk = shrink(&recorded, BROKEN, &oracle, &limits).unwrap();
     assert!(!shrunk.finished && shrunk.after.operations > 1, "{:?}", shrunk.after);
-    assert_eq!((shrunk.before.faults > 1, shrunk.after.faults, shrunk.after.message_faults), (true, 1, 0));
+    assert_eq!(
+        (
+            shrunk.before.faults > 1,
+            shrunk.after.faults,
+            shrunk.after.message_faults
+        ),
+        (true, 1, 0)
+    );
     assert!(shrunk.necessity.iter().all(|row| row.needed), "{:?}", shrunk.necessity);
 }
 
@@ -107,7 +157,9 @@ impl ShrinkOracle for TwoChecksOracle {
     fn run(&self, candidate: &RunSpec) -> TrialResult {
         let mut trial = FakeOracle(|_: &RunSpec| true).run(candidate);
         if candidate.faults.is_empty() {
-            trial.failed.insert(0, FailedCheck::new(Failure::Check(CheckName::LostWrite), ""));
+            trial
+                .failed
+                .insert(0, FailedCheck::new(Failure::Check(CheckName::LostWrite), ""));
         }
         trial
     }
@@ -115,13 +167,23 @@ impl ShrinkOracle for TwoChecksOracle {
 
 #[test]
 fn most_specific_check_stays_the_most_specific() {
-    assert_eq!(shrink(&recorded(3), BROKEN, &TwoChecksOracle, &LIMITS).unwrap().after.faults, 1);
+    assert_eq!(
+        shrink(&recorded(3), BROKEN, &TwoChecksOracle, &LIMITS)
+            .unwrap()
+            .after
+            .faults,
+        1
+    );
 }
 
 #[test]
 fn fault_that_only_hides_a_more_specific_failure_is_kept_but_not_called_needed() {
     let shrunk = shrink(&recorded(3), BROKEN, &TwoChecksOracle, &LIMITS).unwrap();
-    assert!(matches!(shrunk.necessity[..], [FaultNecessity { needed: false, .. }]), "{:?}", shrunk.necessity);
+    assert!(
+        matches!(shrunk.necessity[..], [FaultNecessity { needed: false, .. }]),
+        "{:?}",
+        shrunk.necessity
+    );
 }
 
 #[test]
@@ -140,8 +202,14 @@ fn fault_that_prevents_service_is_not_moved_into_the_start_up() {
     }
 
     for check in [CheckName::Liveness, CheckName::ConnectedMajority].map(Failure::Check) {
-        let shrunk = shrink(&recorded(3), check, &FailsWithAnyFault(check), &LIMITS).unwrap().recording.spec;
-        assert!(shrunk.faults[0].at_ms >= shrunk.settings.timing.election_min_ms, "{check}");
+        let shrunk = shrink(&recorded(3), check, &FailsWithAnyFault(check), &LIMITS)
+            .unwrap()
+            .recording
+            .spec;
+        assert!(
+            shrunk.faults[0].at_ms >= shrunk.settings.timing.election_min_ms,
+            "{check}"
+        );
     }
 }
 
@@ -164,7 +232,11 @@ fn cancelled_search_returns_its_best_result_without_further_trials() {
     let oracle = CancellingOracle(0.into());
     let shrunk = shrink(&recorded(3), BROKEN, &oracle, &LIMITS).unwrap();
     assert_eq!((shrunk.finished, oracle.0.into_inner().unwrap()), (false, 6));
-    assert!(shrunk.after.faults > 0 && shrunk.after.duration_ms < shrunk.before.duration_ms, "{:?}", shrunk.after);
+    assert!(
+        shrunk.after.faults > 0 && shrunk.after.duration_ms < shrunk.before.duration_ms,
+        "{:?}",
+        shrunk.after
+    );
 }
 
 /// Returns a failure condition derived from `seed`. The condition holds only if the run retains certain faults,
@@ -198,7 +270,10 @@ fn result_is_valid_failing_and_minimal_for_random_conditions() {
             );
         }
         for op in 0..shrunk.after.operations {
-            assert!(!fails(&list_reductions::without_operations(minimized, op, op + 1)), "seed {seed}: operation {op}");
+            assert!(
+                !fails(&list_reductions::without_operations(minimized, op, op + 1)),
+                "seed {seed}: operation {op}"
+            );
         }
         for node in 0..shrunk.after.nodes {
             let fewer =
@@ -212,8 +287,13 @@ fn result_is_valid_failing_and_minimal_for_random_conditions() {
 fn result_is_independent_of_job_count() {
     for seed in 0..3 {
         let shrunk = |jobs, simulated_ms| {
-            shrink(&recorded(seed), BROKEN, &FakeOracle(random_condition(seed)), &ShrinkLimits { jobs, simulated_ms })
-                .unwrap()
+            shrink(
+                &recorded(seed),
+                BROKEN,
+                &FakeOracle(random_condition(seed)),
+                &ShrinkLimits { jobs, simulated_ms },
+            )
+            .unwrap()
         };
         assert_eq!(shrunk(1, u64::MAX), shrunk(4, u64::MAX));
         // This also holds if the budget runs out partway.
@@ -231,7 +311,16 @@ fn result_still_fails_when_budget_runs_out() {
         cost.fetch_add(spec.settings.timing.duration_ms, Ordering::Relaxed);
         fails(spec)
     });
-    let shrunk = shrink(&recorded(4), BROKEN, &oracle, &ShrinkLimits { jobs: 1, simulated_ms: 100_000 }).unwrap();
+    let shrunk = shrink(
+        &recorded(4),
+        BROKEN,
+        &oracle,
+        &ShrinkLimits {
+            jobs: 1,
+            simulated_ms: 100_000,
+        },
+    )
+    .unwrap();
     assert!(!shrunk.finished && fails(&shrunk.recording.spec));
     // The necessity table is always built, at one trial per remaining element.
     let table = shrunk.after.duration_ms * shrunk.necessity.len() as u64;
@@ -244,9 +333,18 @@ fn result_still_fails_when_budget_runs_out() {
 #[test]
 fn run_without_the_given_failure_is_rejected() {
     let error = shrink(&recorded(1), BROKEN, &FakeOracle(|_: &RunSpec| false), &LIMITS).unwrap_err();
-    assert_eq!(error.to_string(), "cannot reproduce the service failure: the run passes");
+    assert_eq!(
+        error.to_string(),
+        "cannot reproduce the service failure: the run passes"
+    );
     assert!(
-        shrink(&recorded(1), Failure::Check(CheckName::SplitBrain), &FakeOracle(|_: &RunSpec| true), &LIMITS).is_err()
+        shrink(
+            &recorded(1),
+            Failure::Check(CheckName::SplitBrain),
+            &FakeOracle(|_: &RunSpec| true),
+            &LIMITS
+        )
+        .is_err()
     );
 }
 
@@ -256,8 +354,16 @@ fn panic_is_shrunk_without_a_recording() {
     impl ShrinkOracle for Panics {
         fn run(&self, candidate: &RunSpec) -> TrialResult {
             let panics = has_operation(candidate, 5);
-            let failed = panics.then(|| FailedCheck::new(Failure::Aborted, "")).into_iter().collect();
-            TrialResult { failed, verdict: "panics".into(), simulated_ms: 1, ..TrialResult::default() }
+            let failed = panics
+                .then(|| FailedCheck::new(Failure::Aborted, ""))
+                .into_iter()
+                .collect();
+            TrialResult {
+                failed,
+                verdict: "panics".into(),
+                simulated_ms: 1,
+                ..TrialResult::default()
+            }
         }
     }
 
@@ -265,7 +371,13 @@ fn panic_is_shrunk_without_a_recording() {
     recorded.spec.message_faults = None;
 
     let shrunk = shrink(&recorded, Failure::Aborted, &Panics, &LIMITS).unwrap();
-    let RunSize { faults, message_faults, operations, nodes, .. } = shrunk.after;
+    let RunSize {
+        faults,
+        message_faults,
+        operations,
+        nodes,
+        ..
+    } = shrunk.after;
     assert_eq!((faults, message_faults, operations, nodes), (0, 0, 1, 1));
     assert_eq!(
         shrunk.recording.spec.settings.messages,
@@ -282,8 +394,14 @@ fn first_failing_candidate_is_accepted_and_later_ones_are_not_charged() {
         let limits = ShrinkLimits { jobs, ..LIMITS };
         let mut search = ShrinkSearch::new(&recorded, BROKEN, &oracle, &limits).unwrap();
         let without = |count| Some(list_reductions::without_operations(&recorded.spec, 0, count));
-        assert_eq!(search.try_candidates([None, without(10), without(20), without(30)]), Some(2));
-        assert_eq!((RunSize::from_spec(search.best()).operations, search.trial_count()), (180, 3));
+        assert_eq!(
+            search.try_candidates([None, without(10), without(20), without(30)]),
+            Some(2)
+        );
+        assert_eq!(
+            (RunSize::from_spec(search.best()).operations, search.trial_count()),
+            (180, 3)
+        );
     }
 }
 
@@ -302,7 +420,11 @@ fn ddmin_finds_jointly_necessary_operations() {
     assert!(search.accepted_count() > 0);
     let ids: Vec<u32> = search.best().script.iter().map(|op| op.id).collect();
     assert_eq!(ids, needed);
-    assert!(search.trial_count() < 100, "{} trials for 3 of 200", search.trial_count());
+    assert!(
+        search.trial_count() < 100,
+        "{} trials for 3 of 200",
+        search.trial_count()
+    );
 }
 
 /// Returns a run with sites east (3 nodes, 2 clients) and west (2 nodes, 1 client). Hosts 1 to 5 are nodes, and 6
@@ -313,25 +435,79 @@ fn two_sites() -> RunSpec {
     spec.settings.sites[1].clients = 1;
     let group = |names: &[&str]| -> Vec<Target> { names.iter().map(|name| Target((*name).into())).collect() };
     let fault = |at_ms, kind: FaultKind| Fault::new(at_ms, Some(500), kind);
-    let op = |id, client, at_us, op| ScriptedOp { id, client, at_us, op, fixed_expectation: false, node: None };
+    let op = |id, client, at_us, op| ScriptedOp {
+        id,
+        client,
+        at_us,
+        op,
+        fixed_expectation: false,
+        node: None,
+    };
     let message_fault = |from, to| {
-        let message_key = MessageKey { from: HostId(from), to: HostId(to), kind: MessageKind::Request, n: 0 };
-        MessageFault { key: message_key, action: MessageFaultKind::Lose, us: 0 }
+        let message_key = MessageKey {
+            from: HostId(from),
+            to: HostId(to),
+            kind: MessageKind::Request,
+            n: 0,
+        };
+        MessageFault {
+            key: message_key,
+            action: MessageFaultKind::Lose,
+            us: 0,
+        }
     };
     edited(&spec, |spec| {
         spec.faults = vec![
-            fault(1000, Partition { groups: vec![group(&["n2", "n4"]), group(&["n5"])] }.into()),
-            fault(2000, Crash { target: Target("n2".into()) }.into()),
-            fault(3000, OneWay { from: group(&["west"]), to: group(&["east.clients"]) }.into()),
-            fault(4000, MajoritiesRing { order: group(&["n5", "n4", "n3", "n2", "n1"]) }.into()),
+            fault(
+                1000,
+                Partition {
+                    groups: vec![group(&["n2", "n4"]), group(&["n5"])],
+                }
+                .into(),
+            ),
+            fault(
+                2000,
+                Crash {
+                    target: Target("n2".into()),
+                }
+                .into(),
+            ),
+            fault(
+                3000,
+                OneWay {
+                    from: group(&["west"]),
+                    to: group(&["east.clients"]),
+                }
+                .into(),
+            ),
+            fault(
+                4000,
+                MajoritiesRing {
+                    order: group(&["n5", "n4", "n3", "n2", "n1"]),
+                }
+                .into(),
+            ),
         ];
         spec.script = vec![
             op(1, 0, 1_000_000, Op::Get { key: Key(2) }),
             op(4, 1, 2_000_000, Op::Put { key: Key(7), value: 4 }),
-            op(9, 2, 5_000_000, Op::Cas { key: Key(2), expected: None, new: 9 }),
+            op(
+                9,
+                2,
+                5_000_000,
+                Op::Cas {
+                    key: Key(2),
+                    expected: None,
+                    new: 9,
+                },
+            ),
         ];
-        spec.message_faults =
-            Some(vec![message_fault(2, 3), message_fault(3, 5), message_fault(6, 1), message_fault(7, 4)]);
+        spec.message_faults = Some(vec![
+            message_fault(2, 3),
+            message_fault(3, 5),
+            message_fault(6, 1),
+            message_fault(7, 4),
+        ]);
     })
 }
 
@@ -342,7 +518,10 @@ fn fault_descriptions(spec: &RunSpec) -> Vec<String> {
 
 fn message_faults(spec: &RunSpec) -> Vec<(u16, u16)> {
     let message_faults = spec.message_faults.as_deref().unwrap();
-    message_faults.iter().map(|message_fault| (message_fault.key.from.0, message_fault.key.to.0)).collect()
+    message_faults
+        .iter()
+        .map(|message_fault| (message_fault.key.from.0, message_fault.key.to.0))
+        .collect()
 }
 
 #[test]
@@ -351,7 +530,11 @@ fn remaining_hosts_are_renumbered_everywhere() {
     let fewer = host_reductions::without_nodes(&base, 1, 2).unwrap();
     assert_eq!(
         fault_descriptions(&fewer),
-        ["partition n3 | n4", "one-way partition west -> east.clients", "ring of majorities n4, n3, n2, n1"]
+        [
+            "partition n3 | n4",
+            "one-way partition west -> east.clients",
+            "ring of majorities n4, n3, n2, n1"
+        ]
     );
     assert_eq!(message_faults(&fewer), [(2, 4), (5, 1), (6, 3)]);
 
@@ -360,7 +543,14 @@ fn remaining_hosts_are_renumbered_everywhere() {
     assert_eq!(message_faults(&west_alone), [(3, 1)]);
     let script = &west_alone.script;
     assert_eq!(script.iter().map(|op| (op.id, op.client)).collect::<Vec<_>>(), [(9, 0)]);
-    assert!(matches!(script[0], ScriptedOp { at_us: 5_000_000, op: Op::Cas { .. }, .. }));
+    assert!(matches!(
+        script[0],
+        ScriptedOp {
+            at_us: 5_000_000,
+            op: Op::Cas { .. },
+            ..
+        }
+    ));
 
     // Without clients, east has no client host, so west's client host is renumbered.
     let quiet_east = host_reductions::without_clients(&base, 0, 2).unwrap();
@@ -372,7 +562,10 @@ fn remaining_hosts_are_renumbered_everywhere() {
     );
     assert_eq!(host_reductions::without_clients(&base, 0, 3), None);
     assert_eq!(host_reductions::without_nodes(&base, 0, 5), None);
-    assert_eq!(host_reductions::client_count(&host_reductions::merge_clients(&base, 1, 2).unwrap()), 2);
+    assert_eq!(
+        host_reductions::client_count(&host_reductions::merge_clients(&base, 1, 2).unwrap()),
+        2
+    );
 }
 
 #[test]
@@ -384,8 +577,16 @@ fn latency_is_kept_while_both_sites_remain() {
         clients: 0,
         ..base.settings.sites[0].clone()
     });
-    let between = |a: &str, b: &str| SitePairLatency { a: a.into(), b: b.into(), ms: 20 };
-    base.settings.latency.between = vec![between("east", "west"), between("west", "north"), between("north", "east")];
+    let between = |a: &str, b: &str| SitePairLatency {
+        a: a.into(),
+        b: b.into(),
+        ms: 20,
+    };
+    base.settings.latency.between = vec![
+        between("east", "west"),
+        between("west", "north"),
+        between("north", "east"),
+    ];
     let fewer = host_reductions::without_site(&base, 2).unwrap();
     assert_eq!(fewer.settings.latency.between, [between("east", "west")]);
 }
@@ -395,8 +596,16 @@ fn scheduled_message_faults_and_jitter_can_be_removed() {
     let base = two_sites();
     let count = fault_descriptions(&base).len();
     let disturbed = edited(&base, |spec| {
-        let chaos = MessageChaos { loss_ppm: 1000, ..MessageChaos::default() };
-        let kind = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos };
+        let chaos = MessageChaos {
+            loss_ppm: 1000,
+            ..MessageChaos::default()
+        };
+        let kind = Messages {
+            from: Vec::new(),
+            to: Vec::new(),
+            kinds: Vec::new(),
+            chaos,
+        };
         spec.faults.push(Fault::new(9000, Some(500), kind));
         spec.message_faults = None;
     });
@@ -407,7 +616,10 @@ fn scheduled_message_faults_and_jitter_can_be_removed() {
     );
     let chaos = disturbed.settings.messages;
     assert!(chaos.jitter_ms > 0 && chaos.loss_ppm > 0);
-    assert_eq!(list_reductions::without_jitter(&disturbed).settings.messages, MessageChaos { jitter_ms: 0, ..chaos });
+    assert_eq!(
+        list_reductions::without_jitter(&disturbed).settings.messages,
+        MessageChaos { jitter_ms: 0, ..chaos }
+    );
 }
 
 #[test]
@@ -420,7 +632,11 @@ fn keys_are_renumbered_or_unused_keys_removed() {
     assert_eq!((keys(&lowered), lowered.workload.keys), (vec![2, 7, 2], 8));
     assert_eq!(middle.workload.keys, 16);
     base.workload.keys = 16;
-    assert_eq!(list_reductions::fewer_keys(&base).len(), 2, "a candidate must have strictly fewer keys");
+    assert_eq!(
+        list_reductions::fewer_keys(&base).len(),
+        2,
+        "a candidate must have strictly fewer keys"
+    );
     let put = list_reductions::replace_cas_with_put(&two_sites(), 2).unwrap();
     assert_eq!(put.script[2].op, Op::Put { key: Key(2), value: 9 });
     assert_eq!(list_reductions::replace_cas_with_put(&put, 2), None);
@@ -436,9 +652,15 @@ fn time_reductions_truncate_remove_halve_and_round() {
     let scheduled_ms = |spec: &RunSpec| spec.script.iter().map(|op| op.at_us / 1000).collect::<Vec<_>>();
     let short = time_reductions::truncate(&base, 2200).unwrap();
     assert_eq!(times(&short), [(1000, Some(500)), (2000, Some(200))]);
-    assert_eq!((scheduled_ms(&short), short.settings.timing.duration_ms), (vec![1000, 2000], 2200));
+    assert_eq!(
+        (scheduled_ms(&short), short.settings.timing.duration_ms),
+        (vec![1000, 2000], 2200)
+    );
     let shorter = time_reductions::truncate(&base, 2000).unwrap();
-    assert_eq!((times(&shorter), scheduled_ms(&shorter)), (vec![(1000, Some(500))], vec![1000]));
+    assert_eq!(
+        (times(&shorter), scheduled_ms(&shorter)),
+        (vec![(1000, Some(500))], vec![1000])
+    );
     assert_eq!(time_reductions::truncate(&base, 60_000), None);
     assert_eq!(
         time_reductions::candidate_end_times(10_000, Some(9_900)),
@@ -448,20 +670,50 @@ fn time_reductions_truncate_remove_halve_and_round() {
 
     // From the middle of the second fault to the middle of the third.
     let excised = time_reductions::remove_interval(&base, 2300, 3100).unwrap();
-    assert_eq!(times(&excised), [(1000, Some(500)), (2000, Some(300)), (2300, Some(400)), (3200, Some(500))]);
-    assert_eq!((scheduled_ms(&excised), excised.settings.timing.duration_ms), (vec![1000, 2000, 4200], 59_200));
     assert_eq!(
-        (time_reductions::remove_interval(&base, 2000, 2000), time_reductions::remove_interval(&base, 0, 60_000)),
+        times(&excised),
+        [
+            (1000, Some(500)),
+            (2000, Some(300)),
+            (2300, Some(400)),
+            (3200, Some(500))
+        ]
+    );
+    assert_eq!(
+        (scheduled_ms(&excised), excised.settings.timing.duration_ms),
+        (vec![1000, 2000, 4200], 59_200)
+    );
+    assert_eq!(
+        (
+            time_reductions::remove_interval(&base, 2000, 2000),
+            time_reductions::remove_interval(&base, 0, 60_000)
+        ),
         (None, None)
     );
-    assert_eq!(times(&time_reductions::halve_fault(&base, 0, false).unwrap())[0], (1000, Some(250)));
-    assert_eq!(times(&time_reductions::halve_fault(&base, 0, true).unwrap())[0], (1250, Some(250)));
+    assert_eq!(
+        times(&time_reductions::halve_fault(&base, 0, false).unwrap())[0],
+        (1000, Some(250))
+    );
+    assert_eq!(
+        times(&time_reductions::halve_fault(&base, 0, true).unwrap())[0],
+        (1250, Some(250))
+    );
     let unaligned = edited(&base, |spec| {
         spec.faults[0].at_ms = 1013;
         spec.faults[1].for_ms = Some(7);
         spec.script[0].at_us = 1_012_345;
     });
-    assert_eq!(time_reductions::halve_fault(&unaligned, 1, false), None, "half the duration is less than one tick");
-    assert_eq!(times(&time_reductions::round_faults(&unaligned, 10))[..2], [(1010, Some(500)), (2000, Some(7))]);
-    assert_eq!(scheduled_ms(&time_reductions::round_operations(&unaligned, 10))[0], 1010);
+    assert_eq!(
+        time_reductions::halve_fault(&unaligned, 1, false),
+        None,
+        "half the duration is less than one tick"
+    );
+    assert_eq!(
+        times(&time_reductions::round_faults(&unaligned, 10))[..2],
+        [(1010, Some(500)), (2000, Some(7))]
+    );
+    assert_eq!(
+        scheduled_ms(&time_reductions::round_operations(&unaligned, 10))[0],
+        1010
+    );
 }

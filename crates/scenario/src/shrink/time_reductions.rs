@@ -40,8 +40,10 @@ pub(super) fn candidate_end_times(duration_ms: u64, at_ms: Option<u64>) -> Vec<u
 /// Removes the interval `from_ms..to_ms`. Events inside the interval move to its start, and later events shift earlier
 /// by its length.
 pub(super) fn remove_interval(base: &RunSpec, from_ms: u64, to_ms: u64) -> Option<RunSpec> {
-    let (from_ms, to_ms) =
-        (floor_to_tick(base, from_ms), floor_to_tick(base, to_ms.min(base.settings.timing.duration_ms)));
+    let (from_ms, to_ms) = (
+        floor_to_tick(base, from_ms),
+        floor_to_tick(base, to_ms.min(base.settings.timing.duration_ms)),
+    );
     if from_ms >= to_ms || to_ms - from_ms >= base.settings.timing.duration_ms {
         return None;
     }
@@ -93,7 +95,9 @@ pub(super) fn round_faults(base: &RunSpec, ms: u64) -> RunSpec {
         for fault in &mut spec.faults {
             fault.at_ms = floor(fault.at_ms);
             // A fault shorter than `ms` keeps its duration, which would otherwise round to 0.
-            fault.for_ms = fault.for_ms.map(|length| if floor(length) == 0 { length } else { floor(length) });
+            fault.for_ms = fault
+                .for_ms
+                .map(|length| if floor(length) == 0 { length } else { floor(length) });
         }
     })
 }

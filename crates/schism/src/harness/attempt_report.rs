@@ -37,12 +37,27 @@ pub(super) type OperationLogs = BTreeMap<u32, OperationLog>;
 
 /// Describes the operations of `run` that were attempted at least once.
 pub(super) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> OperationLogs {
-    let ops: BTreeMap<_, _> = run.history.operations.iter().map(|operation| (operation.id, operation)).collect();
+    let ops: BTreeMap<_, _> = run
+        .history
+        .operations
+        .iter()
+        .map(|operation| (operation.id, operation))
+        .collect();
     let name = |node| run.plan.spec.topology.host_name(node);
     let mut logs = OperationLogs::new();
-    for attempt @ &AttemptRecord { operation, node, start_ns, reply, .. } in &run.attempts {
+    for attempt @ &AttemptRecord {
+        operation,
+        node,
+        start_ns,
+        reply,
+        ..
+    } in &run.attempts
+    {
         let (op, outcome) = (ops[&operation].op, ops[&operation].outcome());
-        let text = target.checker.as_ref().and_then(|_| target.cluster.describe_operation(operation, op, outcome));
+        let text = target
+            .checker
+            .as_ref()
+            .and_then(|_| target.cluster.describe_operation(operation, op, outcome));
         let response = reply.map(|(reply, end_ns)| match (reply, &text) {
             (ClientReply::Ok { .. }, Some(text)) => (text.response.clone().unwrap_or_else(|| "ok".into()), end_ns),
             _ => (attempt.describe_reply().unwrap_or_default(), end_ns),
@@ -52,8 +67,17 @@ pub(super) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> Ope
             Some(OperationText { key, request, .. }) => (key, request),
             None => (op.key().0.into(), op.to_string()),
         };
-        let log = logs.entry(operation).or_insert(OperationLog { key, request, attempts: Vec::new() });
-        log.attempts.push(AttemptText { node: name(node).to_owned(), start_ns, response, is_refused });
+        let log = logs.entry(operation).or_insert(OperationLog {
+            key,
+            request,
+            attempts: Vec::new(),
+        });
+        log.attempts.push(AttemptText {
+            node: name(node).to_owned(),
+            start_ns,
+            response,
+            is_refused,
+        });
     }
     logs
 }
@@ -70,10 +94,21 @@ fn format_attempts(operation: &Operation, attempts: &[AttemptText]) -> Option<St
             Some((response, at_ns)) => format!("{} at {}", abbreviate(response), format_seconds(*at_ns)),
             None => "no response before the end of the run".into(),
         };
-        format!("sent to {} at {}: {response}", attempt.node, format_seconds(attempt.start_ns))
+        format!(
+            "sent to {} at {}: {response}",
+            attempt.node,
+            format_seconds(attempt.start_ns)
+        )
     });
-    let count = if attempts.len() > 2 { format!(" ({} attempts)", attempts.len()) } else { String::new() };
-    Some(format!("client {}'s #{}{count} {first}; {last}", operation.client, operation.id))
+    let count = if attempts.len() > 2 {
+        format!(" ({} attempts)", attempts.len())
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "client {}'s #{}{count} {first}; {last}",
+        operation.client, operation.id
+    ))
 }
 
 /// Returns one line for each of the `implicated` operations that was retried. If `duplicate` is set, the first line
@@ -85,7 +120,10 @@ pub(super) fn format_retries(
     duplicate: Option<u32>,
 ) -> Vec<String> {
     let describe = |id: u32| {
-        let (operation, log) = (history.operations.iter().find(|operation| operation.id == id)?, attempts.get(&id)?);
+        let (operation, log) = (
+            history.operations.iter().find(|operation| operation.id == id)?,
+            attempts.get(&id)?,
+        );
         let line = format_attempts(operation, &log.attempts)?;
         Some(match duplicate == Some(id) {
             true => format!(
@@ -108,9 +146,20 @@ pub(super) fn retried_writes(
 ) -> (History, Vec<Operation>) {
     let key = implicated.iter().find_map(|id| attempts.get(id)).map(|log| log.key);
     let mut on_key = history.clone();
-    on_key.operations.retain(|operation| attempts.get(&operation.id).is_some_and(|log| Some(log.key) == key));
-    let unrefused = |id: u32| attempts[&id].attempts.iter().filter(|attempt| !attempt.is_refused).count();
-    let retried = on_key.operations.iter().filter(|operation| operation.op.is_write() && unrefused(operation.id) > 1);
+    on_key
+        .operations
+        .retain(|operation| attempts.get(&operation.id).is_some_and(|log| Some(log.key) == key));
+    let unrefused = |id: u32| {
+        attempts[&id]
+            .attempts
+            .iter()
+            .filter(|attempt| !attempt.is_refused)
+            .count()
+    };
+    let retried = on_key
+        .operations
+        .iter()
+        .filter(|operation| operation.op.is_write() && unrefused(operation.id) > 1);
     let retried = retried.copied().collect();
     (on_key, retried)
 }
@@ -126,22 +175,39 @@ pub(super) fn format_table(
     implicated: &[u32],
     until_ns: u64,
 ) -> Vec<String> {
-    let Some(key) = implicated.iter().find_map(|id| attempts.get(id)).map(|log| log.key) else { return Vec::new() };
-    let started = history.operations.iter().filter(|operation| operation.start_ns <= until_ns);
-    let mut rows: Vec<(&Operation, &OperationLog)> =
-        started.filter_map(|operation| Some((operation, attempts.get(&operation.id)?))).collect();
+    let Some(key) = implicated.iter().find_map(|id| attempts.get(id)).map(|log| log.key) else {
+        return Vec::new();
+    };
+    let started = history
+        .operations
+        .iter()
+        .filter(|operation| operation.start_ns <= until_ns);
+    let mut rows: Vec<(&Operation, &OperationLog)> = started
+        .filter_map(|operation| Some((operation, attempts.get(&operation.id)?)))
+        .collect();
     rows.retain(|(operation, log)| log.key == key || implicated.contains(&operation.id));
     rows.sort_by_key(|(operation, _)| std::cmp::Reverse((implicated.contains(&operation.id), operation.end_ns)));
     rows.truncate(MAX_ROWS);
     rows.sort_by_key(|(operation, _)| (operation.start_ns, operation.id));
     let cells = rows.iter().map(|(operation, log)| {
         let node = log.attempts.last().map_or("", |last| &last.node);
-        let response = operation.outcome().and(log.attempts.last()).and_then(|last| last.response.as_ref());
+        let response = operation
+            .outcome()
+            .and(log.attempts.last())
+            .and_then(|last| last.response.as_ref());
         [
-            format!("{} client {}", if implicated.contains(&operation.id) { ">" } else { " " }, operation.client),
+            format!(
+                "{} client {}",
+                if implicated.contains(&operation.id) { ">" } else { " " },
+                operation.client
+            ),
             abbreviate(&log.request),
             response.map_or("unknown".to_owned(), |(response, _)| abbreviate(response)),
-            format!("{node}  {} to {}", format_seconds(operation.start_ns), format_seconds(operation.end_ns)),
+            format!(
+                "{node}  {} to {}",
+                format_seconds(operation.start_ns),
+                format_seconds(operation.end_ns)
+            ),
         ]
     });
     format_rows(&[Column::Left], cells, TerminalStyle::PLAIN)
@@ -153,6 +219,9 @@ fn abbreviate(text: &str) -> String {
     if chars.len() <= MAX_CELL_WIDTH {
         return text.to_owned();
     }
-    let (head, tail) = (&chars[..MAX_CELL_WIDTH / 2 - 2], &chars[chars.len() - MAX_CELL_WIDTH / 2..]);
+    let (head, tail) = (
+        &chars[..MAX_CELL_WIDTH / 2 - 2],
+        &chars[chars.len() - MAX_CELL_WIDTH / 2..],
+    );
     head.iter().chain(&['.', '.']).chain(tail).collect()
 }

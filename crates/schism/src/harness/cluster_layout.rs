@@ -21,7 +21,10 @@ pub enum InitialLeader {
 
 /// Some of the nodes of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(untagged, expecting = r#"expected "all", "first", "followers", or a list of numbers such as [1, 2]"#)]
+#[serde(
+    untagged,
+    expecting = r#"expected "all", "first", "followers", or a list of numbers such as [1, 2]"#
+)]
 pub enum NodeSelection {
     /// A group that has a name.
     Group(NodeGroup),
@@ -108,9 +111,12 @@ impl ClusterLayout {
     pub fn initial_leader(&self, rule: InitialLeader) -> HostId {
         let site = match rule {
             InitialLeader::LargestSite => self.sites.iter().rev().max_by_key(|nodes| nodes.len()),
-            InitialLeader::SmallestSite => {
-                self.sites.iter().rev().filter(|nodes| !nodes.is_empty()).min_by_key(|nodes| nodes.len())
-            }
+            InitialLeader::SmallestSite => self
+                .sites
+                .iter()
+                .rev()
+                .filter(|nodes| !nodes.is_empty())
+                .min_by_key(|nodes| nodes.len()),
         };
         site.map_or(HostId(1), |nodes| nodes[0])
     }
@@ -130,10 +136,14 @@ pub(super) struct ServiceContext {
 impl ServiceContext {
     /// Makes this context available through `host`.
     pub(super) fn install(self: &Rc<Self>, host: &Host) {
-        host.run_local::<OnceCell<Rc<ServiceContext>>>().get_or_init(|| self.clone());
+        host.run_local::<OnceCell<Rc<ServiceContext>>>()
+            .get_or_init(|| self.clone());
     }
 
     pub(super) fn from_host(host: &Host) -> Rc<ServiceContext> {
-        host.run_local::<OnceCell<Rc<ServiceContext>>>().get().expect("the host should belong to a service").clone()
+        host.run_local::<OnceCell<Rc<ServiceContext>>>()
+            .get()
+            .expect("the host should belong to a service")
+            .clone()
     }
 }

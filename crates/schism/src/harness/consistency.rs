@@ -33,12 +33,16 @@ pub(super) type ExplainRead<M> = fn(
 impl<M: Model> Consistency<M> {
     /// Each operation takes effect at one instant between its invocation and its completion.
     pub fn linearizable() -> Consistency<M> {
-        Consistency { check: HistoryCheck::Linearizability }
+        Consistency {
+            check: HistoryCheck::Linearizability,
+        }
     }
 
     /// Linearizability, as `checker` decides it instead of the model.
     pub fn with_checker(checker: Arc<dyn ModelChecker>) -> Consistency<M> {
-        Consistency { check: HistoryCheck::Custom(checker) }
+        Consistency {
+            check: HistoryCheck::Custom(checker),
+        }
     }
 
     /// Returns the promise for [`SystemProperties`](crate::systems::SystemProperties).
@@ -58,7 +62,9 @@ impl<M: Model> Consistency<M> {
     where
         M: ConvergentModel,
     {
-        Consistency { check: HistoryCheck::Convergence(within, M::explain_read) }
+        Consistency {
+            check: HistoryCheck::Convergence(within, M::explain_read),
+        }
     }
 }
 
@@ -107,7 +113,9 @@ impl ConvergentModel for Set {
         updates: &[Update<'_, SetOp, SetResponse>],
         response: &SetResponse,
     ) -> Result<BTreeSet<u64>, String> {
-        let SetResponse::Elements(elements) = response else { return Err("a read must return elements".into()) };
+        let SetResponse::Elements(elements) = response else {
+            return Err("a read must return elements".into());
+        };
         let set = BTreeSet::from_iter(elements.iter().copied());
         if set.len() < elements.len() {
             return Err("an element occurs twice".into());
@@ -120,15 +128,27 @@ impl ConvergentModel for Set {
             }
             unexplained.remove(element);
         }
-        unexplained.first().map_or(Ok(set), |element| Err(format!("{element} had not been added")))
+        unexplained
+            .first()
+            .map_or(Ok(set), |element| Err(format!("{element} had not been added")))
     }
 }
 
 /// A grow-only counter. The totals that adds return are ignored.
 impl ConvergentModel for Counter {
     fn explain_read(&self, updates: &[Update<'_, CounterOp, Option<u64>>], total: &Option<u64>) -> Result<u64, String> {
-        let amount = |update: &Update<'_, _, _>| if let CounterOp::Add(amount) = *update.op { amount } else { 0 };
-        let min = updates.iter().filter(|update| update.response.is_some()).map(amount).fold(0, u64::saturating_add);
+        let amount = |update: &Update<'_, _, _>| {
+            if let CounterOp::Add(amount) = *update.op {
+                amount
+            } else {
+                0
+            }
+        };
+        let min = updates
+            .iter()
+            .filter(|update| update.response.is_some())
+            .map(amount)
+            .fold(0, u64::saturating_add);
         let max = updates.iter().map(amount).fold(0, u64::saturating_add);
         match total.ok_or("a read must return the total")? {
             total if total < min => Err(format!("the acknowledged adds sum to {min}")),
@@ -141,7 +161,9 @@ impl ConvergentModel for Counter {
 /// Last-writer-wins registers. Any write may win, unless it [precedes](Update::precedes) another.
 impl ConvergentModel for KeyValue {
     fn explain_read(&self, updates: &[Update<'_, Op, Response>], response: &Response) -> Result<Option<Value>, String> {
-        let Response::Value(value) = *response else { return Err("a get must return a value".into()) };
+        let Response::Value(value) = *response else {
+            return Err("a get must return a value".into());
+        };
         let failed_cas = |response: &Response| matches!(response, Response::Mismatch { .. } | Response::Unmatched);
         let writes = || updates.iter().filter(|update| !update.response.is_some_and(failed_cas));
         let mut reason = match writes().rfind(|write| write.response.is_some()) {
@@ -150,8 +172,13 @@ impl ConvergentModel for KeyValue {
             _ => "no write of this value took effect".to_owned(),
         };
         for write in writes().filter(|write| write.op.written_value() == value) {
-            let Some(later) = writes().find(|later| write.precedes(later)) else { return Ok(value) };
-            reason = format!("the node that acknowledged `{}` later acknowledged `{}`", write.op, later.op);
+            let Some(later) = writes().find(|later| write.precedes(later)) else {
+                return Ok(value);
+            };
+            reason = format!(
+                "the node that acknowledged `{}` later acknowledged `{}`",
+                write.op, later.op
+            );
         }
         Err(reason)
     }
@@ -166,12 +193,19 @@ impl ConvergentModel for Register {
 
 impl<M: ConvergentModel> ConvergentModel for PerKey<M> {
     fn explain_read(&self, updates: &[Update<'_, Self::Op, M::Ret>], response: &M::Ret) -> Result<M::State, String> {
-        let without_keys = updates.iter().map(|&Update { op: (_, op), response, node, times_ns }| Update {
-            op,
-            response,
-            node,
-            times_ns,
-        });
+        let without_keys = updates.iter().map(
+            |&Update {
+                 op: (_, op),
+                 response,
+                 node,
+                 times_ns,
+             }| Update {
+                op,
+                response,
+                node,
+                times_ns,
+            },
+        );
         self.0.explain_read(&without_keys.collect::<Vec<_>>(), response)
     }
 }
@@ -195,14 +229,20 @@ mod tests {
     #[test]
     fn set_holds_acknowledged_adds_and_may_hold_unknown_ones() {
         let calls = [(SetOp::Add(1), Some(SetResponse::Added), 1), (SetOp::Add(2), None, 1)];
-        let allows = |read: &[u64]| Set.explain_read(&updates(&calls), &SetResponse::Elements(read.into())).is_ok();
+        let allows = |read: &[u64]| {
+            Set.explain_read(&updates(&calls), &SetResponse::Elements(read.into()))
+                .is_ok()
+        };
         assert!(allows(&[1]) && allows(&[2, 1]));
         assert!(!allows(&[2]) && !allows(&[1, 3]) && !allows(&[1, 1]));
     }
 
     #[test]
     fn counter_lies_between_acknowledged_and_all_adds() {
-        let calls = [((7, CounterOp::Add(1)), Some(None), 1), ((7, CounterOp::Add(1)), None, 1)];
+        let calls = [
+            ((7, CounterOp::Add(1)), Some(None), 1),
+            ((7, CounterOp::Add(1)), None, 1),
+        ];
         let allows = |total| PerKey(Counter).explain_read(&updates(&calls), &Some(total)).is_ok();
         assert_eq!([0, 1, 2, 3].map(allows), [false, true, true, false]);
     }
@@ -215,11 +255,26 @@ mod tests {
             (Op::Put { key, value: 2 }, done, 2),
             (Op::Put { key, value: 3 }, done, 1),
             (Op::Put { key, value: 4 }, None, 1),
-            (Op::Cas { key, expected: None, new: 5 }, Some(Response::Unmatched), 1),
+            (
+                Op::Cas {
+                    key,
+                    expected: None,
+                    new: 5,
+                },
+                Some(Response::Unmatched),
+                1,
+            ),
             (Op::Delete { key }, done, 3),
         ];
-        let allows = |count, value| KeyValue.explain_read(&updates(&calls[..count]), &Response::Value(value)).is_ok();
-        assert_eq!([1, 2, 3, 4, 5, 6].map(|value| allows(6, Some(value))), [false, true, true, true, false, false]);
+        let allows = |count, value| {
+            KeyValue
+                .explain_read(&updates(&calls[..count]), &Response::Value(value))
+                .is_ok()
+        };
+        assert_eq!(
+            [1, 2, 3, 4, 5, 6].map(|value| allows(6, Some(value))),
+            [false, true, true, true, false, false]
+        );
         assert_eq!([0, 5, 6].map(|count| allows(count, None)), [true, false, true]);
     }
 }

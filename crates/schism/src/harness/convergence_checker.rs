@@ -34,14 +34,27 @@ impl<M: WorkloadModel> ModelChecker for ConvergenceChecker<M> {
     fn check(&self, history: &History, _: SearchBudget) -> Result<ModelCheckResult, String> {
         let (call_log, final_reads) = (lock(&self.calls), lock(&self.final_reads));
         let mut keys: BTreeMap<u64, Vec<Call<'_, M>>> = BTreeMap::new();
-        for operation in history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail) {
-            let Some(record) = call_log.get(&operation.id) else { continue };
-            keys.entry(self.model.key(&record.op)).or_default().push((operation, record));
+        for operation in history
+            .operations
+            .iter()
+            .filter(|operation| operation.status != OperationStatus::Fail)
+        {
+            let Some(record) = call_log.get(&operation.id) else {
+                continue;
+            };
+            keys.entry(self.model.key(&record.op))
+                .or_default()
+                .push((operation, record));
         }
-        let mut violations: Vec<Violation> =
-            keys.values().filter_map(|calls| self.check_key(calls, &final_reads)).collect();
+        let mut violations: Vec<Violation> = keys
+            .values()
+            .filter_map(|calls| self.check_key(calls, &final_reads))
+            .collect();
         violations.extend(find_unread_node(history, &final_reads));
-        Ok(ModelCheckResult { linearizable: Some(violations.is_empty()), violations })
+        Ok(ModelCheckResult {
+            linearizable: Some(violations.is_empty()),
+            violations,
+        })
     }
 }
 
@@ -52,12 +65,17 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
             calls.iter().partition(|(_, record)| self.model.is_read(&record.op));
         let mut first_final = None;
         for (read, CallRecord { op, ret }) in reads {
-            let (Some(response), Some(by)) = (ret, read.acknowledger()) else { continue };
+            let (Some(response), Some(by)) = (ret, read.acknowledger()) else {
+                continue;
+            };
             let explain = |is_final: bool| {
                 let invoked = updates.iter().filter(|(update, _)| update.start_ns <= read.end_ns);
                 let updates = invoked.map(|(update, record)| Update {
                     op: &record.op,
-                    response: record.ret.as_ref().filter(|_| is_final && update.end_ns < read.start_ns),
+                    response: record
+                        .ret
+                        .as_ref()
+                        .filter(|_| is_final && update.end_ns < read.start_ns),
                     node: update.acknowledger().filter(|_| update.attempts == 1).map(|by| by.node),
                     times_ns: (update.start_ns, update.end_ns),
                 });
@@ -89,17 +107,31 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
 
 /// Returns a violation if the run ended while a client was still trying to read from a node.
 fn find_unread_node(history: &History, final_reads: &BTreeMap<u32, HostId>) -> Option<Violation> {
-    let last_reads: BTreeMap<HostId, &Operation> =
-        history.operations.iter().filter_map(|read| Some((*final_reads.get(&read.id)?, read))).collect();
+    let last_reads: BTreeMap<HostId, &Operation> = history
+        .operations
+        .iter()
+        .filter_map(|read| Some((*final_reads.get(&read.id)?, read)))
+        .collect();
     let (node, read) = last_reads.iter().find(|(_, read)| read.outcome().is_none())?;
-    Some(violation(CheckName::Convergence, format!("{node} did not respond to its final read"), &[read]))
+    Some(violation(
+        CheckName::Convergence,
+        format!("{node} did not respond to its final read"),
+        &[read],
+    ))
 }
 
 fn violation(check: CheckName, explanation: String, reads: &[&Operation]) -> Violation {
-    let (operations, at_ns) =
-        (reads.iter().map(|read| read.id).collect(), reads.iter().map(|read| read.start_ns).max());
+    let (operations, at_ns) = (
+        reads.iter().map(|read| read.id).collect(),
+        reads.iter().map(|read| read.start_ns).max(),
+    );
     Violation {
         check,
-        certificate: Certificate { finding: explanation.into(), operations, at_ns, ..Certificate::default() },
+        certificate: Certificate {
+            finding: explanation.into(),
+            operations,
+            at_ns,
+            ..Certificate::default()
+        },
     }
 }

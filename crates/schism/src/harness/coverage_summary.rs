@@ -17,13 +17,37 @@ const LINE_WIDTH: usize = 100;
 /// The coverage points reported for any service, each with a label and a hint on how to enable it.
 const REPORTED_POINTS: [(CoveragePoint, &str, &str); 7] = [
     (CoveragePoint::LeaderReplaced, "leader change", DEFAULT_SCENARIO_HINT),
-    (CoveragePoint::RequestToDeposedLeader, "request to a deposed leader", DEFAULT_SCENARIO_HINT),
-    (CoveragePoint::CrashWithRequestInFlight, "crash with a request in flight", DEFAULT_SCENARIO_HINT),
-    (CoveragePoint::ResponseAfterTimeout, "response after client timeout", DEFAULT_SCENARIO_HINT),
-    (CoveragePoint::TwoLeadersAtOnce, "two concurrent leaders", "host.record_role"),
+    (
+        CoveragePoint::RequestToDeposedLeader,
+        "request to a deposed leader",
+        DEFAULT_SCENARIO_HINT,
+    ),
+    (
+        CoveragePoint::CrashWithRequestInFlight,
+        "crash with a request in flight",
+        DEFAULT_SCENARIO_HINT,
+    ),
+    (
+        CoveragePoint::ResponseAfterTimeout,
+        "response after client timeout",
+        DEFAULT_SCENARIO_HINT,
+    ),
+    (
+        CoveragePoint::TwoLeadersAtOnce,
+        "two concurrent leaders",
+        "host.record_role",
+    ),
     // Replication hides a power loss on a minority, even from a service that never syncs.
-    (CoveragePoint::PowerLostOnMajority, "power loss on a majority", "host.data_dir"),
-    (CoveragePoint::ClockWrongOnLeader, "leader clock skew", DEFAULT_SCENARIO_HINT),
+    (
+        CoveragePoint::PowerLostOnMajority,
+        "power loss on a majority",
+        "host.data_dir",
+    ),
+    (
+        CoveragePoint::ClockWrongOnLeader,
+        "leader clock skew",
+        DEFAULT_SCENARIO_HINT,
+    ),
 ];
 const DEFAULT_SCENARIO_HINT: &str = "scenario `service`";
 const DEFAULT_SCENARIO: &str = "service";
@@ -51,7 +75,9 @@ impl CoverageSummary {
 
     fn add(&mut self, coverage: &BTreeMap<CoveragePoint, u64>) {
         self.seeds += 1;
-        coverage.iter().for_each(|(point, count)| *self.covered.entry(*point).or_default() += count);
+        coverage
+            .iter()
+            .for_each(|(point, count)| *self.covered.entry(*point).or_default() += count);
     }
 
     /// Prints the summary and `caveats`, such as tolerated seeds and untested checks. Without any, nothing is printed for a
@@ -64,7 +90,11 @@ impl CoverageSummary {
             true => vec![format!("{}: {} seeds passed.", test.libtest_name(), self.seeds)],
             false => self.format_lines(&test.libtest_name(), test.scenario),
         };
-        lines.extend(notes.iter().map(|note| format!("  {}", wrap_text(note, LINE_WIDTH - 2, 4))));
+        lines.extend(
+            notes
+                .iter()
+                .map(|note| format!("  {}", wrap_text(note, LINE_WIDTH - 2, 4))),
+        );
         if self.seeds > 1 || !caveats.is_empty() {
             // Ignore write errors: the summary is informational.
             let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
@@ -84,15 +114,27 @@ impl CoverageSummary {
             .iter()
             .map(|(point, label, remedy)| (self.covered.get(point).copied().unwrap_or(0), label, hint(remedy)));
         let (covered, uncovered): (Vec<_>, Vec<_>) = points.partition(|(count, ..)| *count > 0);
-        let covered: Vec<String> = covered.iter().map(|(count, label, _)| format!("{label} ({count})")).collect();
-        let covered = if covered.is_empty() { "none".to_owned() } else { covered.join(", ") };
-        let uncovered = uncovered.chunk_by(|(.., left), (.., right)| left == right).map(|group| {
-            let labels: Vec<&str> = group.iter().map(|(_, label, _)| **label).collect();
-            labels.join(", ") + &group[0].2
-        });
+        let covered: Vec<String> = covered
+            .iter()
+            .map(|(count, label, _)| format!("{label} ({count})"))
+            .collect();
+        let covered = if covered.is_empty() {
+            "none".to_owned()
+        } else {
+            covered.join(", ")
+        };
+        let uncovered = uncovered
+            .chunk_by(|(.., left), (.., right)| left == right)
+            .map(|group| {
+                let labels: Vec<&str> = group.iter().map(|(_, label, _)| **label).collect();
+                labels.join(", ") + &group[0].2
+            });
         let uncovered: Vec<String> = uncovered.collect();
-        let mut text =
-            wrap_text(&format!("{name}: {} passed. Covered: {covered}", pluralize(self.seeds, "seed")), LINE_WIDTH, 2);
+        let mut text = wrap_text(
+            &format!("{name}: {} passed. Covered: {covered}", pluralize(self.seeds, "seed")),
+            LINE_WIDTH,
+            2,
+        );
         if !uncovered.is_empty() {
             text = format!(
                 "{text}\n  {}",
@@ -115,19 +157,47 @@ mod tests {
     #[test]
     fn summary_counts_hits_and_suggests_how_to_cover_the_rest() {
         let mut summary = CoverageSummary::default();
-        summary.add(&[(CoveragePoint::LeaderReplaced, 2), (CoveragePoint::CrashWithRequestInFlight, 0)].into());
-        summary.add(&[(CoveragePoint::LeaderReplaced, 3), (CoveragePoint::ResponseAfterTimeout, 1)].into());
+        summary.add(
+            &[
+                (CoveragePoint::LeaderReplaced, 2),
+                (CoveragePoint::CrashWithRequestInFlight, 0),
+            ]
+            .into(),
+        );
+        summary.add(
+            &[
+                (CoveragePoint::LeaderReplaced, 3),
+                (CoveragePoint::ResponseAfterTimeout, 1),
+            ]
+            .into(),
+        );
         let lines = summary.format_lines("shop", "chaos");
-        assert_eq!(lines[0], "shop: 2 seeds passed. Covered: leader change (5), response after client timeout (1)");
+        assert_eq!(
+            lines[0],
+            "shop: 2 seeds passed. Covered: leader change (5), response after client timeout (1)"
+        );
         let all: Vec<&str> = lines.iter().flat_map(|line| line.split_whitespace()).collect();
         let uncovered = "Not covered: request to a deposed leader, crash with a request in flight (use scenario `service`); two \
          concurrent leaders (use host.record_role); power loss on a majority (use host.data_dir); leader clock \
          skew (use scenario `service`)";
-        assert!(all.join(" ").ends_with(uncovered) && lines.len() <= MAX_LINES, "{lines:#?}");
-        assert!(summary.format_lines("shop", "service").iter().all(|line| !line.contains("`service`")));
+        assert!(
+            all.join(" ").ends_with(uncovered) && lines.len() <= MAX_LINES,
+            "{lines:#?}"
+        );
+        assert!(
+            summary
+                .format_lines("shop", "service")
+                .iter()
+                .all(|line| !line.contains("`service`"))
+        );
         let all = REPORTED_POINTS.iter().map(|(point, ..)| (*point, 100_000)).collect();
         summary.add(&all);
-        assert!(summary.format_lines("shop", "service").iter().all(|line| !line.contains("Not covered")));
+        assert!(
+            summary
+                .format_lines("shop", "service")
+                .iter()
+                .all(|line| !line.contains("Not covered"))
+        );
         assert!(CoverageSummary::default().format_lines("shop", "service")[0].ends_with("Covered: none"));
     }
 }

@@ -18,12 +18,25 @@ pub(super) fn find_duplicate_write(
         let mut history = history.clone();
         for (index, write) in (0..).zip(duplicates) {
             // The checker of a user's model looks up requests by ID. The key-value checker needs unique IDs.
-            let id = if target.checker.is_some() { write.id } else { u32::MAX - index };
-            history.operations.push(Operation { id, status: OperationStatus::Info, ..*write });
+            let id = if target.checker.is_some() {
+                write.id
+            } else {
+                u32::MAX - index
+            };
+            history.operations.push(Operation {
+                id,
+                status: OperationStatus::Info,
+                ..*write
+            });
         }
         history.operations.sort_by_key(|operation| operation.start_ns);
         let linearizable = match &target.checker {
-            Some(checker) => checker.check(&history, budget).map_err(RunError::invalid_witness)?.linearizable,
+            Some(checker) => {
+                checker
+                    .check(&history, budget)
+                    .map_err(RunError::invalid_witness)?
+                    .linearizable
+            }
             None => linearizability::check(&history, budget).is_linearizable(),
         };
         Ok(linearizable == Some(true))

@@ -40,14 +40,23 @@ impl TestDriver {
     ) -> Result<FailingRun, TestFailure> {
         let details = result.as_ref().map(|run| run.details.clone()).unwrap_or_default();
         let trial = to_trial(spec, result.map(|run| run.summary))?;
-        let mut failing = FailingRun { origin, failed: trial.failed.clone(), details, minimized: None, saved: None };
+        let mut failing = FailingRun {
+            origin,
+            failed: trial.failed.clone(),
+            details,
+            minimized: None,
+            saved: None,
+        };
         if self.settings().is_scripted {
             return Ok(failing);
         }
 
         // Derive the name from the scenario so that the next invocation finds the file.
         let stem = format!("{}-{}", self.settings().location.function, spec.seed);
-        let file = self.runner.output_dir.join(file_name_with_hash(&format!("{stem}-shrunk"), &self.input.to_toml()));
+        let file = self
+            .runner
+            .output_dir
+            .join(file_name_with_hash(&format!("{stem}-shrunk"), &self.input.to_toml()));
 
         // Without the partial file, an interrupted search only starts over.
         let save_progress = |best: &Recording| _ = write_atomic(&partial_path(&file), best.to_toml());
@@ -55,26 +64,40 @@ impl TestDriver {
         let mut shrinker = Shrinker::from_trial(&runner, &self.settings().qualified_name(), spec, trial);
         shrinker.save_progress = &save_progress;
 
-        let limits = ShrinkLimits { jobs, simulated_ms: shrink_budget_ms(&shrinker)? };
+        let limits = ShrinkLimits {
+            jobs,
+            simulated_ms: shrink_budget_ms(&shrinker)?,
+        };
         if let Some(minimized) = minimize(&shrinker, &file, &limits) {
             // Rerun the minimized run to obtain its operations, which the shrinker does not keep.
             let recording = &minimized.shrunk.recording;
-            if let Ok(rerun) = self.runner.run((&recording.spec).into(), Capture::default(), Visibility::Operations) {
-                failing.details = RunDetails { html_report: failing.details.html_report, ..rerun.details };
+            if let Ok(rerun) = self
+                .runner
+                .run((&recording.spec).into(), Capture::default(), Visibility::Operations)
+            {
+                failing.details = RunDetails {
+                    html_report: failing.details.html_report,
+                    ..rerun.details
+                };
             }
 
             let text = format_recording(recording);
             failing.saved = self.save_regression(&file, &text);
             failing.minimized = write_atomic(&file, text).is_ok().then_some(minimized);
         } else if shrinker.is_complete {
-            let file = self.runner.output_dir.join(file_name_with_hash(&stem, &shrinker.recording.to_toml()));
+            let file = self
+                .runner
+                .output_dir
+                .join(file_name_with_hash(&stem, &shrinker.recording.to_toml()));
             let text = format_recording(&shrinker.recording);
             failing.saved = self.save_regression(&file, &text);
 
             // If the file cannot be written, the run can still be reproduced from its seed.
             let _ = write_atomic(&file, text);
         } else {
-            failing.saved = Some(Err("the run ended before the faults of its patterns were recorded".into()));
+            failing.saved = Some(Err(
+                "the run ended before the faults of its patterns were recorded".into()
+            ));
         }
         Ok(failing)
     }
@@ -85,11 +108,17 @@ impl TestDriver {
             return None;
         }
         if std::env::var_os("CI").is_some() {
-            return Some(Err(format!("{SAVE_VAR} writes to the source tree, which is disabled when CI is set")));
+            return Some(Err(format!(
+                "{SAVE_VAR} writes to the source tree, which is disabled when CI is set"
+            )));
         }
         let dir = Path::new(self.settings().location.manifest_dir).join(REGRESSIONS_DIR);
         let path = dir.join(written.file_name().expect("the path should have a file name"));
-        Some(write_atomic(&path, text).map(|()| path).map_err(|error| error.to_string()))
+        Some(
+            write_atomic(&path, text)
+                .map(|()| path)
+                .map_err(|error| error.to_string()),
+        )
     }
 }
 
@@ -109,7 +138,12 @@ fn minimize(shrinker: &Shrinker<'_>, file: &Path, limits: &ShrinkLimits) -> Opti
     if let Some(cached) = read_earlier_result(file)
         && let Ok(shrunk) = recheck_minimized(&cached, before, failure, shrinker, limits)
     {
-        return Some(MinimizedRun { file: file.to_owned(), shrunk, is_cached: true, budget_s });
+        return Some(MinimizedRun {
+            file: file.to_owned(),
+            shrunk,
+            is_cached: true,
+            budget_s,
+        });
     }
 
     let partial_file = partial_path(file);
@@ -119,7 +153,12 @@ fn minimize(shrinker: &Shrinker<'_>, file: &Path, limits: &ShrinkLimits) -> Opti
 
     // The file does not exist if no candidate failed.
     let _ = std::fs::remove_file(partial_file);
-    Some(MinimizedRun { file: file.to_owned(), shrunk: ShrinkResult { before, ..shrunk? }, is_cached: false, budget_s })
+    Some(MinimizedRun {
+        file: file.to_owned(),
+        shrunk: ShrinkResult { before, ..shrunk? },
+        is_cached: false,
+        budget_s,
+    })
 }
 
 /// Returns the file that holds the best run so far, while the one for `file` is being minimized.
@@ -150,7 +189,9 @@ fn shrink_budget_ms(shrinker: &Shrinker<'_>) -> Result<u64, TestFailure> {
 
 /// Returns the budget that the user has set, in simulated milliseconds.
 pub(super) fn shrink_budget_from_env() -> Result<Option<u64>, TestFailure> {
-    let Ok(text) = std::env::var(SHRINK_VAR) else { return Ok(None) };
+    let Ok(text) = std::env::var(SHRINK_VAR) else {
+        return Ok(None);
+    };
     let Ok(seconds) = text.parse::<u64>() else {
         return Err(TestFailure::Harness(format!(
             "invalid {SHRINK_VAR} value `{text}`: expected a budget in simulated seconds (default {}), or 0 to disable \

@@ -71,7 +71,11 @@ fn explain_by_duplicate(
     target: &RunTarget,
     budget: SearchBudget,
 ) -> Result<Option<u32>, RunError> {
-    let violation = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Linearizability);
+    let violation = run
+        .outcome
+        .violations
+        .iter()
+        .find(|violation| violation.check == CheckName::Linearizability);
     let Some(violation) = violation else { return Ok(None) };
 
     let (history, retried) = attempt_report::retried_writes(&run.history, attempts, &violation.certificate.operations);
@@ -122,8 +126,16 @@ impl IsolatedRunner {
         capture: Capture,
         visibility: Visibility,
     ) -> Result<TestRun, RunError> {
-        let data_dirs = self.needs_mounts.load(Ordering::Relaxed).then(|| self.output_dir.join("folders"));
-        let request = IsolatedRequest { run, capture, visibility, data_dirs };
+        let data_dirs = self
+            .needs_mounts
+            .load(Ordering::Relaxed)
+            .then(|| self.output_dir.join("folders"));
+        let request = IsolatedRequest {
+            run,
+            capture,
+            visibility,
+            data_dirs,
+        };
         if self.settings.isolation == Isolation::Thread {
             return self.run_on_thread(request);
         }
@@ -140,14 +152,21 @@ impl IsolatedRunner {
 
     /// If this is a child process, executes the requested run and returns `true`.
     pub(crate) fn run_as_child(self: &Arc<Self>) -> bool {
-        let Some(path) = std::env::var_os(CHILD_VAR).map(PathBuf::from) else { return false };
-        let request = std::fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok());
+        let Some(path) = std::env::var_os(CHILD_VAR).map(PathBuf::from) else {
+            return false;
+        };
+        let request = std::fs::read(&path)
+            .ok()
+            .and_then(|json| serde_json::from_slice(&json).ok());
         let request: IsolatedRequest = request.expect("the parent should have written a valid request");
 
         if request.visibility == Visibility::Output {
             output_attribution::enable_output_tags();
         }
-        interpose::reject_lookups(|name| name.strip_prefix('n').is_some_and(|number| number.parse::<u16>().is_ok()));
+        interpose::reject_lookups(|name| {
+            name.strip_prefix('n')
+                .is_some_and(|number| number.parse::<u16>().is_ok())
+        });
 
         let mut result = self.run_on_thread(request);
         if let Some(name) = interpose::rejected_lookup() {
@@ -166,7 +185,12 @@ impl IsolatedRunner {
 
     /// Executes a run on a new thread, which is abandoned if the run hangs.
     fn run_on_thread(self: &Arc<Self>, request: IsolatedRequest) -> Result<TestRun, RunError> {
-        let IsolatedRequest { run, capture, visibility, data_dirs } = request;
+        let IsolatedRequest {
+            run,
+            capture,
+            visibility,
+            data_dirs,
+        } = request;
         let spec = run.into_spec()?;
 
         let (sender, receiver) = std::sync::mpsc::channel();
@@ -182,7 +206,10 @@ impl IsolatedRunner {
             // The receiver is gone if the watchdog has abandoned the run.
             let _ = sender.send(runner.execute(&spec, capture, visibility));
         };
-        std::thread::Builder::new().name("schism run".into()).spawn(job).map_err(internal_error)?;
+        std::thread::Builder::new()
+            .name("schism run".into())
+            .spawn(job)
+            .map_err(internal_error)?;
 
         let limit = watchdog::DEFAULT_LIMIT;
         watchdog::wait(&receiver, limit, || watched_progress.current_step()).map_err(|error| match error {
@@ -208,14 +235,23 @@ impl IsolatedRunner {
             .map_err(|panic| RunError::new(ErrorClass::Panicked, format!("a node panicked at {panic}")))??;
 
         let details = self.describe(&run, &target, visibility)?;
-        Ok(TestRun { summary: RunSummary::new(run, capture), details, threads: interpose::spawned_thread_count() })
+        Ok(TestRun {
+            summary: RunSummary::new(run, capture),
+            details,
+            threads: interpose::spawned_thread_count(),
+        })
     }
 
     fn describe(&self, run: &CompletedRun, target: &RunTarget, visibility: Visibility) -> Result<RunDetails, RunError> {
         let sites = SiteCoverage::take(&run.outcome);
         let certificate = match run.outcome.violations.first() {
             Some(violation) if visibility > Visibility::Hidden => &violation.certificate,
-            _ => return Ok(RunDetails { sites, ..RunDetails::default() }),
+            _ => {
+                return Ok(RunDetails {
+                    sites,
+                    ..RunDetails::default()
+                });
+            }
         };
 
         let logs = attempt_report::describe_operations(run, target);
@@ -233,7 +269,9 @@ impl IsolatedRunner {
 
     /// Writes the HTML report for a run. Returns its path, or `None` if writing failed.
     fn write_html_report(&self, run: &CompletedRun) -> Option<PathBuf> {
-        let path = self.output_dir.join(format!("{}-{}.html", self.settings.location.function, run.outcome.seed));
+        let path = self
+            .output_dir
+            .join(format!("{}-{}.html", self.settings.location.function, run.outcome.seed));
         let command = repro_command::repro_command(&self.settings, SEED_ENV_VAR, &run.outcome.seed.to_string());
         let html = render_html_report(std::slice::from_ref(run), None, &command);
         write_atomic(&path, html).is_ok().then_some(path)
@@ -244,7 +282,11 @@ impl IsolatedRunner {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         // Use a fixed-length name. The path is passed in the environment, and the size of the environment affects the
         // child's initial memory addresses.
-        let name = format!("{:010}-{:010}.json", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+        let name = format!(
+            "{:010}-{:010}.json",
+            std::process::id(),
+            COUNT.fetch_add(1, Ordering::Relaxed)
+        );
         let path = self.output_dir.join("children").join(name);
         let json = serde_json::to_vec(request).map_err(internal_error)?;
         let written =
@@ -260,12 +302,20 @@ impl IsolatedRunner {
 
     fn spawn_and_wait(&self, request: &IsolatedRequest, path: &Path) -> Result<TestRun, RunError> {
         let program = std::env::current_exe().map_err(internal_error)?;
-        let mut command =
-            if request.data_dirs.is_some() { mount_namespace_command(&program) } else { Command::new(program) };
-        command.arg(self.settings.libtest_name()).args(["--exact", "--nocapture", "--include-ignored"]);
+        let mut command = if request.data_dirs.is_some() {
+            mount_namespace_command(&program)
+        } else {
+            Command::new(program)
+        };
+        command
+            .arg(self.settings.libtest_name())
+            .args(["--exact", "--nocapture", "--include-ignored"]);
         let echoes = request.visibility == Visibility::Output;
         let stderr = Arc::new(Mutex::new(String::new()));
-        command.env(CHILD_VAR, path).stdin(Stdio::null()).stdout(if echoes { Stdio::piped() } else { Stdio::null() });
+        command
+            .env(CHILD_VAR, path)
+            .stdin(Stdio::null())
+            .stdout(if echoes { Stdio::piped() } else { Stdio::null() });
         interpose::disable_aslr_for_children();
         let captured = echoes.then(|| stderr.clone());
         let on_stderr = move |line: &str| captured.iter().for_each(|text| lock(text).push_str(line));
@@ -293,6 +343,10 @@ fn describe_early_exit(status: ExitStatus, stderr: &str) -> String {
         true => ("called `std::process::exit`", "; to stop one node, call `host.exit`"),
         false => ("aborted or crashed", ""),
     };
-    let output = if stderr.is_empty() { String::new() } else { format!("; its last output: {stderr}") };
+    let output = if stderr.is_empty() {
+        String::new()
+    } else {
+        format!("; its last output: {stderr}")
+    };
     format!("the service {cause} ({status}), which ends the process that all nodes share{remedy}{output}")
 }

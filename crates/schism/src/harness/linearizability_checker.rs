@@ -37,8 +37,14 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
         let call_log = lock(&self.calls);
         let (mut operations, mut calls) = (Vec::new(), Vec::new());
         // Operations that definitely failed or were never sent had no effect.
-        for operation in history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail) {
-            let Some(record) = call_log.get(&operation.id) else { continue };
+        for operation in history
+            .operations
+            .iter()
+            .filter(|operation| operation.status != OperationStatus::Fail)
+        {
+            let Some(record) = call_log.get(&operation.id) else {
+                continue;
+            };
             let ret = operation.outcome().and_then(|_| record.ret.clone());
             operations.push(operation);
             calls.push(Invocation::from_operation(operation, record.op.clone(), ret));
@@ -48,10 +54,16 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
             ModelVerdict::Invalid(evidence) => (Some(false), evidence),
             ModelVerdict::Inconclusive(_) => (None, Vec::new()),
         };
-        evidence.iter().try_for_each(|witness| verify_model_violation(&*self.model, &calls, witness))?;
-        let violations =
-            evidence.into_iter().map(|witness| witness.into_violation(CheckName::Linearizability, &operations));
-        Ok(ModelCheckResult { linearizable, violations: violations.chain(self.check_progress(&call_log)).collect() })
+        evidence
+            .iter()
+            .try_for_each(|witness| verify_model_violation(&*self.model, &calls, witness))?;
+        let violations = evidence
+            .into_iter()
+            .map(|witness| witness.into_violation(CheckName::Linearizability, &operations));
+        Ok(ModelCheckResult {
+            linearizable,
+            violations: violations.chain(self.check_progress(&call_log)).collect(),
+        })
     }
 }
 
@@ -59,12 +71,19 @@ impl<O: WorkloadModel> LinearizabilityChecker<O> {
     /// Returns a violation if the service responded, but never made progress.
     fn check_progress(&self, calls: &BTreeMap<u32, CallRecord<O>>) -> Option<Violation> {
         let responses = || calls.values().filter_map(|call| call.ret.as_ref());
-        let first = responses().next().filter(|_| !responses().any(|ret| self.model.is_progress(ret)))?;
-        let explanation =
-            format!("none of the {} responses made progress; the first was `{first:?}`", responses().count());
+        let first = responses()
+            .next()
+            .filter(|_| !responses().any(|ret| self.model.is_progress(ret)))?;
+        let explanation = format!(
+            "none of the {} responses made progress; the first was `{first:?}`",
+            responses().count()
+        );
         Some(Violation {
             check: CheckName::Liveness,
-            certificate: Certificate { finding: explanation.into(), ..Certificate::default() },
+            certificate: Certificate {
+                finding: explanation.into(),
+                ..Certificate::default()
+            },
         })
     }
 }

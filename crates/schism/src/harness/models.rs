@@ -38,7 +38,11 @@ impl WorkloadModel for Register {
 /// Every scripted write adds 1.
 impl WorkloadModel for Counter {
     fn map_operation(&self, op: &Op) -> CounterOp {
-        if op.is_write() { CounterOp::Add(1) } else { CounterOp::Read }
+        if op.is_write() {
+            CounterOp::Add(1)
+        } else {
+            CounterOp::Read
+        }
     }
 }
 
@@ -54,7 +58,11 @@ impl WorkloadModel for Queue {
     }
 
     fn to_kv_response(&self, ret: &QueueResponse) -> Response {
-        if let QueueResponse::Item(item) = *ret { Response::Value(Some(item)) } else { Response::Done }
+        if let QueueResponse::Item(item) = *ret {
+            Response::Value(Some(item))
+        } else {
+            Response::Done
+        }
     }
 
     const READS_CONSUME: bool = true;
@@ -68,8 +76,13 @@ impl WorkloadModel for Log {
     }
 
     fn map_operation_after(&self, op: &Op, last: Option<&LogResponse>) -> LogOp {
-        let start_index = if let Some(LogResponse::Appended(Some(index))) = last { *index } else { 0 };
-        op.written_value().map_or(LogOp::Read { from: start_index }, LogOp::Append)
+        let start_index = if let Some(LogResponse::Appended(Some(index))) = last {
+            *index
+        } else {
+            0
+        };
+        op.written_value()
+            .map_or(LogOp::Read { from: start_index }, LogOp::Append)
     }
 }
 

@@ -16,10 +16,18 @@ const DEFAULT_LOG_FILTER: &str = "info,turmoil=off,openraft=warn";
 
 /// Writes this thread's `tracing` events to stderr until the returned guard is dropped.
 pub(super) fn install_subscriber() -> tracing::subscriber::DefaultGuard {
-    let requested = std::env::var(LOG_FILTER_VAR).ok().and_then(|filter| filter.parse::<Targets>().ok());
-    let filter =
-        requested.unwrap_or_else(|| DEFAULT_LOG_FILTER.parse().expect("the default log filter should be valid"));
-    let fmt_layer = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_ansi(false).without_time();
+    let requested = std::env::var(LOG_FILTER_VAR)
+        .ok()
+        .and_then(|filter| filter.parse::<Targets>().ok());
+    let filter = requested.unwrap_or_else(|| {
+        DEFAULT_LOG_FILTER
+            .parse()
+            .expect("the default log filter should be valid")
+    });
+    let fmt_layer = tracing_subscriber::fmt::layer()
+        .with_writer(std::io::stderr)
+        .with_ansi(false)
+        .without_time();
     tracing::subscriber::set_default(tracing_subscriber::registry().with(filter).with(fmt_layer))
 }
 

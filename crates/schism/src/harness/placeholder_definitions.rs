@@ -23,7 +23,11 @@ pub struct ListDefinition {
 
 impl From<String> for ListDefinition {
     fn from(item: String) -> ListDefinition {
-        ListDefinition { item, separator: None, nodes: NodeSelection::default() }
+        ListDefinition {
+            item,
+            separator: None,
+            nodes: NodeSelection::default(),
+        }
     }
 }
 
@@ -66,13 +70,17 @@ impl PlaceholderDefinitions {
                 .with("heartbeat_ms", layout.heartbeat_ms)
                 .with("election_ms", layout.election_ms)
                 .with("takeover_ms", layout.takeover_ms);
-            self.parameters.iter().fold(built_in, |placeholders, (name, value)| placeholders.with(name, value))
+            self.parameters
+                .iter()
+                .fold(built_in, |placeholders, (name, value)| placeholders.with(name, value))
         };
-        self.lists.iter().try_fold(without_lists(node), |placeholders, (name, list)| {
-            let nodes = members.iter().filter(|node| self.selects(&list.nodes, **node, layout));
-            let items: Result<Vec<_>, _> = nodes.map(|node| without_lists(*node).expand(&list.item)).collect();
-            Ok(placeholders.with(name, items?.join(list.separator.as_deref().unwrap_or(","))))
-        })
+        self.lists
+            .iter()
+            .try_fold(without_lists(node), |placeholders, (name, list)| {
+                let nodes = members.iter().filter(|node| self.selects(&list.nodes, **node, layout));
+                let items: Result<Vec<_>, _> = nodes.map(|node| without_lists(*node).expand(&list.item)).collect();
+                Ok(placeholders.with(name, items?.join(list.separator.as_deref().unwrap_or(","))))
+            })
     }
 
     /// Returns whether `selection` contains `node`.
@@ -81,23 +89,36 @@ impl PlaceholderDefinitions {
     }
 
     fn members(&self, layout: &ClusterLayout) -> Vec<HostId> {
-        layout.nodes().into_iter().filter(|node| !self.removed.contains(*node)).collect()
+        layout
+            .nodes()
+            .into_iter()
+            .filter(|node| !self.removed.contains(*node))
+            .collect()
     }
 
     /// Returns the node that `{first}` stands for on `node`.
     pub(super) fn first(&self, node: HostId, layout: &ClusterLayout) -> HostId {
         let initial = layout.initial_leader(self.initial_leader);
         let is_in_cluster = |other: &HostId| !(self.removed.contains(*other) || self.is_joining && *other == node);
-        [initial].into_iter().chain(layout.nodes()).find(is_in_cluster).unwrap_or(initial)
+        [initial]
+            .into_iter()
+            .chain(layout.nodes())
+            .find(is_in_cluster)
+            .unwrap_or(initial)
     }
 
     /// Returns `true` if `word` is only a list whose items are separate arguments.
     pub(super) fn is_argument_list(&self, word: &str) -> bool {
-        let list = word.strip_prefix('{').and_then(|word| self.lists.get(word.strip_suffix('}')?));
+        let list = word
+            .strip_prefix('{')
+            .and_then(|word| self.lists.get(word.strip_suffix('}')?));
         list.is_some_and(|list| list.separator.as_deref() == Some(" "))
     }
 
     pub(super) fn directory(&self) -> PathBuf {
-        self.directory.clone().or_else(|| std::env::current_dir().ok()).unwrap_or_default()
+        self.directory
+            .clone()
+            .or_else(|| std::env::current_dir().ok())
+            .unwrap_or_default()
     }
 }

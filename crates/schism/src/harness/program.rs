@@ -128,12 +128,18 @@ impl Drop for StopGuard {
 impl Program {
     /// Creates a program from a path, such as `env!("CARGO_BIN_EXE_server")`, or from a name to search for in `PATH`.
     pub fn new(path: impl AsRef<Path>) -> Program {
-        Program { command: vec![path.as_ref().display().to_string().replace('{', "{{")], ..Program::default() }
+        Program {
+            command: vec![path.as_ref().display().to_string().replace('{', "{{")],
+            ..Program::default()
+        }
     }
 
     /// Creates a program from its path and its arguments, all of which may contain placeholders.
     pub fn from_command(command: Vec<String>) -> Program {
-        Program { command, ..Program::default() }
+        Program {
+            command,
+            ..Program::default()
+        }
     }
 
     /// Names the program, so that `crash_process` and `pause_process` faults can target it apart from the node's other
@@ -191,7 +197,9 @@ impl Program {
         let Some(command) = self.prepare(host) else { return };
         let mut state = self.name.as_ref().map(|name| host.watch_named_process(name));
         host.sleep(Duration::from_millis(self.after_ms)).await;
-        let Some(state) = &mut state else { return self.supervise(&self.spawn(&command, host), host, &guard).await };
+        let Some(state) = &mut state else {
+            return self.supervise(&self.spawn(&command, host), host, &guard).await;
+        };
         while state.wait_for(|state| !state.is_down()).await.is_ok() {
             let child = self.spawn(&command, host);
             tokio::select! {
@@ -210,17 +218,29 @@ impl Program {
     /// # Errors
     /// Returns a description with the last output of the program, unless that exits with 0 in time.
     pub async fn run_once(&self, host: &Host, timeout: Duration) -> Result<(), String> {
-        let Some(command) = self.prepare(host) else { return std::future::pending().await };
+        let Some(command) = self.prepare(host) else {
+            return std::future::pending().await;
+        };
         let child = command.spawn(host);
         let Ok(status) = tokio::time::timeout(timeout, child.wait()).await else {
             child.kill_all();
-            return Err(format!("it did not end within {timeout:?}\n{}", last_lines(&child.output())));
+            return Err(format!(
+                "it did not end within {timeout:?}\n{}",
+                last_lines(&child.output())
+            ));
         };
         if status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code)) {
-            let remedy = self.install.iter().map(|install| format!("\nto install its programs: {install}"));
+            let remedy = self
+                .install
+                .iter()
+                .map(|install| format!("\nto install its programs: {install}"));
             abort_start(host, child.describe_exit(status) + &String::from_iter(remedy));
         }
-        if status.success() { Ok(()) } else { Err(child.describe_exit(status)) }
+        if status.success() {
+            Ok(())
+        } else {
+            Err(child.describe_exit(status))
+        }
     }
 
     /// Returns the command for `host`, or ends the run if there is none.
@@ -229,14 +249,26 @@ impl Program {
         // The directory of an embedded system file is the same everywhere.
         let project_dir = Some(self.definitions.directory()).filter(|dir| dir != Path::new(TEMP_DIR));
         let mut relocated = self.clone();
-        relocated.definitions.parameters.extend(project_dir.as_ref().map(|_| ("dir".into(), PROJECT_DIR.into())));
-        let program = relocated.expand(host.id(), &ServiceContext::from_host(host).layout, |_| DATA_DIR.to_owned());
-        let program =
-            program.map_err(|error| abort_start(host, format!("{error}; write {{{{ for a literal brace"))).ok()?;
+        relocated
+            .definitions
+            .parameters
+            .extend(project_dir.as_ref().map(|_| ("dir".into(), PROJECT_DIR.into())));
+        let program = relocated.expand(host.id(), &ServiceContext::from_host(host).layout, |_| {
+            DATA_DIR.to_owned()
+        });
+        let program = program
+            .map_err(|error| abort_start(host, format!("{error}; write {{{{ for a literal brace")))
+            .ok()?;
         let command = Command::new(&program.command[0]).args(&program.command[1..]);
         let command = project_dir.into_iter().fold(command, Command::project_dir);
-        let command = program.env.iter().fold(command, |command, (name, value)| command.env(name, value));
-        let command = program.files.iter().fold(command, |command, (name, contents)| command.file(name, contents));
+        let command = program
+            .env
+            .iter()
+            .fold(command, |command, (name, value)| command.env(name, value));
+        let command = program
+            .files
+            .iter()
+            .fold(command, |command, (name, contents)| command.file(name, contents));
         if !command.exists() {
             let reason = format!("{} could not start: {}", host.name(), program.missing_message);
             host.sim_state().abort(AbortCause::MissingRequirement, reason);
@@ -250,7 +282,10 @@ impl Program {
         let child = command.spawn(host);
         let (output, name) = (child.output_tail(), self.name.as_ref().unwrap_or(&self.command[0]));
         let read_output = Box::new(move || last_lines(&output.to_string()));
-        ServiceContext::from_host(host).outputs.borrow_mut().insert((host.id(), name.clone()), read_output);
+        ServiceContext::from_host(host)
+            .outputs
+            .borrow_mut()
+            .insert((host.id(), name.clone()), read_output);
         child
     }
 
@@ -259,13 +294,19 @@ impl Program {
         let expected_exits: Vec<i32> = self.expected_exits.iter().copied().map(i32::from).collect();
         let check_start = async {
             let status = child.wait().await;
-            let has_faults = host.sim_state().with_active_faults(|active| active.active_indices().next().is_some());
+            let has_faults = host
+                .sim_state()
+                .with_active_faults(|active| active.active_indices().next().is_some());
             let is_starting = !guard.0.0.get() && !has_faults && !ServiceContext::from_host(host).has_served.get();
             let is_expected = status.code().is_some_and(|code| expected_exits.contains(&code));
             if schism_process::is_orderly_exit(status) && is_starting && !is_expected
                 || status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code))
             {
-                let remedy = if status.success() { "\na command that runs only once belongs in [[setup]]" } else { "" };
+                let remedy = if status.success() {
+                    "\na command that runs only once belongs in [[setup]]"
+                } else {
+                    ""
+                };
                 return abort_start(host, child.describe_exit(status) + remedy);
             }
             std::future::pending().await
@@ -291,9 +332,15 @@ impl Program {
     ) -> Result<ExpandedProgram, PlaceholderError> {
         let placeholders = self.definitions.placeholders(node, layout, data_dir)?;
         let expand_values = |texts: &BTreeMap<String, String>| -> Result<BTreeMap<_, _>, _> {
-            texts.iter().map(|(name, text)| Ok((name.clone(), placeholders.expand(text)?))).collect()
+            texts
+                .iter()
+                .map(|(name, text)| Ok((name.clone(), placeholders.expand(text)?)))
+                .collect()
         };
-        let follower_args = self.follower_args.iter().filter(|_| node != self.definitions.first(node, layout));
+        let follower_args = self
+            .follower_args
+            .iter()
+            .filter(|_| node != self.definitions.first(node, layout));
         let join_args = self.join_args.iter().filter(|_| self.definitions.is_joining);
         let mut command = Vec::new();
         for word in self.command.iter().chain(follower_args).chain(join_args) {
@@ -323,27 +370,38 @@ impl Program {
     fn resolve_paths(&self, command: &mut [String]) {
         let directory = self.definitions.directory();
         let resolve = |word: &str| directory.join(word.strip_prefix("./").unwrap_or(word));
-        let Some((program, args)) = command.split_first_mut() else { return };
+        let Some((program, args)) = command.split_first_mut() else {
+            return;
+        };
         // An installed interpreter may get options first. The options of another program may name data files.
         let script = match program.contains('/') {
             true => args.first_mut(),
             false => args.iter_mut().find(|arg| !arg.starts_with('-')),
         };
         let is_script = |arg: &str| arg.contains('.') && !self.files.contains_key(arg) && resolve(arg).is_file();
-        for path in script.filter(|arg| is_script(arg)).into_iter().chain(program.contains('/').then_some(program)) {
+        for path in script
+            .filter(|arg| is_script(arg))
+            .into_iter()
+            .chain(program.contains('/').then_some(program))
+        {
             *path = resolve(path).display().to_string();
         }
     }
 }
 
 fn abort_start(host: &Host, reason: String) {
-    host.sim_state().abort_start(format!("{} could not start: {reason}", host.name()));
+    host.sim_state()
+        .abort_start(format!("{} could not start: {reason}", host.name()));
 }
 
 /// Pauses and resumes `child` as `state` requires. Returns once a fault has killed it.
 async fn apply_faults(child: &Child, state: &mut watch::Receiver<ProcessState>) {
     // The run's state keeps the sender.
-    while state.wait_for(|state| *state != ProcessState::Running).await.is_ok_and(|state| !state.is_down()) {
+    while state
+        .wait_for(|state| *state != ProcessState::Running)
+        .await
+        .is_ok_and(|state| !state.is_down())
+    {
         child.signal("STOP");
         drop(state.wait_for(|state| *state != ProcessState::Paused).await);
         child.signal("CONT");

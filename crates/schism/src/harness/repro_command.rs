@@ -33,7 +33,9 @@ fn target_flag(test: &TestSettings) -> String {
     let components: Vec<&str> = test.location.file.split(['/', '\\']).collect();
     let entry_under = |dir: &str| {
         let index = components.iter().rposition(|component| *component == dir)?;
-        components.get(index + 1).map(|component| component.trim_end_matches(".rs").to_owned())
+        components
+            .get(index + 1)
+            .map(|component| component.trim_end_matches(".rs").to_owned())
     };
     // The module path replaces hyphens with underscores, so prefer the file name if it matches.
     let is_crate = |stem: &String| stem.replace('-', "_") == name;
@@ -56,12 +58,21 @@ fn feature_flags(manifest: &str, enabled: &[&str]) -> String {
     while let Some(feature) = implied.pop() {
         if let Some(index) = explicit.iter().position(|known| *known == feature) {
             explicit.remove(index);
-            implied.extend(implied_by(feature).into_iter().flatten().filter_map(toml::Value::as_str));
+            implied.extend(
+                implied_by(feature)
+                    .into_iter()
+                    .flatten()
+                    .filter_map(toml::Value::as_str),
+            );
         }
     }
     let lacks_default = implied_by("default").is_some() && !enabled.contains(&"default");
     let no_default = if lacks_default { " --no-default-features" } else { "" };
-    if explicit.is_empty() { no_default.to_owned() } else { format!("{no_default} --features {}", explicit.join(",")) }
+    if explicit.is_empty() {
+        no_default.to_owned()
+    } else {
+        format!("{no_default} --features {}", explicit.join(","))
+    }
 }
 
 /// Returns the flag that selects the profile of a test executable, which cargo writes to `PROFILE/deps`. The flag has a
@@ -85,7 +96,10 @@ mod tests {
         let manifest = "[features]\ndefault = [\"a\"]\na = [\"b\"]\nb = []\nc = []";
         assert_eq!(feature_flags(manifest, &["a", "b", "default"]), "");
         assert_eq!(feature_flags(manifest, &["a", "b", "c", "default"]), " --features c");
-        assert_eq!(feature_flags(manifest, &["b", "c"]), " --no-default-features --features b,c");
+        assert_eq!(
+            feature_flags(manifest, &["b", "c"]),
+            " --no-default-features --features b,c"
+        );
         assert_eq!(feature_flags(manifest, &[]), " --no-default-features");
         assert_eq!(feature_flags("", &["c"]), " --features c");
     }

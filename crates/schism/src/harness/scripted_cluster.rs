@@ -32,7 +32,10 @@ pub struct Cluster<S: Service> {
 
 impl<S: Service> Clone for Cluster<S> {
     fn clone(&self) -> Cluster<S> {
-        Cluster { state: self.state.clone(), client: self.client.clone() }
+        Cluster {
+            state: self.state.clone(),
+            client: self.client.clone(),
+        }
     }
 }
 
@@ -117,8 +120,14 @@ impl<S: Service> Cluster<S> {
     /// Panics if `node` is not the name of a node.
     #[track_caller]
     pub fn call(&self, node: &str, op: Op<S>) -> impl Future<Output = Result<Ret<S>, ClientError>> + use<S> {
-        let host = self.client.sim_state().host_by_name(node).filter(|host| self.client.sim_state().is_node(*host));
-        let Some(host) = host else { panic!("unknown node `{node}`; expected one of {}", self.nodes().join(", ")) };
+        let host = self
+            .client
+            .sim_state()
+            .host_by_name(node)
+            .filter(|host| self.client.sim_state().is_node(*host));
+        let Some(host) = host else {
+            panic!("unknown node `{node}`; expected one of {}", self.nodes().join(", "))
+        };
         self.perform(Some(host), op)
     }
 
@@ -141,7 +150,9 @@ impl<S: Service> Cluster<S> {
             let Cluster { state, client } = cluster;
             state.record_activity(location, Duration::from_nanos(client.now_ns()), state.recovery_timeout);
             let (task_state, task_client) = (state.clone(), client.clone());
-            state.spawn(&client, async move { task_state.perform(&task_client, node, op).await }).await
+            state
+                .spawn(&client, async move { task_state.perform(&task_client, node, op).await })
+                .await
         }
     }
 
@@ -152,8 +163,13 @@ impl<S: Service> Cluster<S> {
     #[track_caller]
     pub fn at_site(&self, site: &str) -> Cluster<S> {
         let host = self.client.sim_state().host_by_name(&format!("{site}.clients"));
-        let Some(host) = host else { panic!("site `{site}` does not exist or has no clients") };
-        Cluster { state: self.state.clone(), client: self.state.host(host) }
+        let Some(host) = host else {
+            panic!("site `{site}` does not exist or has no clients")
+        };
+        Cluster {
+            state: self.state.clone(),
+            client: self.state.host(host),
+        }
     }
 
     /// Returns the client host, for use with the service's own client library. Requests sent this way are not recorded
@@ -226,34 +242,54 @@ impl<S: Service> Cluster<S> {
     /// Partitions two groups of hosts in both directions: `cluster.partition(["n1"], ["n2", "n3"])`.
     #[track_caller]
     pub fn partition(&self, a: impl HostNames, b: impl HostNames) -> FaultHandle {
-        self.inject(Partition { groups: vec![a.to_targets(), b.to_targets()] })
+        self.inject(Partition {
+            groups: vec![a.to_targets(), b.to_targets()],
+        })
     }
 
     /// Blocks messages from one group of hosts to another. The reverse direction is unaffected.
     #[track_caller]
     pub fn partition_oneway(&self, from: impl HostNames, to: impl HostNames) -> FaultHandle {
-        self.inject(OneWay { from: from.to_targets(), to: to.to_targets() })
+        self.inject(OneWay {
+            from: from.to_targets(),
+            to: to.to_targets(),
+        })
     }
 
     /// Partitions a node from all other nodes. Clients can still reach it.
     #[track_caller]
     pub fn isolate(&self, node: impl AsRef<str>) -> FaultHandle {
-        self.inject(Isolate { target: node.as_ref().into(), from_clients: false })
+        self.inject(Isolate {
+            target: node.as_ref().into(),
+            from_clients: false,
+        })
     }
 
     /// Adds `extra` latency, truncated to milliseconds, between two groups of hosts in both directions.
     #[track_caller]
     pub fn add_latency(&self, a: impl HostNames, b: impl HostNames, extra: Duration) -> FaultHandle {
-        self.inject(Latency { a: a.to_targets(), b: b.to_targets(), extra_ms: extra.as_millis() as u64 })
+        self.inject(Latency {
+            a: a.to_targets(),
+            b: b.to_targets(),
+            extra_ms: extra.as_millis() as u64,
+        })
     }
 
     /// Drops a `fraction` (0 to 1) of the messages between two groups of hosts in both directions. Streams retransmit
     /// dropped data.
     #[track_caller]
     pub fn drop_messages(&self, a: impl HostNames, b: impl HostNames, fraction: f64) -> FaultHandle {
-        let chaos = MessageChaos { loss_ppm: (fraction * 1e6) as u32, ..MessageChaos::NONE };
+        let chaos = MessageChaos {
+            loss_ppm: (fraction * 1e6) as u32,
+            ..MessageChaos::NONE
+        };
         let one_way = |from: &dyn HostNames, to: &dyn HostNames| {
-            self.inject(Messages { from: from.to_targets(), to: to.to_targets(), kinds: Vec::new(), chaos })
+            self.inject(Messages {
+                from: from.to_targets(),
+                to: to.to_targets(),
+                kinds: Vec::new(),
+                chaos,
+            })
         };
         let (forward, reverse) = (one_way(&a, &b), one_way(&b, &a));
         FaultHandle([forward.0, reverse.0].concat())
@@ -267,13 +303,20 @@ impl<S: Service> Cluster<S> {
     /// Crashes a node's process. Data written to its disk is preserved.
     #[track_caller]
     pub fn crash(&self, node: impl AsRef<str>) -> FaultHandle {
-        self.inject(Crash { target: node.as_ref().into() })
+        self.inject(Crash {
+            target: node.as_ref().into(),
+        })
     }
 
     /// Simulates a power loss: the node crashes, and its disk ([`Host::disk`]) loses all unsynced writes.
     #[track_caller]
     pub fn power_off(&self, node: impl AsRef<str>) -> FaultHandle {
-        self.inject(PowerLoss { target: node.as_ref().into(), torn: false, at_operation: None, from_seek: false })
+        self.inject(PowerLoss {
+            target: node.as_ref().into(),
+            torn: false,
+            at_operation: None,
+            from_seek: false,
+        })
     }
 
     /// Restarts a node, crashing it first if it is running.
@@ -301,7 +344,9 @@ impl<S: Service> Cluster<S> {
     /// Pauses a node's process, like `SIGSTOP`.
     #[track_caller]
     pub fn pause(&self, node: impl AsRef<str>) -> FaultHandle {
-        self.inject(Pause { target: node.as_ref().into() })
+        self.inject(Pause {
+            target: node.as_ref().into(),
+        })
     }
 
     /// Resumes a paused node.
@@ -312,7 +357,10 @@ impl<S: Service> Cluster<S> {
 
     /// Sets whether the service's [`buggify!`](crate::buggify) fault points may fire. Initially they may not.
     pub fn set_fault_points(&self, may_fire: bool) {
-        self.client.sim_state().fault_points().allow_until(if may_fire { u64::MAX } else { 0 });
+        self.client
+            .sim_state()
+            .fault_points()
+            .allow_until(if may_fire { u64::MAX } else { 0 });
     }
 
     /// Injects any [fault](crate::fault::kinds) that a scenario can contain:
@@ -323,13 +371,17 @@ impl<S: Service> Cluster<S> {
     #[track_caller]
     pub fn inject(&self, fault: impl Into<FaultKind>) -> FaultHandle {
         let (fault, sim_state) = (fault.into(), self.client.sim_state());
-        self.state.record_activity(Location::caller(), self.now(), Duration::ZERO);
+        self.state
+            .record_activity(Location::caller(), self.now(), Duration::ZERO);
         assert!(
             !matches!(fault, FaultKind::Membership(_)),
             "membership faults are not supported; change the membership through the service's own API"
         );
         if let Some(role) = fault.role() {
-            assert!(sim_state.role_holder(role).is_some(), "no node currently reports the role {role}");
+            assert!(
+                sim_state.role_holder(role).is_some(),
+                "no node currently reports the role {role}"
+            );
         }
         let flaps = fault.flap_intervals();
         let fault_id = match sim_state.inject_fault(fault) {
@@ -352,15 +404,23 @@ impl<S: Service> Cluster<S> {
 
     /// Ends the faults identified by `handle`.
     pub fn end_fault(&self, handle: FaultHandle) {
-        handle.0.into_iter().for_each(|fault| self.client.sim_state().end_fault(fault));
+        handle
+            .0
+            .into_iter()
+            .for_each(|fault| self.client.sim_state().end_fault(fault));
     }
 
     /// Ends the active faults that match `predicate`. Returns `true` if there were any.
     fn end_matching(&self, predicate: impl Fn(&FaultKind) -> bool) -> bool {
         let matching = self.client.sim_state().with_active_faults(|active| -> Vec<u32> {
-            active.active_indices().filter(|fault| predicate(&active.schedule().faults[*fault as usize].kind)).collect()
+            active
+                .active_indices()
+                .filter(|fault| predicate(&active.schedule().faults[*fault as usize].kind))
+                .collect()
         });
-        matching.iter().for_each(|fault| self.client.sim_state().end_fault(*fault));
+        matching
+            .iter()
+            .for_each(|fault| self.client.sim_state().end_fault(*fault));
         !matching.is_empty()
     }
 }

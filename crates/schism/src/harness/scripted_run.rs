@@ -40,8 +40,20 @@ pub(super) fn single_site_scenario(nodes: u16, test: &str) -> Result<Scenario, S
 
 /// Returns a scenario with `settings`, but without faults and expectations. A scripted test ignores its workload.
 pub(super) fn without_faults(settings: &RunSettings) -> Scenario {
-    let settings = RunSettings { sim: None, names: Default::default(), expect: Default::default(), ..settings.clone() };
-    Scenario::new(settings, WorkloadConfig { operations: 1, start_ms: 0, ..WorkloadConfig::default() })
+    let settings = RunSettings {
+        sim: None,
+        names: Default::default(),
+        expect: Default::default(),
+        ..settings.clone()
+    };
+    Scenario::new(
+        settings,
+        WorkloadConfig {
+            operations: 1,
+            start_ms: 0,
+            ..WorkloadConfig::default()
+        },
+    )
 }
 
 /// Creates a test instance that runs `test_fn` against `service`.
@@ -52,25 +64,42 @@ where
 {
     let (adapter, target) = adapt_service(name, service, settings);
     let driver = move |spec: &RunSpec, target: &RunTarget, options: &RunOptions| {
-        let mut spec = RunSpec { script: Vec::new(), requirements: Requirements::for_scripted_test(), ..spec.clone() };
+        let mut spec = RunSpec {
+            script: Vec::new(),
+            requirements: Requirements::for_scripted_test(),
+            ..spec.clone()
+        };
         let mut plan = RunPlan::new(&spec);
         // The run ends when the test function returns.
         plan.spec.duration_ms = 0;
         let state = Rc::new(ScriptState::new(adapter, &plan));
         let output = simulate(
             &plan.spec,
-            &Rc::new(ScriptedWorkload { state: state.clone(), test_fn: Cell::new(Some(test_fn)) }),
+            &Rc::new(ScriptedWorkload {
+                state: state.clone(),
+                test_fn: Cell::new(Some(test_fn)),
+            }),
         );
         let (mut sim_output, history) = output?;
         sim_output.panics.extend(state.failure());
         plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
         reconstruct_run(&mut spec.settings, target, &mut plan, &history, sim_output.ended_ns);
         let invalid_response = target.cluster.invalid_response();
-        let report = ClientReport { invalid_response, ..ClientReport::default() };
+        let report = ClientReport {
+            invalid_response,
+            ..ClientReport::default()
+        };
         let run = check_run(&spec, target, plan, (sim_output, history, report), options)?;
-        Ok(CompletedRun { attempts: state.attempts.take(), ..run })
+        Ok(CompletedRun {
+            attempts: state.attempts.take(),
+            ..run
+        })
     };
-    TestInstance { target, driver: Some(Box::new(driver)), tolerate: None }
+    TestInstance {
+        target,
+        driver: Some(Box::new(driver)),
+        tolerate: None,
+    }
 }
 
 /// The simulation workload that runs a test function.
@@ -98,7 +127,9 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
             let test_fn = self.test_fn.take().expect("a client host should start only once");
             let state = self.state.clone();
             drop(self.state.spawn(&host.clone(), async move {
-                let error = test_fn(Cluster::new(state.clone(), host.clone())).await.into_error_message();
+                let error = test_fn(Cluster::new(state.clone(), host.clone()))
+                    .await
+                    .into_error_message();
                 let location = || {
                     state
                         .last_location()
@@ -106,7 +137,12 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
                 };
                 let message = error.map(|error| format!("the test returned an error: {error}{}", location()));
                 state.finish(message.map_or(Ok(()), |message| {
-                    Err(NodePanic { host: host.id(), t_ns: host.now_ns(), message, origin: PanicOrigin::Unknown })
+                    Err(NodePanic {
+                        host: host.id(),
+                        t_ns: host.now_ns(),
+                        message,
+                        origin: PanicOrigin::Unknown,
+                    })
                 }));
             }));
         }
@@ -146,17 +182,38 @@ fn reconstruct_run(
     (settings.timing.duration_ms, plan.spec.duration_ms) = (duration_ms, duration_ms);
     // Omit unused clients.
     if let [site] = &mut settings.sites[..] {
-        let used_clients = history.operations.iter().map(|operation| operation.client as u16 + 1).max();
+        let used_clients = history
+            .operations
+            .iter()
+            .map(|operation| operation.client as u16 + 1)
+            .max();
         site.clients = used_clients.unwrap_or(1);
         plan.load.clients = vec![site.clients];
     }
     let scripted = |operation: &Operation| {
-        let Operation { id, client, op, start_ns, .. } = *operation;
-        ScriptedOp { id, client, at_us: start_ns / 1000, op, fixed_expectation: true, node: None }
+        let Operation {
+            id,
+            client,
+            op,
+            start_ns,
+            ..
+        } = *operation;
+        ScriptedOp {
+            id,
+            client,
+            at_us: start_ns / 1000,
+            op,
+            fixed_expectation: true,
+            node: None,
+        }
     };
     plan.load.script = history.operations.iter().map(scripted).collect();
     // A scripted test need not end its faults, so liveness is not required.
-    settings
-        .expect
-        .insert(target.name.clone(), SystemExpectation { live: Some(false), ..SystemExpectation::default() });
+    settings.expect.insert(
+        target.name.clone(),
+        SystemExpectation {
+            live: Some(false),
+            ..SystemExpectation::default()
+        },
+    );
 }

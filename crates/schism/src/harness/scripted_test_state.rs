@@ -82,7 +82,17 @@ impl<S: Service> ScriptState<S> {
             let clients = first..first + u32::from(*count);
             first = clients.end;
             let (task_receiver, host) = (Cell::new(Some(task_receiver)), OnceCell::new());
-            sites.extend(site.client_host.map(|id| (id, ClientSite { clients, task_sender, task_receiver, host })));
+            sites.extend(site.client_host.map(|id| {
+                (
+                    id,
+                    ClientSite {
+                        clients,
+                        task_sender,
+                        task_receiver,
+                        host,
+                    },
+                )
+            }));
         }
         ScriptState {
             adapter,
@@ -101,38 +111,59 @@ impl<S: Service> ScriptState<S> {
 
     /// Returns the client host that runs the test function.
     pub(crate) fn test_host(&self) -> HostId {
-        *self.sites.keys().next().expect("a test should have at least one client host")
+        *self
+            .sites
+            .keys()
+            .next()
+            .expect("a test should have at least one client host")
     }
 
     /// Returns the client host with the given ID.
     pub(crate) fn host(&self, id: HostId) -> Host {
-        self.sites[&id].host.get().expect("all hosts should start before the test function").clone()
+        self.sites[&id]
+            .host
+            .get()
+            .expect("all hosts should start before the test function")
+            .clone()
     }
 
     /// Records a cluster call that may take up to `duration`, and extends the idle deadline.
     pub(crate) fn record_activity(&self, location: &'static Location<'static>, now: Duration, duration: Duration) {
-        self.last_activity.set(Some((location, (now + duration + IDLE_TIMEOUT).as_nanos() as u64)));
+        self.last_activity
+            .set(Some((location, (now + duration + IDLE_TIMEOUT).as_nanos() as u64)));
     }
 
     /// Returns `true` if the test has ended. If the idle deadline has passed, this method also marks the test as
     /// failed.
     pub(crate) fn has_ended(&self, now_ns: u64) -> bool {
-        let until_ns = self.last_activity.get().map_or(IDLE_TIMEOUT.as_nanos() as u64, |(_, until_ns)| until_ns);
+        let until_ns = self
+            .last_activity
+            .get()
+            .map_or(IDLE_TIMEOUT.as_nanos() as u64, |(_, until_ns)| until_ns);
         if now_ns > until_ns && self.result.borrow().is_none() {
-            let since = self.last_location().map_or(String::new(), |location| format!(" since {location}"));
+            let since = self
+                .last_location()
+                .map_or(String::new(), |location| format!(" since {location}"));
             let message = format!(
                 "the test is stuck: no cluster call for {} simulated seconds{since} (use `cluster.sleep` for \
                  longer waits)",
                 IDLE_TIMEOUT.as_secs()
             );
-            self.finish(Err(NodePanic { host: self.test_host(), t_ns: now_ns, message, origin: PanicOrigin::Unknown }));
+            self.finish(Err(NodePanic {
+                host: self.test_host(),
+                t_ns: now_ns,
+                message,
+                origin: PanicOrigin::Unknown,
+            }));
         }
         self.result.borrow().is_some()
     }
 
     /// Returns the source location of the last cluster call.
     pub(crate) fn last_location(&self) -> Option<String> {
-        self.last_activity.get().map(|(location, _)| format!("{}:{}", location.file(), location.line()))
+        self.last_activity
+            .get()
+            .map(|(location, _)| format!("{}:{}", location.file(), location.line()))
     }
 
     /// Records the result of the test. Only the first result is kept.
@@ -142,7 +173,10 @@ impl<S: Service> ScriptState<S> {
 
     /// Returns the test's failure, if any.
     pub(crate) fn failure(&self) -> Option<NodePanic> {
-        self.result.borrow().as_ref().and_then(|result| result.as_ref().err().cloned())
+        self.result
+            .borrow()
+            .as_ref()
+            .and_then(|result| result.as_ref().err().cloned())
     }
 
     /// Takes the history, sorted by invocation time.
@@ -164,9 +198,12 @@ impl<S: Service> ScriptState<S> {
             match panic_capture::catch_future_panic(task).await {
                 // The receiver may have been dropped.
                 Ok(value) => drop(sender.send(value)),
-                Err(panic_capture::CaughtPanic { message, origin }) => {
-                    state.finish(Err(NodePanic { host: task_host.id(), t_ns: task_host.now_ns(), message, origin }))
-                }
+                Err(panic_capture::CaughtPanic { message, origin }) => state.finish(Err(NodePanic {
+                    host: task_host.id(),
+                    t_ns: task_host.now_ns(),
+                    message,
+                    origin,
+                })),
             }
         };
         let _ = self.sites[&host.id()].task_sender.send(Box::pin(guarded));
@@ -205,29 +242,58 @@ impl<S: Service> ScriptState<S> {
         let start_ns = host.now_ns().max(self.last_end_ns.get() + 1);
         let client = self.reserve_client(host.id());
         let id = self.history.borrow().operations.len() as u32;
-        let request_id = RequestId { session: u64::from(id) + 1, sequence: 1 };
+        let request_id = RequestId {
+            session: u64::from(id) + 1,
+            sequence: 1,
+        };
         let op = self.adapter.register_operation(id, op);
         let (end_ns, status, attempts) = (u64::MAX, OperationStatus::Info, 0);
-        let invoked =
-            Operation { id, client, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts };
+        let invoked = Operation {
+            id,
+            client,
+            request_id,
+            op,
+            planned_ns: start_ns,
+            start_ns,
+            end_ns,
+            status,
+            attempts,
+        };
         self.history.borrow_mut().operations.push(invoked);
-        host.record(EventKind::Invoke { operation: id, client, request_id });
-        let OperationResult { status, hash, attempts, leader_hint } =
-            self.send_with_retries(host, target_node, &invoked).await;
+        host.record(EventKind::Invoke {
+            operation: id,
+            client,
+            request_id,
+        });
+        let OperationResult {
+            status,
+            hash,
+            attempts,
+            leader_hint,
+        } = self.send_with_retries(host, target_node, &invoked).await;
         let end_ns = host.now_ns().max(start_ns);
         self.last_end_ns.set(end_ns.max(self.last_end_ns.get()));
-        let completed = Operation { status, attempts, end_ns, ..invoked };
+        let completed = Operation {
+            status,
+            attempts,
+            end_ns,
+            ..invoked
+        };
         self.history.borrow_mut().operations[id as usize] = completed;
         self.busy_clients.borrow_mut().remove(&client);
         host.record(match status {
-            OperationStatus::Ok { .. } => EventKind::Ok { operation: id, outcome: hash },
+            OperationStatus::Ok { .. } => EventKind::Ok {
+                operation: id,
+                outcome: hash,
+            },
             OperationStatus::Fail => EventKind::Fail { operation: id },
             OperationStatus::Info => EventKind::Info { operation: id },
         });
         match status {
-            OperationStatus::Ok { .. } => {
-                Ok(self.adapter.response(id).expect("an acknowledged operation should have a response"))
-            }
+            OperationStatus::Ok { .. } => Ok(self
+                .adapter
+                .response(id)
+                .expect("an acknowledged operation should have a response")),
             OperationStatus::Fail => Err(ClientError::Refused {
                 leader_hint: leader_hint.map(|node| host.sim_state().host_name(node).to_owned()),
             }),
@@ -238,7 +304,10 @@ impl<S: Service> ScriptState<S> {
     /// Reserves an idle client on `host`, or the first client if all are busy.
     fn reserve_client(&self, host: HostId) -> u32 {
         let (clients, mut busy) = (self.sites[&host].clients.clone(), self.busy_clients.borrow_mut());
-        let client = clients.clone().find(|client| !busy.contains(client)).unwrap_or(clients.start);
+        let client = clients
+            .clone()
+            .find(|client| !busy.contains(client))
+            .unwrap_or(clients.start);
         busy.insert(client);
         client
     }
@@ -249,19 +318,41 @@ impl<S: Service> ScriptState<S> {
         target_node: Option<HostId>,
         operation: &Operation,
     ) -> OperationResult {
-        let Operation { id, client: client_id, request_id, op, start_ns, .. } = *operation;
+        let Operation {
+            id,
+            client: client_id,
+            request_id,
+            op,
+            start_ns,
+            ..
+        } = *operation;
         let deadline_ns = start_ns + self.recovery_timeout.as_nanos() as u64;
         let (mut node, mut followed) = (target_node.unwrap_or(self.nodes[0]), None);
         let (mut number, mut is_definite) = (0, true);
         loop {
             let (command, timeout) = (Command { request_id, op }, self.attempt_timeout);
-            let attempt = OperationAttempt { client: host, node, command, client_id, operation: id, number, timeout };
+            let attempt = OperationAttempt {
+                client: host,
+                node,
+                command,
+                client_id,
+                operation: id,
+                number,
+                timeout,
+            };
             number += 1;
             let AttemptResult { reply, hash } = self.attempts.attempt(&*self.adapter, attempt).await;
             let may_retry = target_node.is_none() && host.now_ns() < deadline_ns;
             let leader_hint = match reply {
-                ClientReply::Ok { outcome, acknowledged_by, term } => {
-                    let by = Some(Acknowledger { node: acknowledged_by, term });
+                ClientReply::Ok {
+                    outcome,
+                    acknowledged_by,
+                    term,
+                } => {
+                    let by = Some(Acknowledger {
+                        node: acknowledged_by,
+                        term,
+                    });
                     return OperationResult {
                         status: OperationStatus::Ok { outcome, by },
                         hash,
@@ -278,14 +369,26 @@ impl<S: Service> ScriptState<S> {
             let is_safe =
                 is_definite || self.adapter.properties().deduplicates_requests || self.adapter.is_idempotent(id);
             if !may_retry || !is_safe {
-                let status = if is_definite { OperationStatus::Fail } else { OperationStatus::Info };
-                return OperationResult { status, hash: 0, attempts: number, leader_hint };
+                let status = if is_definite {
+                    OperationStatus::Fail
+                } else {
+                    OperationStatus::Info
+                };
+                return OperationResult {
+                    status,
+                    hash: 0,
+                    attempts: number,
+                    leader_hint,
+                };
             }
             // Follow each hint only once. A cycle of hints means that an election is in progress.
             let hint = leader_hint.filter(|hint| Some(*hint) != followed && *hint != node);
             followed = hint;
-            let next =
-                self.nodes.iter().position(|known| *known == node).map_or(0, |index| (index + 1) % self.nodes.len());
+            let next = self
+                .nodes
+                .iter()
+                .position(|known| *known == node)
+                .map_or(0, |index| (index + 1) % self.nodes.len());
             node = hint.unwrap_or(self.nodes[next]);
             if hint.is_none() {
                 host.sleep(RETRY_DELAY).await;

@@ -51,16 +51,27 @@ pub(super) type ScriptDriver = Box<dyn FnOnce(&RunSpec, &RunTarget, &RunOptions)
 
 impl<S: Service> TestTarget for S {
     fn instantiate(self, name: &str, settings: &RunSettings) -> Result<TestInstance, RunError> {
-        Ok(TestInstance { target: run_target_for_service(name, self, settings), driver: None, tolerate: None })
+        Ok(TestInstance {
+            target: run_target_for_service(name, self, settings),
+            driver: None,
+            tolerate: None,
+        })
     }
 }
 
 impl TestTarget for System {
     fn instantiate(self, name: &str, settings: &RunSettings) -> Result<TestInstance, RunError> {
-        let target = RunTarget { name: name.to_owned(), ..System::instantiate(self, settings) };
+        let target = RunTarget {
+            name: name.to_owned(),
+            ..System::instantiate(self, settings)
+        };
         let mut settings = settings.clone();
         self.add_expectation(&mut settings);
-        Ok(TestInstance { target, driver: None, tolerate: find_tolerance(&settings, self).cloned() })
+        Ok(TestInstance {
+            target,
+            driver: None,
+            tolerate: find_tolerance(&settings, self).cloned(),
+        })
     }
 }
 
@@ -96,9 +107,16 @@ impl<S: Service> ServiceCluster<S> {
         let new_record = || {
             let op = &attempt.command.op;
             let last = lock(&self.last_responses).get(&(attempt.client_id, op.key())).cloned();
-            CallRecord { op: self.model.map_operation_after(op, last.as_ref()), ret: None }
+            CallRecord {
+                op: self.model.map_operation_after(op, last.as_ref()),
+                ret: None,
+            }
         };
-        lock(&self.calls).entry(attempt.operation).or_insert_with(new_record).op.clone()
+        lock(&self.calls)
+            .entry(attempt.operation)
+            .or_insert_with(new_record)
+            .op
+            .clone()
     }
 
     /// Registers an operation of a scripted test, and returns a key-value operation that represents it in the history.
@@ -108,7 +126,10 @@ impl<S: Service> ServiceCluster<S> {
         let scripted = match (&op as &dyn Any).downcast_ref() {
             Some(op) => *op,
             None if self.model.is_read(&op) => kv::Op::Get { key },
-            None => kv::Op::Put { key, value: u64::from(operation) },
+            None => kv::Op::Put {
+                key,
+                value: u64::from(operation),
+            },
         };
         lock(&self.calls).insert(operation, CallRecord { op, ret: None });
         scripted
@@ -125,10 +146,13 @@ impl<S: Service> ServiceCluster<S> {
         client: &Host,
         call: CallRequest<'_, <S::Model as Model>::Op>,
     ) -> CallResult<<S::Model as Model>::Ret> {
-        catch_future_panic(self.service.call(client, call)).await.unwrap_or_else(|panic| {
-            self.first_failure.get_or_init(|| method_failure("call", client.scenario_ns(), panic));
-            CallResult::Unknown
-        })
+        catch_future_panic(self.service.call(client, call))
+            .await
+            .unwrap_or_else(|panic| {
+                self.first_failure
+                    .get_or_init(|| method_failure("call", client.scenario_ns(), panic));
+                CallResult::Unknown
+            })
     }
 
     /// Records and converts the result of an attempt.
@@ -143,9 +167,10 @@ impl<S: Service> ServiceCluster<S> {
             CallResult::OkFrom { ret, node, term } => {
                 self.record_response(attempt, ret, find_host(node).unwrap_or(attempt.node), term)
             }
-            CallResult::Refused { leader_hint } => {
-                ClientReply::Refused { hint: leader_hint.and_then(find_host) }.into()
+            CallResult::Refused { leader_hint } => ClientReply::Refused {
+                hint: leader_hint.and_then(find_host),
             }
+            .into(),
             CallResult::Unknown => ClientReply::Unknown.into(),
             CallResult::Invalid(message) => {
                 self.invalid_response.get_or_init(|| NodePanic {
@@ -167,17 +192,26 @@ impl<S: Service> ServiceCluster<S> {
         term: u64,
     ) -> AttemptResult {
         self.context.has_served.set(true);
-        let reply = ClientReply::Ok { outcome: self.model.to_kv_response(&ret), acknowledged_by, term };
+        let reply = ClientReply::Ok {
+            outcome: self.model.to_kv_response(&ret),
+            acknowledged_by,
+            term,
+        };
         // Serializing the response would be slow, because generic code is compiled with the test, usually without
         // optimization.
         let result = match S::Model::IS_KEY_VALUE {
             true => reply.into(),
-            false => AttemptResult { reply, hash: rng::hash_bytes(0, format!("{ret:?}").as_bytes()) },
+            false => AttemptResult {
+                reply,
+                hash: rng::hash_bytes(0, format!("{ret:?}").as_bytes()),
+            },
         };
         lock(&self.last_responses).insert((attempt.client_id, attempt.command.op.key()), ret.clone());
         let calls = &mut lock(&self.calls);
-        calls.get_mut(&attempt.operation).expect("an operation should be registered before it completes").ret =
-            Some(ret);
+        calls
+            .get_mut(&attempt.operation)
+            .expect("an operation should be registered before it completes")
+            .ret = Some(ret);
         result
     }
 }
@@ -194,10 +228,24 @@ impl<S: Service> Cluster for ServiceCluster<S> {
 
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
-            let OperationAttempt { client, client_id, timeout, .. } = attempt;
+            let OperationAttempt {
+                client,
+                client_id,
+                timeout,
+                ..
+            } = attempt;
             self.context.install(client);
-            let (op, node) = (self.model_operation(&attempt), client.sim_state().host_name(attempt.node));
-            let call = CallRequest { node, client_id, op: &op, request_id: attempt.command.request_id, timeout };
+            let (op, node) = (
+                self.model_operation(&attempt),
+                client.sim_state().host_name(attempt.node),
+            );
+            let call = CallRequest {
+                node,
+                client_id,
+                op: &op,
+                request_id: attempt.command.request_id,
+                timeout,
+            };
             let response = tokio::time::timeout(timeout, self.call(client, call)).await;
             self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown))
         })
@@ -210,7 +258,11 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         let calls = lock(&self.calls);
         let CallRecord { op, ret } = calls.get(&operation)?;
         let response = ret.as_ref().map(|ret| format!("{ret:?}"));
-        Some(OperationText { key: self.model.key(op), request: format!("{op:?}"), response })
+        Some(OperationText {
+            key: self.model.key(op),
+            request: format!("{op:?}"),
+            response,
+        })
     }
 
     fn invalid_response(&self) -> Option<NodePanic> {
@@ -218,7 +270,9 @@ impl<S: Service> Cluster for ServiceCluster<S> {
     }
 
     fn is_idempotent(&self, operation: u32) -> bool {
-        lock(&self.calls).get(&operation).is_some_and(|record| self.service.is_idempotent(&record.op))
+        lock(&self.calls)
+            .get(&operation)
+            .is_some_and(|record| self.service.is_idempotent(&record.op))
     }
 
     fn record_final_read(&self, operation: u32, node: HostId) {
@@ -229,7 +283,8 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         if self.first_failure.get().is_none()
             && let Err(panic) = catch_panic(|| self.service.check_invariants())
         {
-            self.first_failure.get_or_init(|| method_failure("check_invariants", now_ns, panic));
+            self.first_failure
+                .get_or_init(|| method_failure("check_invariants", now_ns, panic));
         }
     }
 
@@ -241,7 +296,10 @@ impl<S: Service> Cluster for ServiceCluster<S> {
     }
 
     fn failed_assertion(&self) -> Option<NodePanic> {
-        self.first_failure.get().cloned().or_else(|| lock(&self.final_failure).clone())
+        self.first_failure
+            .get()
+            .cloned()
+            .or_else(|| lock(&self.final_failure).clone())
     }
 }
 
@@ -287,7 +345,12 @@ impl<S: Service> SystemUnderTest for ServiceCluster<S> {
 
 /// Describes a panic in a method of the service that does not run on a node.
 fn method_failure(method: &str, t_ns: u64, panic: CaughtPanic) -> NodePanic {
-    NodePanic { host: HostId::WORLD, t_ns, message: format!("`{method}` panicked at {panic}"), origin: panic.origin }
+    NodePanic {
+        host: HostId::WORLD,
+        t_ns,
+        message: format!("`{method}` panicked at {panic}"),
+        origin: panic.origin,
+    }
 }
 
 /// Wraps `service` in a target for one run with `settings`.
@@ -303,15 +366,22 @@ pub(super) fn adapt_service<S: Service>(
 ) -> (Arc<ServiceCluster<S>>, RunTarget) {
     let (model, calls) = (Arc::new(service.model()), CallLog::<S::Model>::default());
     let (consistency, final_reads) = (service.consistency(), FinalReads::default());
-    assert_eq!(service.properties().consistency, consistency.promise(), "`properties` and `consistency` must agree");
+    assert_eq!(
+        service.properties().consistency,
+        consistency.promise(),
+        "`properties` and `consistency` must agree"
+    );
     let checker: Option<Arc<dyn ModelChecker>> = {
         let (model, calls, final_reads) = (model.clone(), calls.clone(), final_reads.clone());
         match consistency.check {
             HistoryCheck::Linearizability if S::Model::IS_KEY_VALUE => None,
             HistoryCheck::Linearizability => Some(Arc::new(LinearizabilityChecker { model, calls })),
-            HistoryCheck::Convergence(_, explain_read) => {
-                Some(Arc::new(ConvergenceChecker { model, explain_read, calls, final_reads }))
-            }
+            HistoryCheck::Convergence(_, explain_read) => Some(Arc::new(ConvergenceChecker {
+                model,
+                explain_read,
+                calls,
+                final_reads,
+            })),
             HistoryCheck::Custom(checker) => Some(checker),
         }
     };
@@ -330,5 +400,12 @@ pub(super) fn adapt_service<S: Service>(
         first_failure: OnceLock::new(),
         final_failure: Mutex::default(),
     });
-    (cluster.clone(), RunTarget { name: name.to_owned(), cluster, checker })
+    (
+        cluster.clone(),
+        RunTarget {
+            name: name.to_owned(),
+            cluster,
+            checker,
+        },
+    )
 }

@@ -80,7 +80,11 @@ pub trait Service: SystemUnderTest + 'static {
             must_fail_over: false,
             deduplicates_requests: false,
             // The harness cannot tell whether the service uses its disks. If it does, disk faults still affect it.
-            capabilities: SystemCapabilities { disks: false, members: false, leader: true },
+            capabilities: SystemCapabilities {
+                disks: false,
+                members: false,
+                leader: true,
+            },
             observability: Observability::Events,
             executor: ExecutorRequirement::RuntimePerHost,
             election_timeout: None,

@@ -17,7 +17,10 @@ impl SiteCoverage {
     /// Takes the coverage of the run on this thread, which had `outcome`.
     pub(super) fn take(outcome: &RunOutcome) -> SiteCoverage {
         let sites = [(SiteKind::Sometimes, outcome.sometimes.clone())].into();
-        let mut coverage = SiteCoverage { sites, commands: outcome.commands.clone() };
+        let mut coverage = SiteCoverage {
+            sites,
+            commands: outcome.commands.clone(),
+        };
         for (Site { kind, name }, hits) in Site::take_hits() {
             coverage.sites.entry(kind).or_default().insert(name.to_owned(), hits);
         }
@@ -26,10 +29,15 @@ impl SiteCoverage {
 
     /// Adds the coverage of another run.
     pub(super) fn add(&mut self, other: SiteCoverage) {
-        other.commands.into_iter().for_each(|(name, count)| *self.commands.entry(name).or_default() += count);
+        other
+            .commands
+            .into_iter()
+            .for_each(|(name, count)| *self.commands.entry(name).or_default() += count);
         for (kind, sites) in other.sites {
             let total = self.sites.entry(kind).or_default();
-            sites.into_iter().for_each(|(name, hits)| *total.entry(name).or_default() += hits);
+            sites
+                .into_iter()
+                .for_each(|(name, hits)| *total.entry(name).or_default() += hits);
         }
     }
 
@@ -41,28 +49,52 @@ impl SiteCoverage {
     /// Returns one line for each non-empty group of sites: those that were true, those that were never true, and, if
     /// `lists_unreached` is set, all others in the program.
     pub(super) fn format_summary(&self, lists_unreached: bool) -> Vec<String> {
-        let kinds = [(SiteKind::Sometimes, "sometimes!", "true"), (SiteKind::Buggify, "buggify!", "fired")];
+        let kinds = [
+            (SiteKind::Sometimes, "sometimes!", "true"),
+            (SiteKind::Buggify, "buggify!", "fired"),
+        ];
         let groups = kinds.into_iter().flat_map(|(kind, label, verb)| {
-            let missed = self.sites(kind).filter(|(_, hits)| *hits == 0).map(|(name, _)| name.to_owned());
+            let missed = self
+                .sites(kind)
+                .filter(|(_, hits)| *hits == 0)
+                .map(|(name, _)| name.to_owned());
             let is_unreached = |site: &&Site| site.kind == kind && self.sites(kind).all(|(name, _)| name != site.name);
-            let unreached: BTreeSet<String> =
-                Site::all().filter(is_unreached).map(|site| site.name.to_owned()).collect();
+            let unreached: BTreeSet<String> = Site::all()
+                .filter(is_unreached)
+                .map(|site| site.name.to_owned())
+                .collect();
             [
                 format_list(&format!("{label} {verb}"), self.hit_sites(kind)),
                 format_list(&format!("{label} never {verb}"), missed),
                 format_list(&format!("{label} never reached"), unreached).filter(|_| lists_unreached),
             ]
         });
-        let untested = self.commands.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name.clone());
-        groups.chain([format_list("commands not tested, because they never succeeded", untested)]).flatten().collect()
+        let untested = self
+            .commands
+            .iter()
+            .filter(|(_, count)| **count == 0)
+            .map(|(name, _)| name.clone());
+        groups
+            .chain([format_list(
+                "commands not tested, because they never succeeded",
+                untested,
+            )])
+            .flatten()
+            .collect()
     }
 
     fn sites(&self, kind: SiteKind) -> impl Iterator<Item = (&str, u64)> {
-        self.sites.get(&kind).into_iter().flatten().map(|(name, hits)| (name.as_str(), *hits))
+        self.sites
+            .get(&kind)
+            .into_iter()
+            .flatten()
+            .map(|(name, hits)| (name.as_str(), *hits))
     }
 
     fn hit_sites(&self, kind: SiteKind) -> impl Iterator<Item = String> {
-        self.sites(kind).filter(|(_, hits)| *hits > 0).map(|(name, hits)| format!("{name} ({hits})"))
+        self.sites(kind)
+            .filter(|(_, hits)| *hits > 0)
+            .map(|(name, hits)| format!("{name} ({hits})"))
     }
 }
 

@@ -79,13 +79,21 @@ impl TestDriver {
 
         let runner = self.runner.clone();
         let seed_generator = Box::new(generator.clone());
-        let visibility = if is_single_seed { Visibility::Output } else { Visibility::Page };
+        let visibility = if is_single_seed {
+            Visibility::Output
+        } else {
+            Visibility::Page
+        };
         let run_seed = move |seed| {
             // The first seed has already run, but has not printed its output.
             if seed == first_seed && !is_single_seed {
                 return first.clone();
             }
-            runner.run(RunRequest::Seed(seed_generator.clone(), seed), TRIAL_CAPTURE, visibility)
+            runner.run(
+                RunRequest::Seed(seed_generator.clone(), seed),
+                TRIAL_CAPTURE,
+                visibility,
+            )
         };
 
         let results = self.run_seeds(seeds, jobs, rule, run_seed);
@@ -97,12 +105,19 @@ impl TestDriver {
     /// system. A seed that the user has requested alone is judged alone, and no failure is excused.
     fn tally_rule(&self, generator: &Generator, instance: TestInstance, is_single_seed: bool) -> TallyRule {
         let of_test = self.input.settings().expect.get(&self.settings().qualified_name());
-        let mut tolerate = of_test.and_then(|expectation| expectation.tolerate.clone()).or(instance.tolerate);
+        let mut tolerate = of_test
+            .and_then(|expectation| expectation.tolerate.clone())
+            .or(instance.tolerate);
         if let Some(percent) = self.settings().inconclusive_percent {
-            tolerate.get_or_insert_with(SweepTolerance::default).inconclusive_percent = percent;
+            tolerate
+                .get_or_insert_with(SweepTolerance::default)
+                .inconclusive_percent = percent;
         }
         if is_single_seed {
-            return TallyRule { tolerate, ..TallyRule::default() };
+            return TallyRule {
+                tolerate,
+                ..TallyRule::default()
+            };
         }
 
         TallyRule {
@@ -127,36 +142,54 @@ impl TestDriver {
         let mut problems = BTreeMap::new();
 
         let measurements = tally.pending.clone();
-        sweep(seeds.iter().chain(measurements.clone()), jobs, run_seed, &|| SweepControl::Continue, |seed, result| {
-            let is_replacement = tally.pending.contains(&seed) && !measurements.contains(&seed);
-            let requested = if is_replacement { seed.wrapping_sub(REPLACEMENT_OFFSET) } else { seed };
-            let position = (requested.wrapping_sub(seeds.iter().start), is_replacement);
+        sweep(
+            seeds.iter().chain(measurements.clone()),
+            jobs,
+            run_seed,
+            &|| SweepControl::Continue,
+            |seed, result| {
+                let is_replacement = tally.pending.contains(&seed) && !measurements.contains(&seed);
+                let requested = if is_replacement {
+                    seed.wrapping_sub(REPLACEMENT_OFFSET)
+                } else {
+                    seed
+                };
+                let position = (requested.wrapping_sub(seeds.iter().start), is_replacement);
 
-            let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
-            let gives_up = result.as_ref().is_err_and(|error| tally.should_give_up(error));
-            let report = match &result {
-                Ok(run) => tally.add_outcome(&run.summary.outcome),
-                Err(error) => match error.clone().into_failure() {
-                    Ok(failure) => tally.add_failure(seed, failure),
-                    Err(error) => tally.add_error(seed, &error),
-                },
-            };
+                let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
+                let gives_up = result.as_ref().is_err_and(|error| tally.should_give_up(error));
+                let report = match &result {
+                    Ok(run) => tally.add_outcome(&run.summary.outcome),
+                    Err(error) => match error.clone().into_failure() {
+                        Ok(failure) => tally.add_failure(seed, failure),
+                        Err(error) => tally.add_error(seed, &error),
+                    },
+                };
 
-            let name = self.settings().libtest_name();
-            self.progress.show(&format!("{name}: {} of {} seeds", tally.requested_seeds(), seeds.count()));
+                let name = self.settings().libtest_name();
+                self.progress.show(&format!(
+                    "{name}: {} of {} seeds",
+                    tally.requested_seeds(),
+                    seeds.count()
+                ));
 
-            let control = match report.class {
-                SeedClass::Unexpected | SeedClass::HarnessError => SweepControl::Finish,
-                SeedClass::NoVerdict if gives_up => SweepControl::Finish,
-                _ => report.replaced_by.map_or(SweepControl::Continue, SweepControl::Replace),
-            };
-            match result {
-                Ok(run) if report.class == SeedClass::Expected => coverage.add_run(run),
-                _ => _ = problems.insert(position, (report, result)),
-            }
-            control
-        });
-        SeedResults { tally, coverage, problems }
+                let control = match report.class {
+                    SeedClass::Unexpected | SeedClass::HarnessError => SweepControl::Finish,
+                    SeedClass::NoVerdict if gives_up => SweepControl::Finish,
+                    _ => report.replaced_by.map_or(SweepControl::Continue, SweepControl::Replace),
+                };
+                match result {
+                    Ok(run) if report.class == SeedClass::Expected => coverage.add_run(run),
+                    _ => _ = problems.insert(position, (report, result)),
+                }
+                control
+            },
+        );
+        SeedResults {
+            tally,
+            coverage,
+            problems,
+        }
     }
 
     /// Returns the first failure after minimizing it or, if there is none, the first seed without a verdict.
@@ -167,14 +200,20 @@ impl TestDriver {
         seeds: SeedRange,
         jobs: usize,
     ) -> Result<(), TestFailure> {
-        let first =
-            |classes: &[SeedClass]| results.problems.iter().find(|(_, (report, _))| classes.contains(&report.class));
+        let first = |classes: &[SeedClass]| {
+            results
+                .problems
+                .iter()
+                .find(|(_, (report, _))| classes.contains(&report.class))
+        };
 
         let mut failure = first(&[SeedClass::Unexpected, SeedClass::HarnessError]);
         if results.tally.verdict() == Verdict::Violation {
             failure = failure.or(first(&[SeedClass::Unavailable]));
         }
-        let Some(((offset, _), (report, result))) = failure.or(first(&[SeedClass::NoVerdict])) else { return Ok(()) };
+        let Some(((offset, _), (report, result))) = failure.or(first(&[SeedClass::NoVerdict])) else {
+            return Ok(());
+        };
         if matches!(report.class, SeedClass::HarnessError | SeedClass::NoVerdict) {
             return Err(TestFailure::Harness(report.to_string()));
         }
@@ -187,45 +226,96 @@ impl TestDriver {
         }
 
         let count = offset.saturating_add(1).min(seeds.count());
-        let origin = RunOrigin::Seed { seed: report.seed, count, seeds: seeds.count() };
-        Err(TestFailure::Violation(Box::new(self.process_failure(origin, &spec, result.clone(), jobs)?)))
+        let origin = RunOrigin::Seed {
+            seed: report.seed,
+            count,
+            seeds: seeds.count(),
+        };
+        Err(TestFailure::Violation(Box::new(self.process_failure(
+            origin,
+            &spec,
+            result.clone(),
+            jobs,
+        )?)))
     }
 
     /// Checks that seeds without a failure amount to a pass, and prints their summary if they do.
     fn check_evidence(&self, results: &SeedResults) -> Result<(), TestFailure> {
-        let SeedResults { tally, coverage, problems } = results;
-        let first = |class: SeedClass| problems.values().map(|(report, _)| report).find(|report| report.class == class);
+        let SeedResults {
+            tally,
+            coverage,
+            problems,
+        } = results;
+        let first = |class: SeedClass| {
+            problems
+                .values()
+                .map(|(report, _)| report)
+                .find(|report| report.class == class)
+        };
 
         let mut notes = Vec::new();
         notes.extend(first(SeedClass::Unavailable).map(SeedReport::to_string));
         if let Some(example) = first(SeedClass::Inconclusive).or(first(SeedClass::InconclusiveByChance)) {
             let is_allowed = self.settings().allows_inconclusive();
-            let limit = if is_allowed { String::new() } else { tally.explain_inconclusive() };
-            let summary = format!("{} of {} seeds were inconclusive{limit}", tally.inconclusive, tally.seeds);
+            let limit = if is_allowed {
+                String::new()
+            } else {
+                tally.explain_inconclusive()
+            };
+            let summary = format!(
+                "{} of {} seeds were inconclusive{limit}",
+                tally.inconclusive, tally.seeds
+            );
             if !tally.tolerates(SeedClass::Inconclusive) && !is_allowed {
-                return Err(TestFailure::Inconclusive { summary, example: Some(Box::new(example.clone())) });
+                return Err(TestFailure::Inconclusive {
+                    summary,
+                    example: Some(Box::new(example.clone())),
+                });
             }
             notes.push(format!("{summary}; {example}"));
         }
-        if let Some(summary) = tally.describe_missing_evidence().filter(|_| !self.settings().allows_inconclusive()) {
+        if let Some(summary) = tally
+            .describe_missing_evidence()
+            .filter(|_| !self.settings().allows_inconclusive())
+        {
             return Err(TestFailure::Inconclusive { summary, example: None });
         }
 
         for known @ KnownFailure { symptom, because } in &tally.rule.known_failures {
             let has_symptom = |report: &&SeedReport| report.symptoms.iter().any(|own| known.matches(own));
             let count = problems.values().map(|(report, _)| report).filter(has_symptom).count();
-            notes.push(format!("Known failure `{symptom}` in {count} of {} seeds: {because}", tally.seeds));
+            notes.push(format!(
+                "Known failure `{symptom}` in {count} of {} seeds: {because}",
+                tally.seeds
+            ));
         }
         notes.extend(
-            tally.rule.profile.iter().flat_map(SystemProfile::notes).map(|note| format!("Measurement: {note}")),
+            tally
+                .rule
+                .profile
+                .iter()
+                .flat_map(SystemProfile::notes)
+                .map(|note| format!("Measurement: {note}")),
         );
         let uncovered = describe_uncovered(&tally.settings.uncovered());
         notes.extend((!uncovered.is_empty()).then(|| format!("Settings {uncovered}")));
 
         // A scripted test covers what its author has chosen.
         if !self.settings().is_scripted {
-            notes.extend(tally.untested.describe_checks().iter().map(|checks| format!("No evidence for {checks}")));
-            notes.extend(tally.untested.describe_faults().iter().map(|fault| format!("Not tested: {fault}")));
+            notes.extend(
+                tally
+                    .untested
+                    .describe_checks()
+                    .iter()
+                    .map(|checks| format!("No evidence for {checks}")),
+            );
+            notes.extend(
+                tally
+                    .untested
+                    .describe_faults()
+                    .iter()
+                    .map(|fault| format!("Not tested: {fault}")),
+            );
         }
         coverage.print_summary(self.settings(), &notes);
         Ok(())
@@ -234,9 +324,20 @@ impl TestDriver {
     /// Checks that a run and the replay of its recording are identical, and returns the result of the first.
     fn check_determinism(&self, spec: &RunSpec) -> Result<Result<TestRun, RunError>, TestFailure> {
         // A scripted test cannot replay a recording.
-        let recording = if self.settings().is_scripted { RecordingPolicy::Never } else { RecordingPolicy::Always };
-        let result =
-            self.runner.run(spec.into(), Capture { recording, trace: true, measurement: false }, Visibility::Page);
+        let recording = if self.settings().is_scripted {
+            RecordingPolicy::Never
+        } else {
+            RecordingPolicy::Always
+        };
+        let result = self.runner.run(
+            spec.into(),
+            Capture {
+                recording,
+                trace: true,
+                measurement: false,
+            },
+            Visibility::Page,
+        );
         let Ok(first) = &result else { return Ok(result) };
 
         if self.settings().isolation == Isolation::Thread {
@@ -285,11 +386,17 @@ impl TestDriver {
 
         if let Some(investigation) = investigate(self, &recording, replayed.outcome.verdict, has_changed)? {
             let name = self.settings().libtest_name();
-            eprintln!("{name}: the replay of {} has no violation; {}", file.display(), investigation.schedules);
+            eprintln!(
+                "{name}: the replay of {} has no violation; {}",
+                file.display(),
+                investigation.schedules
+            );
 
             if let Some(seed) = investigation.schedules.failing_seed {
                 self.run_without_failure(&recording.spec.with_seed(seed), origin(file.to_owned()))?;
-                return Err(TestFailure::Harness(format!("seed {seed} is not deterministic: it failed only once")));
+                return Err(TestFailure::Harness(format!(
+                    "seed {seed} is not deterministic: it failed only once"
+                )));
             }
             reasons.extend(investigation.doubt);
         }
@@ -301,20 +408,41 @@ impl TestDriver {
         }) else {
             return Ok(());
         };
-        let differences: String = changes.descriptions.iter().take(3).map(|change| format!("; {change}")).collect();
-        Err(TestFailure::Harness(format!("{} is inconclusive: {}{differences}", file.display(), reason.message)))
+        let differences: String = changes
+            .descriptions
+            .iter()
+            .take(3)
+            .map(|change| format!("; {change}"))
+            .collect();
+        Err(TestFailure::Harness(format!(
+            "{} is inconclusive: {}{differences}",
+            file.display(),
+            reason.message
+        )))
     }
 
     /// Executes a run from a file, and returns its failure as an error.
     fn run_without_failure(&self, spec: &RunSpec, origin: RunOrigin) -> Result<RunSummary, TestFailure> {
-        let visibility =
-            if matches!(origin, RunOrigin::Replay(_)) { Visibility::Output } else { Visibility::Operations };
+        let visibility = if matches!(origin, RunOrigin::Replay(_)) {
+            Visibility::Output
+        } else {
+            Visibility::Operations
+        };
         let (failed, details) = match self.runner.run(spec.into(), Capture::default(), visibility) {
             Ok(run) if run.summary.outcome.verdict != Verdict::Violation => return Ok(run.summary),
-            Ok(run) => (FailedCheck::from_violations(&run.summary.outcome.violations), run.details),
+            Ok(run) => (
+                FailedCheck::from_violations(&run.summary.outcome.violations),
+                run.details,
+            ),
             Err(error) => (vec![error.into_failure()?], Default::default()),
         };
-        Err(TestFailure::Violation(Box::new(FailingRun { origin, failed, details, minimized: None, saved: None })))
+        Err(TestFailure::Violation(Box::new(FailingRun {
+            origin,
+            failed,
+            details,
+            minimized: None,
+            saved: None,
+        })))
     }
 
     /// Returns `true` if the test's own code, which is part of the system, explains why a replay differs. A new build
@@ -328,17 +456,25 @@ impl TestDriver {
     /// Returns the regression files for this test, sorted by name.
     fn regression_files(&self) -> Result<Vec<PathBuf>, TestFailure> {
         let dir = Path::new(self.settings().location.manifest_dir).join(REGRESSIONS_DIR);
-        let Ok(entries) = std::fs::read_dir(&dir) else { return Ok(Vec::new()) };
+        let Ok(entries) = std::fs::read_dir(&dir) else {
+            return Ok(Vec::new());
+        };
         let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
         files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
         files.sort();
         let belongs_to_test = |path: &PathBuf| -> Result<bool, TestFailure> {
             let input = scenario::load_input(&path.display().to_string(), None)?;
-            Ok(input.recording().is_some_and(|recording| recording.system == self.settings().qualified_name()))
+            Ok(input
+                .recording()
+                .is_some_and(|recording| recording.system == self.settings().qualified_name()))
         };
         files
             .into_iter()
-            .filter_map(|path| belongs_to_test(&path).map(|belongs| belongs.then_some(path)).transpose())
+            .filter_map(|path| {
+                belongs_to_test(&path)
+                    .map(|belongs| belongs.then_some(path))
+                    .transpose()
+            })
             .collect()
     }
 }
@@ -349,7 +485,9 @@ fn jobs_from_env() -> Result<usize, String> {
         Err(_) => Ok(1),
         Ok(text) => match text.parse() {
             Ok(jobs) if jobs > 0 => Ok(jobs),
-            _ => Err(format!("invalid {JOBS_VAR} value `{text}`: expected a positive integer")),
+            _ => Err(format!(
+                "invalid {JOBS_VAR} value `{text}`: expected a positive integer"
+            )),
         },
     }
 }
@@ -357,7 +495,11 @@ fn jobs_from_env() -> Result<usize, String> {
 /// Returns `target/schism`, located relative to the test executable.
 pub(super) fn output_dir() -> PathBuf {
     let executable = std::env::current_exe().unwrap_or_default();
-    let deps = executable.ancestors().find(|path| path.file_name().is_some_and(|name| name == "deps"));
+    let deps = executable
+        .ancestors()
+        .find(|path| path.file_name().is_some_and(|name| name == "deps"));
     let target = deps.and_then(|deps| deps.parent()?.parent());
-    target.map_or_else(|| PathBuf::from("target"), Path::to_owned).join("schism")
+    target
+        .map_or_else(|| PathBuf::from("target"), Path::to_owned)
+        .join("schism")
 }

@@ -45,11 +45,20 @@ impl TestSettings {
         &self,
         factory: impl Fn(&RunSettings) -> Result<TestInstance, RunError> + Send + Sync + 'static,
     ) {
-        let shows_output = [SEED_ENV_VAR, REPLAY_VAR].iter().any(|variable| std::env::var_os(variable).is_some());
+        let shows_output = [SEED_ENV_VAR, REPLAY_VAR]
+            .iter()
+            .any(|variable| std::env::var_os(variable).is_some());
         // Capturing the output of a single run requires a separate process.
-        let isolation = if shows_output { Isolation::Process } else { self.isolation };
+        let isolation = if shows_output {
+            Isolation::Process
+        } else {
+            self.isolation
+        };
         let runner = Arc::new(IsolatedRunner {
-            settings: TestSettings { isolation, ..self.clone() },
+            settings: TestSettings {
+                isolation,
+                ..self.clone()
+            },
             factory: Box::new(factory),
             output_dir: output_dir(),
             needs_mounts: false.into(),
@@ -58,7 +67,14 @@ impl TestSettings {
             return;
         }
 
-        let run = |input| TestDriver { runner, input, progress: ProgressLine::default() }.run_test();
+        let run = |input| {
+            TestDriver {
+                runner,
+                input,
+                progress: ProgressLine::default(),
+            }
+            .run_test()
+        };
         if let Err(failure) = self.load_input().and_then(run) {
             failure_report::fail(self, &failure);
         }
@@ -69,8 +85,13 @@ impl TestSettings {
         let input = if self.scenario.is_empty() {
             scripted_run::single_site_scenario(self.nodes, self.location.function)?.into()
         } else {
-            let is_built_in = scenario::built_in_sources().iter().any(|(name, _)| *name == self.scenario);
-            let path = Path::new(self.location.manifest_dir).join(self.scenario).display().to_string();
+            let is_built_in = scenario::built_in_sources()
+                .iter()
+                .any(|(name, _)| *name == self.scenario);
+            let path = Path::new(self.location.manifest_dir)
+                .join(self.scenario)
+                .display()
+                .to_string();
             scenario::load_input(if is_built_in { self.scenario } else { &path }, None)?
         };
 

@@ -12,7 +12,10 @@ pub(super) enum TestFailure {
     /// A run failed a check, panicked or hung.
     Violation(Box<FailingRun>),
     /// No run failed, but too many were inconclusive, or all together lack some evidence.
-    Inconclusive { summary: String, example: Option<Box<SeedReport>> },
+    Inconclusive {
+        summary: String,
+        example: Option<Box<SeedReport>>,
+    },
     /// The test could not be run, or two runs of the same seed differed.
     Harness(String),
 }

@@ -69,12 +69,27 @@ impl TestSettings {
     pub fn new(location: TestLocation, scenario: &'static str) -> TestSettings {
         let (isolation, inconclusive_percent, budget) = Default::default();
         let (seeds, nemesis, nodes, is_scripted) = (20, "", 0, false);
-        TestSettings { location, scenario, nodes, is_scripted, seeds, isolation, inconclusive_percent, budget, nemesis }
+        TestSettings {
+            location,
+            scenario,
+            nodes,
+            is_scripted,
+            seeds,
+            isolation,
+            inconclusive_percent,
+            budget,
+            nemesis,
+        }
     }
 
     /// Returns the settings of a scripted test that runs 5 seeds.
     pub fn new_scripted(location: TestLocation, scenario: &'static str, nodes: u16) -> TestSettings {
-        TestSettings { nodes, is_scripted: true, seeds: 5, ..TestSettings::new(location, scenario) }
+        TestSettings {
+            nodes,
+            is_scripted: true,
+            seeds: 5,
+            ..TestSettings::new(location, scenario)
+        }
     }
 
     /// Returns `true` if the test passes even without a conclusive run.
@@ -89,6 +104,10 @@ impl TestSettings {
 
     /// Returns the test name as used by libtest, without the crate name.
     pub(crate) fn libtest_name(&self) -> String {
-        self.qualified_name().split_once("::").expect("a module path should start with the crate name").1.to_owned()
+        self.qualified_name()
+            .split_once("::")
+            .expect("a module path should start with the crate name")
+            .1
+            .to_owned()
     }
 }

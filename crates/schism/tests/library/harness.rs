@@ -50,7 +50,10 @@ struct SingleServer {
 }
 
 fn single_server(bug: InjectedBug) -> SingleServer {
-    SingleServer { bug, disk: Arc::default() }
+    SingleServer {
+        bug,
+        disk: Arc::default(),
+    }
 }
 
 async fn read_frame(stream: &mut Stream) -> Option<Vec<u8>> {
@@ -72,7 +75,9 @@ async fn send_request<R: DeserializeOwned>(client: &Host, node: &str, request: &
         Err(error) => return error.into(),
     };
     write_frame(&mut stream, &postcard::to_stdvec(request).unwrap()).await;
-    let Some(response) = read_frame(&mut stream).await else { return CallResult::Unknown };
+    let Some(response) = read_frame(&mut stream).await else {
+        return CallResult::Unknown;
+    };
     CallResult::Ok(postcard::from_bytes(&response).unwrap())
 }
 
@@ -123,11 +128,16 @@ impl Service for SingleServer {
             std::process::exit(3);
         }
         if self.bug == InjectedBug::LeaksPid {
-            host.record(EventKind::Sync { writes: std::process::id() });
+            host.record(EventKind::Sync {
+                writes: std::process::id(),
+            });
         }
         let is_leader = host.name() == "n1";
         let respond = async move |command: Command| {
-            assert!(self.bug != InjectedBug::Panics || command.op.written_value() != Some(60), "sixty is too much");
+            assert!(
+                self.bug != InjectedBug::Panics || command.op.written_value() != Some(60),
+                "sixty is too much"
+            );
             is_leader.then(|| store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS))
         };
         serve(&host, 7, respond).await;
@@ -138,11 +148,19 @@ impl Service for SingleServer {
             Ok(stream) => stream,
             Err(error) => return error.into(),
         };
-        let command = postcard::to_stdvec(&Command { request_id: call.request_id, op: *call.op }).unwrap();
+        let command = postcard::to_stdvec(&Command {
+            request_id: call.request_id,
+            op: *call.op,
+        })
+        .unwrap();
         write_frame(&mut stream, &command).await;
-        let Some(response) = read_frame(&mut stream).await else { return CallResult::Unknown };
+        let Some(response) = read_frame(&mut stream).await else {
+            return CallResult::Unknown;
+        };
         match postcard::from_bytes::<Option<schism_kv::kv::ApplyResult>>(&response).unwrap() {
-            None => CallResult::Refused { leader_hint: Some("n1".into()) },
+            None => CallResult::Refused {
+                leader_hint: Some("n1".into()),
+            },
             Some(schism_kv::kv::ApplyResult::Fresh(outcome) | schism_kv::kv::ApplyResult::Repeated(outcome)) => {
                 CallResult::Ok(outcome)
             }
@@ -172,7 +190,11 @@ fn durable_server_passes() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(
+    scenario = "tests/library/harness/crash-and-partition.toml",
+    seeds = 4,
+    isolation = "thread"
+)]
 fn durable_server_passes_with_thread_isolation() -> SingleServer {
     single_server(InjectedBug::None)
 }
@@ -194,7 +216,11 @@ fn panicking() -> SingleServer {
     single_server(InjectedBug::Panics)
 }
 
-#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(
+    scenario = "tests/library/harness/crash-and-partition.toml",
+    seeds = 4,
+    isolation = "thread"
+)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn panicking_on_a_thread() -> SingleServer {
     single_server(InjectedBug::Panics)
@@ -212,7 +238,11 @@ fn leaking_its_pid() -> SingleServer {
     single_server(InjectedBug::LeaksPid)
 }
 
-#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(
+    scenario = "tests/library/harness/crash-and-partition.toml",
+    seeds = 4,
+    isolation = "thread"
+)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn spawning_on_a_thread() -> SingleServer {
     single_server(InjectedBug::SpawnsOnRuntime)
@@ -254,8 +284,18 @@ fn duplicated() -> SingleServer {
 fn relocated() {
     let manifest_dir: &str = std::env::var("PACKAGE_ROOT").unwrap().leak();
     let (module, function, package, file) = (module_path!(), "relocated", "schism", file!());
-    let location = TestLocation { module, function, package, manifest_dir, file, features: &[] };
-    let scenario = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/library/harness/crash-and-partition.toml");
+    let location = TestLocation {
+        module,
+        function,
+        package,
+        manifest_dir,
+        file,
+        features: &[],
+    };
+    let scenario = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/library/harness/crash-and-partition.toml"
+    );
     TestSettings::new(location, scenario).run(|| single_server(InjectedBug::LosesData));
 }
 
@@ -275,8 +315,14 @@ fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
     let output = run(name, variables);
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(!output.status.success(), "{name} should fail: {text}");
-    let (_, rest) = text.split_once("stdout ----\n").unwrap_or_else(|| panic!("{name} printed nothing: {text}"));
-    let lines: Vec<String> = rest.lines().take_while(|line| !line.is_empty()).map(str::to_owned).collect();
+    let (_, rest) = text
+        .split_once("stdout ----\n")
+        .unwrap_or_else(|| panic!("{name} printed nothing: {text}"));
+    let lines: Vec<String> = rest
+        .lines()
+        .take_while(|line| !line.is_empty())
+        .map(str::to_owned)
+        .collect();
     assert!(lines.len() <= 22, "{} lines: {lines:#?}", lines.len());
     lines
 }
@@ -284,7 +330,10 @@ fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
 /// Finds the line that starts with `label`, and returns the name and value of the environment variable that its command
 /// sets.
 fn env_assignment(lines: &[String], label: &str) -> (String, String) {
-    let line = lines.iter().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{lines:#?}"));
+    let line = lines
+        .iter()
+        .find_map(|line| line.strip_prefix(label))
+        .unwrap_or_else(|| panic!("{lines:#?}"));
     // The features that follow depend on the packages under test.
     let (_, flags) = line.split_once("cargo test -p schism --test library ").expect(line);
     assert!(flags.contains("-- --include-ignored --exact harness::"), "{line}");
@@ -296,8 +345,18 @@ fn env_assignment(lines: &[String], label: &str) -> (String, String) {
 fn bug_is_found_shrunk_and_replayed() {
     let first_report = failure_output("loses_data", &[]);
     assert!(first_report[0].starts_with("harness::loses_data failed with seed 0 (1 of 4): lost_write"));
-    assert!(first_report.iter().any(|line| line.starts_with("minimized to 1 of 3 faults")), "{first_report:#?}");
-    assert!(first_report.iter().any(|line| line.contains("n1") && line.contains("without it")), "{first_report:#?}");
+    assert!(
+        first_report
+            .iter()
+            .any(|line| line.starts_with("minimized to 1 of 3 faults")),
+        "{first_report:#?}"
+    );
+    assert!(
+        first_report
+            .iter()
+            .any(|line| line.contains("n1") && line.contains("without it")),
+        "{first_report:#?}"
+    );
     for label in ["reproduce:", "minimized:"] {
         let (name, value) = env_assignment(&first_report, label);
         let replayed = failure_output("loses_data", &[(&name, &value), ("SCHISM_SHRINK", "0")]);
@@ -313,15 +372,24 @@ fn saved_regression_is_replayed_before_the_seeds() {
     let dir = tempfile::tempdir().unwrap();
     let root = ("PACKAGE_ROOT", dir.path().to_str().unwrap());
     let first = failure_output("relocated", &[root, ("SCHISM_SAVE", "1"), ("SCHISM_SHRINK", "0")]);
-    let saved = first.iter().find_map(|line| line.strip_prefix("saved:")).unwrap_or_else(|| panic!("{first:#?}"));
+    let saved = first
+        .iter()
+        .find_map(|line| line.strip_prefix("saved:"))
+        .unwrap_or_else(|| panic!("{first:#?}"));
     let second = failure_output("relocated", &[root]).join(" ");
-    assert!(second.contains("failed on regression") && second.contains(saved.trim()), "{second}");
+    assert!(
+        second.contains("failed on regression") && second.contains(saved.trim()),
+        "{second}"
+    );
 }
 
 #[test]
 fn failing_run_writes_html_report_on_request() {
     let lines = failure_output("loses_data", &[("SCHISM_HTML", "1"), ("SCHISM_SHRINK", "0")]);
-    let path = lines.iter().find_map(|line| line.strip_prefix("report:    ")).unwrap_or_else(|| panic!("{lines:#?}"));
+    let path = lines
+        .iter()
+        .find_map(|line| line.strip_prefix("report:    "))
+        .unwrap_or_else(|| panic!("{lines:#?}"));
     let html = std::fs::read_to_string(path).unwrap();
     assert!(html.contains("data-verdict=\"violation\"") && html.contains("SCHISM_SEED=0 cargo test"));
     std::fs::remove_file(path).unwrap();
@@ -333,17 +401,25 @@ fn panic_is_reported_and_shrunk() {
         let lines = failure_output(name, &[]);
         assert!(lines[0].contains("panic"), "{lines:#?}");
         assert!(
-            lines.iter().any(|line| line.starts_with("minimized to 0 of 3 faults, 1 of 100 operations")),
+            lines
+                .iter()
+                .any(|line| line.starts_with("minimized to 0 of 3 faults, 1 of 100 operations")),
             "{lines:#?}"
         );
-        assert!(lines.iter().any(|line| line.contains("sixty is too much")), "{lines:#?}");
+        assert!(
+            lines.iter().any(|line| line.contains("sixty is too much")),
+            "{lines:#?}"
+        );
     }
 }
 
 #[test]
 fn process_exit_is_reported_with_status_and_stderr_tail() {
     let lines = failure_output("exiting", &[("SCHISM_SHRINK", "0")]);
-    assert!(lines[0].ends_with("panic") && lines[1].contains("called `std::process::exit` (exit "), "{lines:#?}");
+    assert!(
+        lines[0].ends_with("panic") && lines[1].contains("called `std::process::exit` (exit "),
+        "{lines:#?}"
+    );
     assert!(
         lines[1].contains(": 3)") && lines[2].ends_with("`host.exit`; its last output: no configuration"),
         "{lines:#?}"
@@ -364,7 +440,10 @@ fn nondeterministic_run_is_reported() {
 #[test]
 fn fault_without_effect_is_inconclusive() {
     let lines = failure_output("ineffective", &[]);
-    assert!(lines[0].contains("inconclusive: no failures, but 4 of 4 seeds were inconclusive"), "{lines:#?}");
+    assert!(
+        lines[0].contains("inconclusive: no failures, but 4 of 4 seeds were inconclusive"),
+        "{lines:#?}"
+    );
     assert!(lines[1].contains("nothing was sent between nodes"), "{lines:#?}");
 }
 
@@ -385,14 +464,25 @@ fn configuration_errors_suggest_a_fix() {
     let no_scenario = failure_output("without_a_scenario", &[]);
     assert!(no_scenario.join(" ").contains("no-such-file.toml"), "{no_scenario:#?}");
     let typo = failure_output("with_a_typo", &[]);
-    assert!(typo[1].contains("typo.toml:6:12: unknown field `duraton_ms`"), "{typo:#?}");
-    assert!(typo[2].starts_with("6 | timing") && typo[3].ends_with("           ^^^^^^^^^^"), "{typo:#?}");
+    assert!(
+        typo[1].contains("typo.toml:6:12: unknown field `duraton_ms`"),
+        "{typo:#?}"
+    );
+    assert!(
+        typo[2].starts_with("6 | timing") && typo[3].ends_with("           ^^^^^^^^^^"),
+        "{typo:#?}"
+    );
     assert!(typo[4].starts_with("help: did you mean `duration_ms`?"), "{typo:#?}");
     let budget = failure_output("loses_data", &[("SCHISM_SHRINK", "lots")]);
     assert!(
-        budget.join(" ").contains("invalid SCHISM_SHRINK value `lots`: expected a budget in simulated seconds"),
+        budget
+            .join(" ")
+            .contains("invalid SCHISM_SHRINK value `lots`: expected a budget in simulated seconds"),
         "{budget:#?}"
     );
     let no_number = failure_output("loses_data", &[("SCHISM_SEEDS", "many")]);
-    assert!(no_number.join(" ").contains("`many` is not a range of seeds"), "{no_number:#?}");
+    assert!(
+        no_number.join(" ").contains("`many` is not a range of seeds"),
+        "{no_number:#?}"
+    );
 }

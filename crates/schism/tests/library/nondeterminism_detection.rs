@@ -133,7 +133,9 @@ impl SystemUnderTest for LeakyCluster {}
 impl LeakyCluster {
     async fn handle(&self, host: &Host, command: Command) -> ClientReply {
         if host.id() != self.nodes[0] {
-            return ClientReply::Refused { hint: Some(self.nodes[0]) };
+            return ClientReply::Refused {
+                hint: Some(self.nodes[0]),
+            };
         }
         let applied = self.store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS);
         for peer in self.peers() {
@@ -141,13 +143,17 @@ impl LeakyCluster {
             let transport = host.transport();
             host.spawn(async move {
                 let timeout = Duration::from_millis(200);
-                let _ = transport.call(peer, MessageKind::Replicate, payload, timeout, None).await;
+                let _ = transport
+                    .call(peer, MessageKind::Replicate, payload, timeout, None)
+                    .await;
             });
         }
         match applied {
-            ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => {
-                ClientReply::Ok { outcome, acknowledged_by: host.id(), term: 1 }
-            }
+            ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => ClientReply::Ok {
+                outcome,
+                acknowledged_by: host.id(),
+                term: 1,
+            },
             ApplyResult::Stale | ApplyResult::SessionExpired { .. } => ClientReply::Unknown,
         }
     }
@@ -169,7 +175,12 @@ fn simulate_with(leak: NondeterminismSource, seed: u64) -> Trace {
     let run_spec = Scenario::parse("leaks", SCENARIO).unwrap().generate(seed).unwrap();
     let plan = RunPlan::new(&run_spec);
     let nodes = plan.spec.topology.node_ids().collect();
-    let cluster = LeakyCluster { leak, nodes, store: Arc::default(), started: Instant::now() };
+    let cluster = LeakyCluster {
+        leak,
+        nodes,
+        store: Arc::default(),
+        started: Instant::now(),
+    };
     let clients = ClusterSimulation::new(&plan.spec, &plan.load, Arc::new(cluster), None);
     simulate(&plan.spec, &Rc::new(clients)).unwrap().0.trace
 }
@@ -186,7 +197,12 @@ fn is_detected(leak: NondeterminismSource) -> bool {
     let first = run(7).unwrap();
     // Process-wide state may return to the same value by chance, so allow several rounds.
     let rounds = if leak == NondeterminismSource::None { 1 } else { 10 };
-    (0..rounds).any(|_| determinism::repeat_in_process(7, run).unwrap().iter().any(|(_, replayed)| *replayed != first))
+    (0..rounds).any(|_| {
+        determinism::repeat_in_process(7, run)
+            .unwrap()
+            .iter()
+            .any(|(_, replayed)| *replayed != first)
+    })
 }
 
 #[test]

@@ -59,7 +59,10 @@ impl Service for SyncLoop {
     }
 
     async fn call(&self, _: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
-        let command = Command { request_id: call.request_id, op: *call.op };
+        let command = Command {
+            request_id: call.request_id,
+            op: *call.op,
+        };
         match self.1.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS) {
             ApplyResult::Fresh(response) => CallResult::Ok(response),
             _ => CallResult::Unknown,
@@ -80,7 +83,11 @@ timing = {{ duration_ms = 6000 }}
 workload = {{ operations = 20 }}
 faults = [{{ at_ms = 1000, for_ms = 2500, target = "n1", {fault} }}]"#
     );
-    run_service(SyncLoop(reaction, Mutex::default()), &Scenario::parse("stops", &text).unwrap(), 1)
+    run_service(
+        SyncLoop(reaction, Mutex::default()),
+        &Scenario::parse("stops", &text).unwrap(),
+        1,
+    )
 }
 
 fn count(run: &CompletedRun, is_counted: fn(&EventKind) -> bool) -> usize {
@@ -89,7 +96,9 @@ fn count(run: &CompletedRun, is_counted: fn(&EventKind) -> bool) -> usize {
 
 /// Returns the only violation of a run.
 fn violation(run: &CompletedRun) -> (CheckName, String) {
-    let [violation] = &run.outcome.violations[..] else { panic!("{:?}", run.outcome.violations) };
+    let [violation] = &run.outcome.violations[..] else {
+        panic!("{:?}", run.outcome.violations)
+    };
     (violation.check, violation.certificate.to_string())
 }
 
@@ -99,7 +108,10 @@ fn code_after_a_power_loss_has_no_effect() {
         let run = run(reaction, r#"fault = "power_loss", at_operation = 2"#);
         assert_eq!(run.outcome.violations, []);
         let is_effect = |kind: &_| matches!(kind, EventKind::Role { .. } | EventKind::Send { .. } | EventKind::Panic);
-        assert_eq!((count(&run, is_effect), count(&run, |kind| *kind == EventKind::Start)), (0, 2));
+        assert_eq!(
+            (count(&run, is_effect), count(&run, |kind| *kind == EventKind::Start)),
+            (0, 2)
+        );
     }
 }
 
@@ -117,17 +129,24 @@ fn node_that_stops_on_a_disk_error_is_restarted_and_passes() {
 fn panic_long_after_a_disk_error_fails_and_names_the_remedy() {
     let run = run(Reaction::PanicLater, r#"fault = "disk_errors", at_operation = 2"#);
     let (check, explanation) = violation(&run);
-    assert!(check == CheckName::Panic && explanation.ends_with("call `host.exit(error)`"), "{explanation}");
+    assert!(
+        check == CheckName::Panic && explanation.ends_with("call `host.exit(error)`"),
+        "{explanation}"
+    );
 }
 
 #[test]
 fn node_that_cannot_start_is_reported_with_its_error() {
-    for (reaction, expected) in
-        [(Reaction::ExitOnRestart, CheckName::Liveness), (Reaction::PanicOnRestart, CheckName::Panic)]
-    {
+    for (reaction, expected) in [
+        (Reaction::ExitOnRestart, CheckName::Liveness),
+        (Reaction::PanicOnRestart, CheckName::Panic),
+    ] {
         let run = run(reaction, r#"fault = "crash""#);
         let (check, explanation) = violation(&run);
         assert_eq!(check, expected);
-        assert!(explanation.starts_with("n1 cannot start: ") && explanation.contains("bad header"), "{explanation}");
+        assert!(
+            explanation.starts_with("n1 cannot start: ") && explanation.contains("bad header"),
+            "{explanation}"
+        );
     }
 }

@@ -12,7 +12,10 @@ mod real {
     use tokio::net;
 
     fn run(case: impl AsyncFn() + Copy + 'static) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         let bounded = async { tokio::time::timeout(Duration::from_secs(300), case()).await };
         runtime.block_on(bounded).expect("the case should finish");
     }
@@ -51,7 +54,10 @@ mod simulated {
             };
             let (output, ()) = simulate(&spec, &Rc::new(node)).unwrap();
             assert_eq!(output.panics.first(), None, "with a latency of {latency_ms} ms");
-            assert!(has_finished.get(), "the case should finish with a latency of {latency_ms} ms");
+            assert!(
+                has_finished.get(),
+                "the case should finish with a latency of {latency_ms} ms"
+            );
         }
     }
 }

@@ -99,7 +99,10 @@ fn joined_texts(log: &[(u64, String)]) -> String {
 }
 
 fn time_of(log: &[(u64, String)], text: &str) -> u64 {
-    log.iter().find(|(_, seen)| seen == text).unwrap_or_else(|| panic!("no `{text}` in {log:?}")).0
+    log.iter()
+        .find(|(_, seen)| seen == text)
+        .unwrap_or_else(|| panic!("no `{text}` in {log:?}"))
+        .0
 }
 
 #[test]
@@ -108,7 +111,10 @@ fn bytes_arrive_in_order_one_latency_later() {
     assert_eq!(joined_texts(&log), "connected 0 1 2 3 4 5 6 7 8 9 end");
     // The run does not start exactly at zero; all later times are exact.
     let connected = time_of(&log, "connected");
-    assert!((20..=24).contains(&connected), "connecting should take one round trip: {log:?}");
+    assert!(
+        (20..=24).contains(&connected),
+        "connecting should take one round trip: {log:?}"
+    );
     assert!(time_of(&log, "3").abs_diff(connected + 1500 + 10) <= 5, "{log:?}");
 }
 
@@ -163,7 +169,10 @@ fn connect_is_refused_without_listener_and_blocks_during_partition() {
     }
     let partition = r#"faults = [{ fault = "partition", at_ms = 500, for_ms = 2500, groups = [["n1"], ["n2"]] }]"#;
     let log = observe(partition, listener, client);
-    assert!(joined_texts(&log).starts_with("ConnectionRefused NotFound hangs connected"), "{log:?}");
+    assert!(
+        joined_texts(&log).starts_with("ConnectionRefused NotFound hangs connected"),
+        "{log:?}"
+    );
     // Attempts are made at 1.32 s, 2.32 s and 4.32 s.
     assert!((4_320..4_360).contains(&time_of(&log, "connected")), "{log:?}");
 }
@@ -187,7 +196,10 @@ fn crash_closes_streams_and_restart_accepts_connections() {
     }
     let crash = r#"faults = [{ fault = "crash", at_ms = 1000, for_ms = 1000, target = "n1" }]"#;
     let log = observe(crash, listener, client);
-    assert!(joined_texts(&log).starts_with("read 0 BrokenPipe ConnectionRefused again"), "{log:?}");
+    assert!(
+        joined_texts(&log).starts_with("read 0 BrokenPipe ConnectionRefused again"),
+        "{log:?}"
+    );
     assert!((1_005..1_030).contains(&time_of(&log, "read 0")), "{log:?}");
 }
 
@@ -241,8 +253,19 @@ fn streams_send_only_segments() {
     let spec = simulation("messages = { duplicate_ppm = 500000, reorder_ms = 5 }");
     let (output, ()) = simulate(&spec, &Rc::new(two_nodes([listener, counter], &Log::default()))).unwrap();
 
-    let sent_kind = |kind| if let EventKind::Send { class, .. } = kind { Some(class) } else { None };
-    let mut kinds: Vec<MessageKind> = output.trace.events.iter().filter_map(|event| sent_kind(event.kind)).collect();
+    let sent_kind = |kind| {
+        if let EventKind::Send { class, .. } = kind {
+            Some(class)
+        } else {
+            None
+        }
+    };
+    let mut kinds: Vec<MessageKind> = output
+        .trace
+        .events
+        .iter()
+        .filter_map(|event| sent_kind(event.kind))
+        .collect();
     kinds.dedup();
     assert_eq!(kinds, [MessageKind::Segment]);
 }
@@ -285,12 +308,23 @@ fn runtime_tasks_pause_and_crash_with_their_node() {
     let observations = |fault: &str| -> Vec<(u64, String)> {
         let log = Log::default();
         let faults = format!(r#"faults = [{{ fault = "{fault}", at_ms = 1200, for_ms = 2000, target = "n1" }}]"#);
-        simulate(&simulation(&faults), &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log)))).unwrap();
+        simulate(
+            &simulation(&faults),
+            &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log))),
+        )
+        .unwrap();
         let observations = log.lock().unwrap();
-        observations.iter().filter(|(_, text)| text.ends_with(" ms")).take(4).cloned().collect()
+        observations
+            .iter()
+            .filter(|(_, text)| text.ends_with(" ms"))
+            .take(4)
+            .cloned()
+            .collect()
     };
     let expected = |third: (u64, &str), fourth: (u64, &str)| {
-        [(500, "500 ms"), (1000, "1000 ms"), third, fourth].map(|(at, text)| (at, text.to_owned())).to_vec()
+        [(500, "500 ms"), (1000, "1000 ms"), third, fourth]
+            .map(|(at, text)| (at, text.to_owned()))
+            .to_vec()
     };
     // A timer that expired during the pause fires late, as after SIGSTOP, and the clock has kept running.
     assert_eq!(observations("pause"), expected((3200, "3200 ms"), (3700, "3700 ms")));
@@ -315,7 +349,10 @@ fn tick_larger_than_latency_adds_no_delay() {
 fn receiver(host: Host, log: Log) -> ProcessFuture {
     Box::pin(async move {
         let socket = host.bind_datagram_socket(Some(53)).unwrap();
-        assert!(host.bind_datagram_socket(Some(53)).is_err(), "a port should allow only one socket");
+        assert!(
+            host.bind_datagram_socket(Some(53)).is_err(),
+            "a port should allow only one socket"
+        );
         loop {
             let datagram = socket.receive().await;
             record(&host, &log, String::from_utf8_lossy(&datagram.bytes));
@@ -348,7 +385,14 @@ fn count(seen: &[(u64, String)], text: &str) -> usize {
 fn datagram_arrives_once_after_its_latency() {
     let seen = observe("", receiver, sender);
     let numbers: Vec<&(u64, String)> = seen.iter().filter(|(_, text)| text != "answered").collect();
-    assert_eq!(numbers.iter().map(|(_, text)| text.clone()).collect::<Vec<_>>().concat(), "0123456789");
+    assert_eq!(
+        numbers
+            .iter()
+            .map(|(_, text)| text.clone())
+            .collect::<Vec<_>>()
+            .concat(),
+        "0123456789"
+    );
     for (number, (at_ms, _)) in numbers.iter().enumerate() {
         let expected = 500 * number as u64 + 10;
         assert!((expected..=expected + 2).contains(at_ms), "{number} at {at_ms} ms");
@@ -380,7 +424,10 @@ fn held_datagram_arrives_when_link_is_released() {
     let seen = observe(hold, receiver, sender);
     for number in ["4", "5", "6"] {
         let at_ms = seen.iter().find(|(_, text)| text == number).map(|(at_ms, _)| *at_ms);
-        assert!(at_ms.is_some_and(|at_ms| (3110..3115).contains(&at_ms)), "{number}: {seen:?}");
+        assert!(
+            at_ms.is_some_and(|at_ms| (3110..3115).contains(&at_ms)),
+            "{number}: {seen:?}"
+        );
     }
     assert_eq!(count(&seen, "answered"), 10);
 }
@@ -392,5 +439,12 @@ fn datagrams_are_lost_and_duplicated_as_scheduled() {
     };
     assert_eq!(observe(&messages("loss_ppm = 1000000"), receiver, sender), []);
     let duplicated = observe(&messages("duplicate_ppm = 1000000, reorder_ms = 50"), receiver, sender);
-    assert_eq!((count(&duplicated, "0"), count(&duplicated, "9"), count(&duplicated, "answered")), (2, 2, 20));
+    assert_eq!(
+        (
+            count(&duplicated, "0"),
+            count(&duplicated, "9"),
+            count(&duplicated, "answered")
+        ),
+        (2, 2, 20)
+    );
 }

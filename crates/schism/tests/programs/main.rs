@@ -34,12 +34,20 @@ impl Service for Server {
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<Option<u64>> {
-        let amount = if let CounterOp::Add(amount) = call.op { *amount } else { 0 };
+        let amount = if let CounterOp::Add(amount) = call.op {
+            *amount
+        } else {
+            0
+        };
         let exchange = async {
             let (mut stream, mut total) = (client.connect("n1", 80).await?, String::new());
             stream.write_all(amount.to_string().as_bytes()).await?;
             stream.read_to_string(&mut total).await?;
-            std::io::Result::Ok(total.parse().map_or(CallResult::Unknown, |total| CallResult::Ok(Some(total))))
+            std::io::Result::Ok(
+                total
+                    .parse()
+                    .map_or(CallResult::Unknown, |total| CallResult::Ok(Some(total))),
+            )
         };
         exchange.await.unwrap_or_else(CallResult::from)
     }
@@ -104,7 +112,11 @@ async fn restart_can_use_another_binary(cluster: Cluster<Server>) -> Result<(), 
     assert_eq!(cluster.call_any(CounterOp::Read).await?, Some(3));
     let mut stream = cluster.client_host().connect("n1", 80).await.unwrap();
     stream.write_all(b"0").await.unwrap();
-    assert_eq!(stream.read_u8().await.unwrap(), b'0', "only the new binary resets the counter after each request");
+    assert_eq!(
+        stream.read_u8().await.unwrap(),
+        b'0',
+        "only the new binary resets the counter after each request"
+    );
     Ok(())
 }
 
@@ -148,7 +160,9 @@ fn power_loss() -> Server {
 /// Runs `test` with the given environment variables, and returns whether it passed and what it printed.
 fn run(test: &str, variables: &[(&str, &str)]) -> (bool, String) {
     let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-    command.args(["--include-ignored", "--nocapture", "--exact", test]).envs(variables.iter().copied());
+    command
+        .args(["--include-ignored", "--nocapture", "--exact", test])
+        .envs(variables.iter().copied());
     let output = command.env_remove("SCHISM_SEEDS").output().unwrap();
     (output.status.success(), String::from_utf8(output.stderr).unwrap())
 }
@@ -161,7 +175,10 @@ fn failures_of_a_program_are_reported() {
         ("panic", "panic", "\n    lost the lease\n"),
     ] {
         let (passed, report) = run("scripted", &[(CASE_VAR, case)]);
-        assert!(!passed && report.contains(&format!("failed with seed 0 (1 of 1): {check}")), "{report}");
+        assert!(
+            !passed && report.contains(&format!("failed with seed 0 (1 of 1): {check}")),
+            "{report}"
+        );
         assert!(report.contains(evidence), "{report}");
     }
 }
@@ -169,15 +186,34 @@ fn failures_of_a_program_are_reported() {
 #[test]
 fn limits_are_not_verdicts() {
     for (test, case, reason) in [
-        ("generated", "missing", "could not start: program `no-such-program` not found"),
+        (
+            "generated",
+            "missing",
+            "could not start: program `no-such-program` not found",
+        ),
         ("generated", "not started", "no-such-command: "),
-        ("generated", "placeholder", "unknown placeholder {port}; expected one of: address, data, dir, election_ms"),
-        ("generated", "thread", "used host.data_dir() of n1, so the run cannot be repeated"),
-        ("scripted", "varies", "a limit of the simulator and not a verdict on the program"),
+        (
+            "generated",
+            "placeholder",
+            "unknown placeholder {port}; expected one of: address, data, dir, election_ms",
+        ),
+        (
+            "generated",
+            "thread",
+            "used host.data_dir() of n1, so the run cannot be repeated",
+        ),
+        (
+            "scripted",
+            "varies",
+            "a limit of the simulator and not a verdict on the program",
+        ),
     ] {
         let (passed, report) = run(test, &[(CASE_VAR, case)]);
         let report = report.replace('\n', " ");
-        assert!(!passed && report.starts_with(&format!("{test} could not be run")), "{report}");
+        assert!(
+            !passed && report.starts_with(&format!("{test} could not be run")),
+            "{report}"
+        );
         assert!(report.contains(reason), "{report}");
     }
 }
@@ -185,8 +221,14 @@ fn limits_are_not_verdicts() {
 #[test]
 fn single_seed_shows_labelled_output() {
     let (passed, output) = run("synced_data_survives_a_power_loss", &[("SCHISM_SEED", "0")]);
-    let line = output.lines().find(|line| line.starts_with("[n2 0.")).unwrap_or_default();
-    assert!(passed && line.ends_with(" s] serving with { n2 is 2 of n1=10.0.0.1,n2=10.0.0.2 }"), "{output}");
+    let line = output
+        .lines()
+        .find(|line| line.starts_with("[n2 0."))
+        .unwrap_or_default();
+    assert!(
+        passed && line.ends_with(" s] serving with { n2 is 2 of n1=10.0.0.1,n2=10.0.0.2 }"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -198,14 +240,23 @@ fn vanished_failure_does_not_pass_with_the_same_executable_and_programs() {
         (passed, report.split_whitespace().collect::<Vec<_>>().join(" "))
     };
     let (_, report) = run("no sync", ("SCHISM_SEED", "0"));
-    let saved = report.split_once("SCHISM_REPLAY=").expect(&report).1.split(' ').next().unwrap();
+    let saved = report
+        .split_once("SCHISM_REPLAY=")
+        .expect(&report)
+        .1
+        .split(' ')
+        .next()
+        .unwrap();
     let recording = std::fs::read_to_string(saved).unwrap();
     let replay = |case, text: &str| {
         std::fs::write(&file, text).unwrap();
         run(case, ("SCHISM_REPLAY", file.to_str().unwrap()))
     };
     let (passed, report) = replay("sync", &recording);
-    assert!(!passed && report.contains("no recorded file of the system has changed"), "{report}");
+    assert!(
+        !passed && report.contains("no recorded file of the system has changed"),
+        "{report}"
+    );
     let hash = &recording.split_once("test_executable = \"").unwrap().1[..32];
     let (passed, report) = replay("sync", &recording.replace(hash, &"0".repeat(32)));
     assert!(passed && report.contains("20 of 20 other schedules passed"), "{report}");

@@ -46,7 +46,11 @@ impl Drift {
 
     /// Returns the state after a change of the drift to `ppm` at true time `now_ns`.
     fn with_rate(self, now_ns: u64, ppm: i64) -> Drift {
-        Drift { true_ns: now_ns, local_ns: self.local_ns(now_ns), ppm }
+        Drift {
+            true_ns: now_ns,
+            local_ns: self.local_ns(now_ns),
+            ppm,
+        }
     }
 
     fn true_duration(self, duration: Duration) -> Duration {
@@ -90,7 +94,9 @@ impl Clocks {
     }
 
     fn drift(&self, host: HostId) -> Option<Drift> {
-        self.have_drifted.load(Ordering::Relaxed).then(|| lock(&self.drifted).get(&host).copied())?
+        self.have_drifted
+            .load(Ordering::Relaxed)
+            .then(|| lock(&self.drifted).get(&host).copied())?
     }
 
     /// Returns the local time of `host` at true time `now_ns`.
@@ -140,7 +146,10 @@ mod tests {
 
     #[test]
     fn shortest_sleep_on_a_fast_clock_takes_time() {
-        let fast = Drift { ppm: 500, ..Drift::default() };
+        let fast = Drift {
+            ppm: 500,
+            ..Drift::default()
+        };
         let true_ns = [0, 1, 1_000_500].map(|ns| fast.true_duration(Duration::from_nanos(ns)).as_nanos());
         assert_eq!(true_ns, [0, 1, 1_000_000]);
     }

@@ -102,7 +102,11 @@ impl EventRecorder {
         let hosts = names.len();
         let log = Log {
             seqs: vec![0; hosts],
-            trace: Trace { names, nodes, ..Trace::default() },
+            trace: Trace {
+                names,
+                nodes,
+                ..Trace::default()
+            },
             livelock: LivelockDetector::new(hosts, 0),
             ..Log::default()
         };
@@ -138,17 +142,23 @@ impl EventRecorder {
 
     /// Returns the simulated time at which the scenario started, or `None` during the warm-up.
     pub fn scenario_start(&self) -> Option<Duration> {
-        Some(self.scenario_start_ns.load(Ordering::Relaxed)).filter(|ns| *ns != UNKNOWN_TIME).map(Duration::from_nanos)
+        Some(self.scenario_start_ns.load(Ordering::Relaxed))
+            .filter(|ns| *ns != UNKNOWN_TIME)
+            .map(Duration::from_nanos)
     }
 
     /// Returns the scenario time, in nanoseconds.
     pub fn scenario_ns(&self) -> u64 {
-        self.now_ns().saturating_sub(self.scenario_start_ns.load(Ordering::Relaxed))
+        self.now_ns()
+            .saturating_sub(self.scenario_start_ns.load(Ordering::Relaxed))
     }
 
     /// Uses real time instead of simulated time. Events are discarded until [`EventRecorder::start_real_time`].
     pub fn with_real_time(self) -> EventRecorder {
-        EventRecorder { real_start: Some(OnceLock::new()), ..self }
+        EventRecorder {
+            real_start: Some(OnceLock::new()),
+            ..self
+        }
     }
 
     /// Marks `now` as the start of a run in real time.
@@ -187,7 +197,11 @@ impl EventRecorder {
             // The task was not started with `Host::spawn`, so the end of its poll is unknown and the time cannot be
             // cached.
             let running = HostId(self.running.load(Ordering::Relaxed));
-            return if running == HostId::WORLD { self.elapsed_ns() } else { self.now_at_ns(running) };
+            return if running == HostId::WORLD {
+                self.elapsed_ns()
+            } else {
+                self.now_at_ns(running)
+            };
         }
         let now_ns = self.now_at_ns(polled);
         self.polled_ns.store(now_ns, Ordering::Relaxed);
@@ -200,13 +214,17 @@ impl EventRecorder {
             Some(start) => Handle::try_current().is_ok().then(|| start.elapsed()),
             None => turmoil::sim_elapsed(),
         };
-        elapsed.map_or_else(|| self.step_ns.load(Ordering::Relaxed), |elapsed| elapsed.as_nanos() as u64)
+        elapsed.map_or_else(
+            || self.step_ns.load(Ordering::Relaxed),
+            |elapsed| elapsed.as_nanos() as u64,
+        )
     }
 
     /// Returns the simulated time of `host`. The time is read from the clock of the host's runtime, which advances at
     /// the same rate as the simulator.
     fn now_at_ns(&self, host: HostId) -> u64 {
-        self.since_epoch_ns().wrapping_add(self.offsets_ns[host.index()].load(Ordering::Relaxed))
+        self.since_epoch_ns()
+            .wrapping_add(self.offsets_ns[host.index()].load(Ordering::Relaxed))
     }
 
     /// Returns the nanoseconds from `epoch` to the current runtime's time, using wrapping arithmetic. The difference
@@ -273,7 +291,12 @@ impl EventRecorder {
         let by_process = !self.is_between_steps.load(Ordering::Relaxed);
         let mut log = lock(&self.log);
         // The events of the warm-up keep their simulated time until it ends.
-        log.push(t_ns.checked_sub(self.scenario_start_ns.load(Ordering::Relaxed)).unwrap_or(t_ns), host, kind);
+        log.push(
+            t_ns.checked_sub(self.scenario_start_ns.load(Ordering::Relaxed))
+                .unwrap_or(t_ns),
+            host,
+            kind,
+        );
         if by_process && let Some(events) = log.livelock.count_event(host, t_ns, &kind) {
             let name = log.trace.names.get(host.index()).cloned().unwrap_or_default();
             drop(log);
@@ -294,7 +317,11 @@ impl EventRecorder {
     /// Attaches fields to all messages that carry `payload`. `to_json` returns them as a JSON object, and is called once
     /// per distinct payload.
     pub fn describe_message(&self, payload: &[u8], to_json: impl FnOnce() -> String) {
-        lock(&self.log).trace.message_fields.entry(schism_trace::rng::hash_bytes(0, payload)).or_insert_with(to_json);
+        lock(&self.log)
+            .trace
+            .message_fields
+            .entry(schism_trace::rng::hash_bytes(0, payload))
+            .or_insert_with(to_json);
     }
 
     /// Calls `f` with the events from index `first` onwards, in recording order. Hosts take turns to run each step, so
@@ -311,13 +338,18 @@ impl EventRecorder {
 
     /// Allocates an ID for a message sent by `host`.
     pub(crate) fn next_message_id(&self, host: HostId) -> MessageId {
-        MessageId { host, number: self.messages[host.index()].fetch_add(1, Ordering::Relaxed) + 1 }
+        MessageId {
+            host,
+            number: self.messages[host.index()].fetch_add(1, Ordering::Relaxed) + 1,
+        }
     }
 
     /// Returns whether `host` is leader of any key scope.
     pub fn is_leader(&self, host: HostId) -> bool {
         let log = lock(&self.log);
-        log.roles.iter().any(|((holder, _), (role, _))| *holder == host && *role == Role::Leader)
+        log.roles
+            .iter()
+            .any(|((holder, _), (role, _))| *holder == host && *role == Role::Leader)
     }
 
     /// Records that `node` acknowledged a client's write. If the system never reports roles, this node is treated as
@@ -342,7 +374,9 @@ impl EventRecorder {
     pub fn leader(&self) -> Option<HostId> {
         let log = lock(&self.log);
         if !log.has_roles {
-            return log.last_writer.map(|writer| forwarding_target(&log.trace, writer).unwrap_or(writer));
+            return log
+                .last_writer
+                .map(|writer| forwarding_target(&log.trace, writer).unwrap_or(writer));
         }
         log.roles
             .iter()
@@ -367,7 +401,11 @@ impl EventRecorder {
 fn forwarding_target(trace: &Trace, node: HostId) -> Option<HostId> {
     let is_node = |host: HostId| (1..=trace.nodes).contains(&host.index());
     // Earlier messages may be those of a leader that the fault has deposed.
-    let recent = trace.events.iter().rev().take_while(|event| !matches!(event.kind, EventKind::FaultStart { .. }));
+    let recent = trace
+        .events
+        .iter()
+        .rev()
+        .take_while(|event| !matches!(event.kind, EventKind::FaultStart { .. }));
     let links = recent.filter_map(|event| match event.kind {
         EventKind::Send { to, .. } if is_node(event.host) && is_node(to) && to != event.host => Some((event.host, to)),
         _ => None,
@@ -386,7 +424,13 @@ mod tests {
 
     #[test]
     fn time_advances_regardless_of_the_creating_runtime_clock() {
-        let paused = || -> Runtime { Builder::new_current_thread().enable_time().start_paused(true).build().unwrap() };
+        let paused = || -> Runtime {
+            Builder::new_current_thread()
+                .enable_time()
+                .start_paused(true)
+                .build()
+                .unwrap()
+        };
         let recorder = paused().block_on(async {
             tokio::time::advance(Duration::from_secs(3600)).await;
             EventRecorder::new(vec!["world".into(), "n1".into()], 1)
@@ -408,8 +452,23 @@ mod tests {
     fn leader_is_the_node_to_which_the_last_writer_forwards() {
         let recorder = EventRecorder::new(["world", "n1", "n2", "n3"].map(String::from).into(), 3);
         let send = |from, to| {
-            let (message, class) = (MessageId { host: HostId(from), number: 1 }, schism_trace::MessageKind::Request);
-            recorder.record(HostId(from), EventKind::Send { to: HostId(to), message, class, cause: None, payload: 0 });
+            let (message, class) = (
+                MessageId {
+                    host: HostId(from),
+                    number: 1,
+                },
+                schism_trace::MessageKind::Request,
+            );
+            recorder.record(
+                HostId(from),
+                EventKind::Send {
+                    to: HostId(to),
+                    message,
+                    class,
+                    cause: None,
+                    payload: 0,
+                },
+            );
         };
         recorder.record_write_ack(HostId(1));
         [(1, 2), (2, 1)].into_iter().for_each(|(from, to)| send(from, to));
@@ -426,7 +485,10 @@ mod tests {
         recorder.record(HostId(1), EventKind::Pause);
         recorder.start_real_time(Instant::now().into_std());
         recorder.record(HostId(1), EventKind::Resume);
-        assert_eq!(Vec::from_iter(recorder.take_trace().events.iter().map(|event| event.kind)), [EventKind::Resume]);
+        assert_eq!(
+            Vec::from_iter(recorder.take_trace().events.iter().map(|event| event.kind)),
+            [EventKind::Resume]
+        );
     }
 
     #[test]

@@ -37,14 +37,28 @@ impl LivelockDetector {
     /// Creates a detector for a run with the given numbers of hosts and client operations.
     pub(crate) fn new(hosts: usize, operations: usize) -> LivelockDetector {
         let budget = BASE_EVENT_BUDGET + EVENTS_PER_OPERATION * operations;
-        LivelockDetector { base_budget: budget, hosts: vec![HostActivity { t_ns: u64::MAX, events: 0, budget }; hosts] }
+        LivelockDetector {
+            base_budget: budget,
+            hosts: vec![
+                HostActivity {
+                    t_ns: u64::MAX,
+                    events: 0,
+                    budget
+                };
+                hosts
+            ],
+        }
     }
 
     /// Counts an event. Returns the number of events at this instant if that number exceeds the budget.
     pub(crate) fn count_event(&mut self, host: HostId, t_ns: u64, kind: &EventKind) -> Option<usize> {
         let activity = &mut self.hosts[host.index()];
         if activity.t_ns != t_ns {
-            *activity = HostActivity { t_ns, events: 0, budget: self.base_budget };
+            *activity = HostActivity {
+                t_ns,
+                events: 0,
+                budget: self.base_budget,
+            };
         }
         activity.events += 1;
         match kind {
@@ -71,7 +85,11 @@ mod tests {
     const NODE: HostId = HostId(1);
 
     fn delivery_from(host: HostId) -> EventKind {
-        EventKind::Deliver { from: host, message: MessageId { host, number: 1 }, class: MessageKind::Request }
+        EventKind::Deliver {
+            from: host,
+            message: MessageId { host, number: 1 },
+            class: MessageKind::Request,
+        }
     }
 
     /// Counts `events` events and returns `true` if they stay within the budget. Every tenth event is of kind `tenth`.
@@ -79,7 +97,15 @@ mod tests {
         let t_ns = livelock.hosts[NODE.index()].t_ns.wrapping_add(1);
         (0..events).all(|index| {
             livelock
-                .count_event(NODE, t_ns, if index % 10 == 0 { &tenth } else { &EventKind::Sync { writes: 1 } })
+                .count_event(
+                    NODE,
+                    t_ns,
+                    if index % 10 == 0 {
+                        &tenth
+                    } else {
+                        &EventKind::Sync { writes: 1 }
+                    },
+                )
                 .is_none()
         })
     }
@@ -93,12 +119,19 @@ mod tests {
             "the budget is reset in each step"
         );
         assert!(is_within_budget(&mut livelock, BASE_EVENT_BUDGET, EventKind::Start));
-        assert!(!is_within_budget(&mut livelock, BASE_EVENT_BUDGET + 1, EventKind::Start));
+        assert!(!is_within_budget(
+            &mut livelock,
+            BASE_EVENT_BUDGET + 1,
+            EventKind::Start
+        ));
         assert!(
             livelock.count_event(NODE, 2, &EventKind::Panic).is_none(),
             "the resulting panic is not another livelock"
         );
-        assert!(!is_within_budget(&mut livelock, many, delivery_from(NODE)), "messages to self add no budget");
+        assert!(
+            !is_within_budget(&mut livelock, many, delivery_from(NODE)),
+            "messages to self add no budget"
+        );
         assert!(is_within_budget(&mut livelock, many, delivery_from(HostId(2))));
     }
 
@@ -106,8 +139,20 @@ mod tests {
     fn simultaneous_timeouts_of_many_clients_are_not_a_livelock() {
         let clients = 40_000;
         let retry_events = EVENTS_PER_OPERATION * clients;
-        assert!(!is_within_budget(&mut LivelockDetector::new(3, 0), retry_events, EventKind::Start));
-        assert!(is_within_budget(&mut LivelockDetector::new(3, clients), retry_events, EventKind::Start));
-        assert!(!is_within_budget(&mut LivelockDetector::new(3, clients), 2 * retry_events, EventKind::Start));
+        assert!(!is_within_budget(
+            &mut LivelockDetector::new(3, 0),
+            retry_events,
+            EventKind::Start
+        ));
+        assert!(is_within_budget(
+            &mut LivelockDetector::new(3, clients),
+            retry_events,
+            EventKind::Start
+        ));
+        assert!(!is_within_budget(
+            &mut LivelockDetector::new(3, clients),
+            2 * retry_events,
+            EventKind::Start
+        ));
     }
 }

@@ -6,7 +6,14 @@ use std::path::Path;
 use std::process::Command;
 
 /// The `unshare` options that create the namespaces and tie the child's lifetime to its parent.
-const NAMESPACE_ARGS: [&str; 6] = ["--pid", "--fork", "--kill-child=KILL", "--mount", "--mount-proc", "--net"];
+const NAMESPACE_ARGS: [&str; 6] = [
+    "--pid",
+    "--fork",
+    "--kill-child=KILL",
+    "--mount",
+    "--mount-proc",
+    "--net",
+];
 /// The `unshare` options for a user namespace, in which the current user is root and may create the other namespaces.
 const USER_NAMESPACE_ARGS: [&str; 2] = ["--user", "--map-root-user"];
 

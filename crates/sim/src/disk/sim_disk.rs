@@ -86,12 +86,22 @@ impl Disk {
         on_power_loss: Box<dyn Fn() + Send + Sync>,
     ) -> Disk {
         let data_dir = DataDir::new(host, context.clone(), processes.clone(), crash_model);
-        Disk { host, context, processes, on_power_loss, state: Mutex::default(), data_dir }
+        Disk {
+            host,
+            context,
+            processes,
+            on_power_loss,
+            state: Mutex::default(),
+            data_dir,
+        }
     }
 
     /// Returns a handle for the current process.
     pub(crate) fn open(self: &Arc<Disk>) -> DiskFile {
-        DiskFile { disk: self.clone(), process: lock(&self.state).process }
+        DiskFile {
+            disk: self.clone(),
+            process: lock(&self.state).process,
+        }
     }
 
     /// Returns the latency of a sync under the active faults.
@@ -169,10 +179,13 @@ impl Disk {
         state.power_losses += 1;
         let (now, horizon) = (state.counter.operation_count(), DurableHorizon::synced_at(state.synced));
         let seed = torn.then(|| rng::hash(self.context.seed(), &[0x7465_6172, u64::from(self.host.0), now]));
-        let lost = state.content.lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed);
+        let lost = state
+            .content
+            .lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed);
         drop(guard);
         if lost.changes > 0 {
-            self.context.report_lost_data(self.host, format!("the disk lost {lost}"));
+            self.context
+                .report_lost_data(self.host, format!("the disk lost {lost}"));
         }
         let lost = lost.changes as u32 + self.data_dir.power_off(torn);
         self.context.recorder().record(self.host, EventKind::PowerOff { lost });
@@ -196,8 +209,10 @@ impl Disk {
             );
             let damage_device = || file.is_empty() && lock(&self.state).content.damage(random, truncate);
             if !self.data_dir.damage(&file, random, truncate) && !damage_device() {
-                let reason =
-                    format!("corrupt_file has no effect: no file of {} that has data matches `{file}`", self.host);
+                let reason = format!(
+                    "corrupt_file has no effect: no file of {} that has data matches `{file}`",
+                    self.host
+                );
                 self.context.report_ineffective_fault(fault, reason);
             }
         }
@@ -210,7 +225,9 @@ impl Disk {
     /// Counts a write or sync and decides its outcome. `written` is the byte range of a write.
     fn record_operation(&self, faults: &DiskState, written: Option<Range<u64>>) -> IoOutcome {
         let errors: BTreeMap<u32, u64> = match faults.has_single_errors {
-            true => self.context.with_active_faults(|active| active.single_operation_disk_errors(self.host).collect()),
+            true => self
+                .context
+                .with_active_faults(|active| active.single_operation_disk_errors(self.host).collect()),
             false => BTreeMap::new(),
         };
         let mut state = lock(&self.state);
@@ -228,7 +245,10 @@ impl Disk {
             }
             IoOutcome::PowerLost => {
                 self.power_off(faults.torn);
-                faults.power_loss_at.iter().for_each(|point| self.processes.push_power_loss(point.fault_id));
+                faults
+                    .power_loss_at
+                    .iter()
+                    .for_each(|point| self.processes.push_power_loss(point.fault_id));
                 Err(io::Error::other("simulated power loss"))
             }
         }
@@ -272,7 +292,9 @@ impl DiskFile {
     ) -> io::Result<()> {
         let faults = self.check_usable()?;
         let needs_space = |content: &Content| {
-            let first_hole = written.as_ref().and_then(|range| content.seek_data_or_hole(range.start, false));
+            let first_hole = written
+                .as_ref()
+                .and_then(|range| content.seek_data_or_hole(range.start, false));
             end > content.length() || first_hole.is_some_and(|hole| hole < end)
         };
         if faults.full && needs_space(&lock(&self.disk.state).content) {
@@ -308,7 +330,10 @@ impl BlockDevice for DiskFile {
         out.copy_from_slice(&bytes);
         state.reads += 1;
         if faults.corrupt_ppm > 0 && !out.is_empty() {
-            let sample = rng::hash(self.disk.context.seed(), &[0x6269_7473, u64::from(self.disk.host.0), state.reads]);
+            let sample = rng::hash(
+                self.disk.context.seed(),
+                &[0x6269_7473, u64::from(self.disk.host.0), state.reads],
+            );
             if rng::bernoulli(sample, faults.corrupt_ppm) {
                 let bit = rng::scale_below(rng::hash(sample, &[1]), out.len() as u64 * 8) as usize;
                 out[bit / 8] ^= 1 << (bit % 8);
@@ -320,7 +345,9 @@ impl BlockDevice for DiskFile {
 
     fn set_len(&self, length: u64) -> io::Result<()> {
         // As in a journalling file system, a later write can survive a power loss only if this length change does too.
-        self.apply_change(length, None, |content, now| content.set_length(length, CrashModel::Ext4, now))
+        self.apply_change(length, None, |content, now| {
+            content.set_length(length, CrashModel::Ext4, now)
+        })
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -335,7 +362,10 @@ impl BlockDevice for DiskFile {
             state.synced = state.counter.operation_count();
         }
         drop(state);
-        self.disk.context.recorder().record(self.disk.host, EventKind::Sync { writes });
+        self.disk
+            .context
+            .recorder()
+            .record(self.disk.host, EventKind::Sync { writes });
         Ok(())
     }
 

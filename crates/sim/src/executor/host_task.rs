@@ -49,9 +49,17 @@ where
 {
     let id = owner.id();
     let spawner = current_owner().map_or(id, |current| current.id());
-    assert!(spawner == id, "a task on host {spawner} cannot spawn a task on another host (Host({id}))");
+    assert!(
+        spawner == id,
+        "a task on host {spawner} cannot spawn a task on another host (Host({id}))"
+    );
     let (current, yielder, future) = (Some(owner.clone()), RandomYield::default(), Some(Box::pin(future) as _));
-    tokio::task::spawn_local(HostTask::<F::Output> { owner, current, yielder, future })
+    tokio::task::spawn_local(HostTask::<F::Output> {
+        owner,
+        current,
+        yielder,
+        future,
+    })
 }
 
 /// Spawns a task in the process of the running task.
@@ -77,7 +85,13 @@ impl<T> Future for HostTask<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
-        let HostTask { owner, current, yielder, future: Some(future) } = &mut *self else {
+        let HostTask {
+            owner,
+            current,
+            yielder,
+            future: Some(future),
+        } = &mut *self
+        else {
             unreachable!("polled while dropped")
         };
         let (processes, id) = (owner.processes(), owner.id());

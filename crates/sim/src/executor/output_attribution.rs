@@ -44,7 +44,11 @@ impl FromStr for OutputTag {
         let mut parts = text.splitn(3, ' ');
         let mut number = || parts.next().and_then(|part| part.parse().ok()).ok_or(());
         let (number, t_ns) = (number()?, number()?);
-        Ok(OutputTag { number, t_ns, host: parts.next().ok_or(())?.to_owned() })
+        Ok(OutputTag {
+            number,
+            t_ns,
+            host: parts.next().ok_or(())?.to_owned(),
+        })
     }
 }
 
@@ -74,7 +78,11 @@ pub fn write_tag(host: &str, t_ns: u64) {
         return;
     }
     let number = last.as_ref().map_or(0, |last| last.number + 1);
-    let tag = OutputTag { number, t_ns, host: host.to_owned() };
+    let tag = OutputTag {
+        number,
+        t_ns,
+        host: host.to_owned(),
+    };
     // Ignore write errors: a closed stream has no reader.
     let _ = write!(std::io::stdout(), "{tag}");
     let _ = write!(std::io::stderr(), "{tag}");
@@ -109,14 +117,33 @@ mod tests {
 
     #[test]
     fn streams_are_merged_in_order_and_untagged_text_is_dropped() {
-        let tag = |number, t_ns, host: &str| OutputTag { number, t_ns, host: host.into() }.to_string();
-        let (start, a, b, end) = (tag(0, 0, ""), tag(1, 5, "n1"), tag(2, 7, "east.clients"), tag(3, u64::MAX, ""));
+        let tag = |number, t_ns, host: &str| {
+            OutputTag {
+                number,
+                t_ns,
+                host: host.into(),
+            }
+            .to_string()
+        };
+        let (start, a, b, end) = (
+            tag(0, 0, ""),
+            tag(1, 5, "n1"),
+            tag(2, 7, "east.clients"),
+            tag(3, u64::MAX, ""),
+        );
         let out = format!("running 1 test\ntest x ... {start}made\n{a}one\ntwo{b}{end}ok\n");
         let err = format!("warning{start}{a}{b}three\n{end}");
-        let parsed: Vec<(u64, String, String)> =
-            parse_tagged_output(&out, &err).into_iter().map(|(tag, line)| (tag.t_ns, tag.host, line)).collect();
-        let expected = [(0, "", "made"), (5, "n1", "one"), (5, "n1", "two"), (7, "east.clients", "three")]
-            .map(|(t_ns, host, line)| (t_ns, host.to_owned(), line.to_owned()));
+        let parsed: Vec<(u64, String, String)> = parse_tagged_output(&out, &err)
+            .into_iter()
+            .map(|(tag, line)| (tag.t_ns, tag.host, line))
+            .collect();
+        let expected = [
+            (0, "", "made"),
+            (5, "n1", "one"),
+            (5, "n1", "two"),
+            (7, "east.clients", "three"),
+        ]
+        .map(|(t_ns, host, line)| (t_ns, host.to_owned(), line.to_owned()));
         assert_eq!(parsed, expected);
     }
 }

@@ -21,12 +21,19 @@ const EXPLANATIONS: [(&[&str], &str); 3] = [
          keep `tokio::signal` and `tokio::process` out of the code under test",
     ),
     (
-        &["global default trace dispatcher", "SetLoggerError", "after logger initialized"],
+        &[
+            "global default trace dispatcher",
+            "SetLoggerError",
+            "after logger initialized",
+        ],
         "all nodes and their restarts share one process, which can have only one global logger; install it in `main`, \
          or use `try_init`",
     ),
     (
-        &["start a runtime from within a runtime", "blocking only when running on the multi-threaded runtime"],
+        &[
+            "start a runtime from within a runtime",
+            "blocking only when running on the multi-threaded runtime",
+        ],
         "a node runs on the simulator's single-threaded runtime; use `.await` instead of `block_on` or \
          `block_in_place`",
     ),
@@ -110,20 +117,38 @@ fn store_panic(panic: CaughtPanic) {
 /// Formats a panic's location and message as one machine-independent line.
 fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
     let text = info.payload_as_str().unwrap_or("no message");
-    let explanation = EXPLANATIONS.iter().find(|(parts, _)| parts.iter().any(|part| text.contains(part)));
-    let text = explanation.map_or(text, |(_, explanation)| explanation).replace('\n', " ");
-    let Some(location) = info.location() else { return CaughtPanic { message: text, origin: PanicOrigin::Unknown } };
+    let explanation = EXPLANATIONS
+        .iter()
+        .find(|(parts, _)| parts.iter().any(|part| text.contains(part)));
+    let text = explanation
+        .map_or(text, |(_, explanation)| explanation)
+        .replace('\n', " ");
+    let Some(location) = info.location() else {
+        return CaughtPanic {
+            message: text,
+            origin: PanicOrigin::Unknown,
+        };
+    };
 
     let location = format!("{}:{}", portable_path(location.file()), location.line());
-    CaughtPanic { message: format!("{location}: {text}"), origin: PanicOrigin::Source(location) }
+    CaughtPanic {
+        message: format!("{location}: {text}"),
+        origin: PanicOrigin::Source(location),
+    }
 }
 
 /// Strips the machine-specific prefix from a source path.
 fn portable_path(file: &str) -> &str {
     // `~/.cargo/registry/src/INDEX/CRATE-VERSION/src/...` and `/rustc/COMMIT/library/...`
-    let after =
-        |root: &str| file.split_once(root).and_then(|(_, rest)| rest.split_once(['/', '\\'])).map(|(_, rest)| rest);
-    after("/registry/src/").or_else(|| after("\\registry\\src\\")).or_else(|| after("/rustc/")).unwrap_or(file)
+    let after = |root: &str| {
+        file.split_once(root)
+            .and_then(|(_, rest)| rest.split_once(['/', '\\']))
+            .map(|(_, rest)| rest)
+    };
+    after("/registry/src/")
+        .or_else(|| after("\\registry\\src\\"))
+        .or_else(|| after("/rustc/"))
+        .unwrap_or(file)
 }
 
 #[cfg(test)]
@@ -134,8 +159,16 @@ mod tests {
     fn panic_is_returned_as_its_message() {
         assert_eq!(catch_panic(|| 7), Ok(7));
         let message = catch_panic(|| panic!("sixty is\ntoo much")).unwrap_err().message;
-        assert!(message.starts_with(file!()) && message.ends_with(": sixty is too much"), "{message}");
-        assert!(catch_panic(|| Vec::<u8>::new()[1]).unwrap_err().message.contains("index out of bounds"));
+        assert!(
+            message.starts_with(file!()) && message.ends_with(": sixty is too much"),
+            "{message}"
+        );
+        assert!(
+            catch_panic(|| Vec::<u8>::new()[1])
+                .unwrap_err()
+                .message
+                .contains("index out of bounds")
+        );
     }
 
     #[test]
@@ -146,16 +179,29 @@ mod tests {
             panic!("consequence")
         };
         assert!(catch_panic(twice).unwrap_err().message.ends_with(": cause"));
-        assert!(catch_panic_including_nested(twice).unwrap_err().message.ends_with(": cause"));
+        assert!(
+            catch_panic_including_nested(twice)
+                .unwrap_err()
+                .message
+                .ends_with(": cause")
+        );
         assert_eq!(catch_panic(swallow), Ok(()));
-        assert!(catch_panic(|| panic!("unrelated")).unwrap_err().message.ends_with(": unrelated"));
+        assert!(
+            catch_panic(|| panic!("unrelated"))
+                .unwrap_err()
+                .message
+                .ends_with(": unrelated")
+        );
     }
 
     #[test]
     fn paths_are_the_same_on_every_machine() {
         let crates = "/home/me/.cargo/registry/src/index.crates.io-1949/openraft-0.10.2/src/raft.rs";
         assert_eq!(portable_path(crates), "openraft-0.10.2/src/raft.rs");
-        assert_eq!(portable_path("/rustc/59807616/library/alloc/src/vec.rs"), "library/alloc/src/vec.rs");
+        assert_eq!(
+            portable_path("/rustc/59807616/library/alloc/src/vec.rs"),
+            "library/alloc/src/vec.rs"
+        );
         assert_eq!(
             portable_path("crates/sim/src/executor/panic_capture.rs"),
             "crates/sim/src/executor/panic_capture.rs"

@@ -102,12 +102,20 @@ pub struct SimulatorLimits {
 impl SimulatorLimits {
     /// Returns the names of the refused calls that programs may depend on.
     pub fn refused_names(&self) -> BTreeSet<String> {
-        self.refused_calls.iter().filter(|call| !call.has_fallback).map(|call| call.name.clone()).collect()
+        self.refused_calls
+            .iter()
+            .filter(|call| !call.has_fallback)
+            .map(|call| call.name.clone())
+            .collect()
     }
 
     /// Records a refused call.
     pub fn add_refused_call(&mut self, call: RefusedCall) {
-        let mut recent = self.refused_calls.iter().rev().take_while(|known| known.t_ns + 1_000_000_000 > call.t_ns);
+        let mut recent = self
+            .refused_calls
+            .iter()
+            .rev()
+            .take_while(|known| known.t_ns + 1_000_000_000 > call.t_ns);
         if !recent.any(|known| known.host == call.host && known.name == call.name) {
             self.refused_calls.push(call);
         }
@@ -154,7 +162,9 @@ impl ProcessTable {
             halted: (0..hosts).map(|_| AtomicBool::new(false)).collect(),
             election_faults: Mutex::default(),
             stop_requests: Mutex::default(),
-            task_order_rngs: (0..hosts).map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}")))).collect(),
+            task_order_rngs: (0..hosts)
+                .map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}"))))
+                .collect(),
             panics: Mutex::default(),
             exits: Mutex::default(),
             due_power_losses: Mutex::default(),
@@ -221,7 +231,12 @@ impl ProcessTable {
             return;
         }
         self.context.recorder().record(host, EventKind::Panic);
-        let panic = NodePanic { host, t_ns: self.context.recorder().scenario_ns(), message, origin };
+        let panic = NodePanic {
+            host,
+            t_ns: self.context.recorder().scenario_ns(),
+            message,
+            origin,
+        };
         self.pause_gate(host).pause();
         lock(&self.panics).push(panic);
         self.has_updates.store(true, Ordering::Relaxed);

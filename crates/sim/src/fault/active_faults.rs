@@ -110,7 +110,9 @@ impl ActiveFaults {
     /// From now on, combines faults in order of start time, as a replay of the recorded schedule does. Returns that
     /// order. Call this after replacing or registering a fault.
     pub(crate) fn order_by_start(&mut self) -> Vec<usize> {
-        self.order.insert(executed_schedule::start_order(&self.schedule)).clone()
+        self.order
+            .insert(executed_schedule::start_order(&self.schedule))
+            .clone()
     }
 
     /// Returns the schedule, with actual start times for the triggers that have fired.
@@ -121,7 +123,10 @@ impl ActiveFaults {
     /// Starts a fault. `role_holders` are the nodes that currently have the roles that the fault targets.
     pub fn start(&mut self, fault: u32, role_holders: impl Into<RoleHolders>) {
         let kind = &self.schedule.faults[fault as usize].kind;
-        let effect = kind.effect(&TargetResolver { topology: &self.topology, role_holders: role_holders.into() });
+        let effect = kind.effect(&TargetResolver {
+            topology: &self.topology,
+            role_holders: role_holders.into(),
+        });
         self.effects[fault as usize] = Some(ActiveEffect { effect, dormant: false });
         self.recompute();
     }
@@ -157,7 +162,10 @@ impl ActiveFaults {
 
     /// Returns the indices of the active faults in ascending order.
     pub fn active_indices(&self) -> impl Iterator<Item = u32> + '_ {
-        (0u32..).zip(&self.effects).filter(|(_, active)| active.is_some()).map(|(fault, _)| fault)
+        (0u32..)
+            .zip(&self.effects)
+            .filter(|(_, active)| active.is_some())
+            .map(|(fault, _)| fault)
     }
 
     /// Returns the state of the directed link from `from` to `to`.
@@ -167,7 +175,10 @@ impl ActiveFaults {
 
     /// Returns the baseline message chaos combined with the active message faults for this link and kind.
     pub fn message_chaos(&self, from: HostId, to: HostId, kind: MessageKind) -> MessageChaos {
-        match self.chaos.get(self.link_index(from, to) * MessageKind::ALL.len() + kind as usize) {
+        match self
+            .chaos
+            .get(self.link_index(from, to) * MessageKind::ALL.len() + kind as usize)
+        {
             Some(chaos) => *chaos,
             None => self.baseline,
         }
@@ -190,7 +201,10 @@ impl ActiveFaults {
             if let FaultEffect::NamedProcess(set, name, state) = &active.effect
                 && set.contains(host)
             {
-                states.entry(name).and_modify(|combined| *combined = *state.max(combined)).or_insert(*state);
+                states
+                    .entry(name)
+                    .and_modify(|combined| *combined = *state.max(combined))
+                    .or_insert(*state);
             }
         }
         states
@@ -204,17 +218,22 @@ impl ActiveFaults {
     /// Returns the active faults that make a single disk operation fail on `host`. Each item is the fault's index and
     /// the number of the operation that fails, counted from the start of the fault.
     pub fn single_operation_disk_errors(&self, host: HostId) -> impl Iterator<Item = (u32, u64)> + '_ {
-        (0u32..).zip(&self.effects).filter_map(move |(fault, active)| match active.as_ref()?.effect {
-            FaultEffect::DiskError(set, n) if set.contains(host) => Some((fault, n)),
-            _ => None,
-        })
+        (0u32..)
+            .zip(&self.effects)
+            .filter_map(move |(fault, active)| match active.as_ref()?.effect {
+                FaultEffect::DiskError(set, n) if set.contains(host) => Some((fault, n)),
+                _ => None,
+            })
     }
 
     /// Returns the clock skew of `host`. The combined drift is clamped to the range of a single fault, so a clock never
     /// runs backwards.
     pub fn clock_state(&self, host: HostId) -> ClockSkew {
         let sum = self.clocks[host.index()];
-        ClockSkew { drift_ppm: sum.drift_ppm.clamp(MIN_DRIFT_PPM, MAX_DRIFT_PPM), ..sum }
+        ClockSkew {
+            drift_ppm: sum.drift_ppm.clamp(MIN_DRIFT_PPM, MAX_DRIFT_PPM),
+            ..sum
+        }
     }
 
     /// Returns the requested members. The last active membership fault in the schedule wins. If there is none, all nodes
@@ -225,8 +244,10 @@ impl ActiveFaults {
 
     /// Applies a power loss that was waiting for its disk operation. Does nothing if the fault is not active.
     pub fn apply_deferred_power_loss(&mut self, fault: u32) {
-        if let Some(ActiveEffect { effect: FaultEffect::PowerLoss { at_operation, .. }, .. }) =
-            &mut self.effects[fault as usize]
+        if let Some(ActiveEffect {
+            effect: FaultEffect::PowerLoss { at_operation, .. },
+            ..
+        }) = &mut self.effects[fault as usize]
         {
             *at_operation = None;
             self.recompute();
@@ -247,7 +268,9 @@ impl ActiveFaults {
         self.members = None;
         let hosts = self.topology.host_count();
         let order = self.order.clone().unwrap_or_else(|| (0..self.effects.len()).collect());
-        let active = order.iter().filter_map(|index| Some((*index as u32, self.effects[*index].as_ref()?)));
+        let active = order
+            .iter()
+            .filter_map(|index| Some((*index as u32, self.effects[*index].as_ref()?)));
         for (fault, active) in active.filter(|(_, active)| !active.dormant) {
             match &active.effect {
                 FaultEffect::Partition(links) => {
@@ -278,13 +301,26 @@ impl ActiveFaults {
                     }
                 }
                 FaultEffect::DiskError(set, _) => {
-                    set.iter().for_each(|host| self.disks[host.index()].has_single_errors = true);
+                    set.iter()
+                        .for_each(|host| self.disks[host.index()].has_single_errors = true);
                 }
-                FaultEffect::PowerLoss { set, torn, at_operation, from_seek } => {
+                FaultEffect::PowerLoss {
+                    set,
+                    torn,
+                    at_operation,
+                    from_seek,
+                } => {
                     for host in set.iter() {
-                        let power_loss_at =
-                            at_operation.map(|nth| PowerLossPoint { fault_id: fault, nth, from_seek: *from_seek });
-                        let state = DiskState { torn: *torn, power_loss_at, ..DiskState::default() };
+                        let power_loss_at = at_operation.map(|nth| PowerLossPoint {
+                            fault_id: fault,
+                            nth,
+                            from_seek: *from_seek,
+                        });
+                        let state = DiskState {
+                            torn: *torn,
+                            power_loss_at,
+                            ..DiskState::default()
+                        };
                         self.disks[host.index()] = self.disks[host.index()].combine(&state);
                         if at_operation.is_none() {
                             self.processes[host.index()] = self.processes[host.index()].max(ProcessState::PoweredOff);
@@ -319,7 +355,11 @@ impl ActiveFaults {
                     .iter()
                     .all(|kind| self.message_chaos(from, to, *kind) == other.message_chaos(from, to, *kind))
         };
-        let hosts = || (1..topology.host_count() as u16).map(HostId).filter(|host| !is_crashed(*host));
+        let hosts = || {
+            (1..topology.host_count() as u16)
+                .map(HostId)
+                .filter(|host| !is_crashed(*host))
+        };
         let nodes = topology.all_nodes();
         let links = || hosts().flat_map(|from| hosts().map(move |to| (from, to)));
         let mut used = links().filter(|(from, to)| from != to && (nodes.contains(*from) || nodes.contains(*to)));
@@ -333,7 +373,9 @@ impl ActiveFaults {
 }
 
 fn for_each_link_index(links: &LinkSet, hosts: usize, mut action: impl FnMut(usize)) {
-    links.iter().for_each(|(from, to)| action(from.index() * hosts + to.index()));
+    links
+        .iter()
+        .for_each(|(from, to)| action(from.index() * hosts + to.index()));
 }
 
 /// Returns the directed links that a fault affects. `role_holders` are the nodes that have the roles that it
@@ -343,7 +385,11 @@ pub fn affected_links(
     topology: &Topology,
     role_holders: impl Into<RoleHolders>,
 ) -> Vec<(HostId, HostId)> {
-    kind.effect(&TargetResolver { topology, role_holders: role_holders.into() }).links()
+    kind.effect(&TargetResolver {
+        topology,
+        role_holders: role_holders.into(),
+    })
+    .links()
 }
 
 #[cfg(test)]

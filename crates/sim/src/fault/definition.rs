@@ -16,8 +16,11 @@ pub trait FaultDefinition: Sized + fmt::Display + 'static {
     const DESCRIPTOR: FaultDescriptor;
 
     /// The way in which the effect depends on the duration. By default, only the faults of links need a timeout.
-    const TIMING: FaultTiming =
-        if Self::DESCRIPTOR.family.affects_links() { FaultTiming::AfterTimeout } else { FaultTiming::Immediate };
+    const TIMING: FaultTiming = if Self::DESCRIPTOR.family.affects_links() {
+        FaultTiming::AfterTimeout
+    } else {
+        FaultTiming::Immediate
+    };
 
     /// The faults that the playground offers in the context menu of a link or node.
     const MENU_ACTIONS: &'static [MenuAction<Self>] = &[];
@@ -31,7 +34,10 @@ pub trait FaultDefinition: Sized + fmt::Display + 'static {
     /// The default implementation checks that the single target is a node or a role, and panics if there is none. Kinds
     /// without a single target must override it.
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
-        validator.validate_node_or_role(self.target().expect("a kind without a single target must override `validate`"))
+        validator.validate_node_or_role(
+            self.target()
+                .expect("a kind without a single target must override `validate`"),
+        )
     }
 
     /// Returns the effect of the fault on the hosts of a run.
@@ -118,12 +124,20 @@ impl FieldDescriptor {
 
     /// Creates a field that does not accept a role.
     pub const fn new(name: &'static str, description: &'static str) -> FieldDescriptor {
-        FieldDescriptor { name, description, accepts_role: false }
+        FieldDescriptor {
+            name,
+            description,
+            accepts_role: false,
+        }
     }
 
     /// Creates a field that accepts hosts and roles.
     pub const fn with_roles(name: &'static str, description: &'static str) -> FieldDescriptor {
-        FieldDescriptor { name, description, accepts_role: true }
+        FieldDescriptor {
+            name,
+            description,
+            accepts_role: true,
+        }
     }
 }
 
@@ -150,7 +164,10 @@ pub enum FaultFamily {
 impl FaultFamily {
     /// Returns whether faults of this family affect links rather than nodes.
     pub const fn affects_links(self) -> bool {
-        matches!(self, FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages)
+        matches!(
+            self,
+            FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages
+        )
     }
 }
 

@@ -17,7 +17,10 @@ pub struct Members {
 impl Members {
     /// Creates a membership without learners.
     pub fn from_voters(voters: HostSet) -> Members {
-        Members { voters, learners: HostSet::EMPTY }
+        Members {
+            voters,
+            learners: HostSet::EMPTY,
+        }
     }
 
     /// Returns the voters and the learners.
@@ -142,7 +145,10 @@ impl LinkSet {
 
     /// Iterates over the links in (from, to) order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (HostId, HostId)> + '_ {
-        (0u16..).map(HostId).zip(&self.0).flat_map(|(from, row)| row.iter().map(move |to| (from, to)))
+        (0u16..)
+            .map(HostId)
+            .zip(&self.0)
+            .flat_map(|(from, row)| row.iter().map(move |to| (from, to)))
     }
 }
 
@@ -174,7 +180,11 @@ impl TargetResolver<'_> {
 
     /// Returns the hosts that `targets` denote, or all hosts if the list is empty.
     pub(crate) fn resolve_or_all_hosts(&self, targets: &[Target]) -> HostSet {
-        if targets.is_empty() { self.topology.all_hosts() } else { self.resolve_all(targets) }
+        if targets.is_empty() {
+            self.topology.all_hosts()
+        } else {
+            self.resolve_all(targets)
+        }
     }
 
     /// Returns an empty link set.
@@ -200,14 +210,19 @@ impl TargetResolver<'_> {
     /// to the group with that role, even if another group names the node or its site.
     pub(crate) fn links_between_groups(&self, groups: &[Vec<Target>]) -> LinkSet {
         let holders = |targets: &[Target]| -> HostSet {
-            targets.iter().filter_map(|target| self.role_holders.get(target.role()?)).collect()
+            targets
+                .iter()
+                .filter_map(|target| self.role_holders.get(target.role()?))
+                .collect()
         };
         let all_holders = holders(&groups.concat());
         let members = |group: &Vec<Target>| self.resolve_all(group).difference(all_holders).union(holders(group));
         let groups: Vec<HostSet> = groups.iter().map(members).collect();
         let mut links = self.empty_links();
         for (index, group) in groups.iter().enumerate() {
-            groups[..index].iter().for_each(|other| links.add_both_ways(*group, *other));
+            groups[..index]
+                .iter()
+                .for_each(|other| links.add_both_ways(*group, *other));
         }
         links
     }

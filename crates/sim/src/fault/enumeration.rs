@@ -81,8 +81,13 @@ impl Connectivity {
     pub fn groups(self, nodes: usize) -> Option<Vec<Vec<usize>>> {
         let reached =
             Vec::from_iter((0..nodes).map(|from| Vec::from_iter((0..nodes).filter(|to| !self.drops(from, *to)))));
-        let is_partition = reached.iter().all(|group| group.iter().all(|member| reached[*member] == *group));
-        let groups = reached.into_iter().enumerate().filter(|(position, group)| group[0] == *position);
+        let is_partition = reached
+            .iter()
+            .all(|group| group.iter().all(|member| reached[*member] == *group));
+        let groups = reached
+            .into_iter()
+            .enumerate()
+            .filter(|(position, group)| group[0] == *position);
         is_partition.then(|| groups.map(|(_, group)| group).collect())
     }
 
@@ -93,13 +98,18 @@ impl Connectivity {
             return unused.all(|next| self.is_smallest_renaming(&[order, &[next]].concat(), nodes));
         }
         let dropped = pairs(nodes).filter(|(from, to)| self.drops(*from, *to));
-        self.0 <= dropped.map(|(from, to)| Connectivity::bit(order[from], order[to])).sum()
+        self.0
+            <= dropped
+                .map(|(from, to)| Connectivity::bit(order[from], order[to]))
+                .sum()
     }
 }
 
 /// Returns all ordered pairs of different positions.
 fn pairs(nodes: usize) -> impl Iterator<Item = (usize, usize)> {
-    (0..nodes).flat_map(move |from| (0..nodes).map(move |to| (from, to))).filter(|(from, to)| from != to)
+    (0..nodes)
+        .flat_map(move |from| (0..nodes).map(move |to| (from, to)))
+        .filter(|(from, to)| from != to)
 }
 
 impl ScheduleBound {
@@ -138,14 +148,20 @@ impl ScheduleBound {
         if self.symmetric && index == 0 {
             connectivities.retain(|connectivity| connectivity.is_smallest_renaming(&[0], self.nodes));
         }
-        (once(None).chain(events).collect(), once(None).chain(restarts).collect(), connectivities)
+        (
+            once(None).chain(events).collect(),
+            once(None).chain(restarts).collect(),
+            connectivities,
+        )
     }
 
     /// Returns the number of schedules.
     pub fn count(&self) -> u64 {
-        (0..self.phases).map(|index| self.alternatives(index)).fold(1, |count, (ends, restarts, connectivities)| {
-            count.saturating_mul((ends.len() * restarts.len() * connectivities.len()) as u64)
-        })
+        (0..self.phases)
+            .map(|index| self.alternatives(index))
+            .fold(1, |count, (ends, restarts, connectivities)| {
+                count.saturating_mul((ends.len() * restarts.len() * connectivities.len()) as u64)
+            })
     }
 
     /// Returns the schedule of `seed`. Any [`ScheduleBound::count`] consecutive seeds select every schedule once.
@@ -159,7 +175,11 @@ impl ScheduleBound {
         let phase = |index| {
             let (ends, restarts, connectivities) = self.alternatives(index);
             let (until, restart) = (ends[digit(ends.len())], restarts[digit(restarts.len())]);
-            Phase { connectivity: connectivities[digit(connectivities.len())], restart, until }
+            Phase {
+                connectivity: connectivities[digit(connectivities.len())],
+                restart,
+                until,
+            }
         };
         (0..self.phases).map(phase).collect()
     }
@@ -190,8 +210,15 @@ impl FromStr for ScheduleBound {
 
     fn from_str(text: &str) -> Result<ScheduleBound, String> {
         let (links, until) = (LinkFailures::Directed, Vec::new());
-        let mut bound =
-            ScheduleBound { nodes: 3, phases: 2, length: 2, links, restarts: false, until, symmetric: false };
+        let mut bound = ScheduleBound {
+            nodes: 3,
+            phases: 2,
+            length: 2,
+            links,
+            restarts: false,
+            until,
+            symmetric: false,
+        };
         for item in text.split(',').map(str::trim) {
             let (key, value) = item.split_once('=').unwrap_or((item, ""));
             let invalid = |allowed: &str| format!("invalid item `{item}`; allowed: {allowed}");
@@ -207,11 +234,19 @@ impl FromStr for ScheduleBound {
                 "until" => {
                     let events = || TriggerEvent::ALL.iter().copied().filter(|event| event.is_in_trace());
                     let names = Vec::from_iter(events().map(TriggerEvent::name)).join(", ");
-                    bound.until.push(events().find(|event| event.name() == value).ok_or_else(|| invalid(&names))?);
+                    bound.until.push(
+                        events()
+                            .find(|event| event.name() == value)
+                            .ok_or_else(|| invalid(&names))?,
+                    );
                 }
                 _ if item == "restarts" => bound.restarts = true,
                 _ if item == "symmetric" => bound.symmetric = true,
-                _ => return Err(invalid("nodes=N, phases=N, length=N, links=KIND, restarts, until=EVENT, symmetric")),
+                _ => {
+                    return Err(invalid(
+                        "nodes=N, phases=N, length=N, links=KIND, restarts, until=EVENT, symmetric",
+                    ));
+                }
             }
         }
         bound.until.sort_unstable();
@@ -225,9 +260,15 @@ impl FromStr for ScheduleBound {
 
 impl fmt::Display for ScheduleBound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "nodes={},phases={},length={},links={}", self.nodes, self.phases, self.length, self.links)?;
+        write!(
+            f,
+            "nodes={},phases={},length={},links={}",
+            self.nodes, self.phases, self.length, self.links
+        )?;
         f.write_str(if self.restarts { ",restarts" } else { "" })?;
-        self.until.iter().try_for_each(|event| write!(f, ",until={}", event.name()))?;
+        self.until
+            .iter()
+            .try_for_each(|event| write!(f, ",until={}", event.name()))?;
         f.write_str(if self.symmetric { ",symmetric" } else { "" })
     }
 }
@@ -258,7 +299,10 @@ mod tests {
             ("nodes=4,phases=1,links=undirected", 64),
             // Bell numbers count the partitions of a set.
             ("nodes=5,phases=1,links=partitions", 52),
-            ("links=partitions,restarts,until=candidacy,until=candidacy", (5 * 4 * 2) * (5 * 4)),
+            (
+                "links=partitions,restarts,until=candidacy,until=candidacy",
+                (5 * 4 * 2) * (5 * 4),
+            ),
             // The numbers of rooted digraphs and of rooted graphs (OEIS A000666).
             ("phases=1,symmetric", 36),
             ("nodes=4,links=undirected,symmetric", 20 * 64),

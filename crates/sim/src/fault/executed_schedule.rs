@@ -21,7 +21,9 @@ pub struct TriggerFiring {
 /// node on which the trigger fired. The fault ends no later than `duration_ms`, which is when the workload ends.
 pub fn to_timed_fault(fault: &Fault, firing: TriggerFiring, topology: &Topology, duration_ms: u64) -> Fault {
     let remaining_ms = duration_ms - firing.at_ms;
-    let for_ms = fault.for_ms.or(fault.kind.default_duration_ms().filter(|length| *length > remaining_ms));
+    let for_ms = fault
+        .for_ms
+        .or(fault.kind.default_duration_ms().filter(|length| *length > remaining_ms));
     let for_ms = for_ms.map(|length| length.min(remaining_ms));
     let node_name = topology.host_name(firing.node);
     Fault::new(firing.at_ms, for_ms, fault.kind.with_role(TargetRole::There, node_name)).with_origin(fault.origin)
@@ -37,7 +39,12 @@ pub fn resolve_triggers(schedule: &FaultSchedule) -> (FaultSchedule, Vec<Option<
     for (new, old) in (0u32..).zip(&order) {
         new_indices[*old] = Some(new);
     }
-    (FaultSchedule { faults: order.iter().map(|fault| schedule.faults[*fault].clone()).collect() }, new_indices)
+    (
+        FaultSchedule {
+            faults: order.iter().map(|fault| schedule.faults[*fault].clone()).collect(),
+        },
+        new_indices,
+    )
 }
 
 /// Returns the indices of the faults, stably sorted by start time.
@@ -139,29 +146,59 @@ mod tests {
 
     #[test]
     fn fired_trigger_becomes_timed_fault() {
-        let trigger = Trigger { event: TriggerEvent::LeaderElected, delay_ms: 20 };
-        let triggered = Fault { when: Some(trigger), ..Fault::new(1000, Some(900), Crash { target: there() }) };
+        let trigger = Trigger {
+            event: TriggerEvent::LeaderElected,
+            delay_ms: 20,
+        };
+        let triggered = Fault {
+            when: Some(trigger),
+            ..Fault::new(1000, Some(900), Crash { target: there() })
+        };
         assert_eq!(
             triggered.to_string(),
             "crash of @there, for 0.900 s, when a node becomes leader, 20 ms later, not before 1.000 s"
         );
-        let converted = to_timed_fault(&triggered, TriggerFiring { at_ms: 1500, node: HostId(2) }, &two_sites(), 2000);
-        let timed = Fault::new(1500, Some(500), Crash { target: Target("n2".into()) });
+        let converted = to_timed_fault(
+            &triggered,
+            TriggerFiring {
+                at_ms: 1500,
+                node: HostId(2),
+            },
+            &two_sites(),
+            2000,
+        );
+        let timed = Fault::new(
+            1500,
+            Some(500),
+            Crash {
+                target: Target("n2".into()),
+            },
+        );
         assert_eq!(converted, timed, "the fault ends with the load");
         // The trigger of the first fault never fired.
-        let early = Fault { at_ms: 100, ..timed.clone() };
-        let (schedule, new_indices) =
-            resolve_triggers(&FaultSchedule { faults: vec![triggered, timed.clone(), early.clone()] });
+        let early = Fault {
+            at_ms: 100,
+            ..timed.clone()
+        };
+        let (schedule, new_indices) = resolve_triggers(&FaultSchedule {
+            faults: vec![triggered, timed.clone(), early.clone()],
+        });
         assert_eq!(schedule.faults, [early, timed]);
         assert_eq!(new_indices, [None, Some(1), Some(0)]);
     }
 
     #[test]
     fn role_is_replaced_in_any_field() {
-        let partition = OneWay { from: vec![there()], to: vec![Target("n1".into())] };
+        let partition = OneWay {
+            from: vec![there()],
+            to: vec![Target("n1".into())],
+        };
         let kind: FaultKind = partition.into();
         assert!(kind.targets_trigger_node());
-        assert_eq!(kind.with_role(TargetRole::There, "n3").to_string(), "one-way partition n3 -> n1");
+        assert_eq!(
+            kind.with_role(TargetRole::There, "n3").to_string(),
+            "one-way partition n3 -> n1"
+        );
         assert!(!kind.with_role(TargetRole::There, "n3").targets_trigger_node());
     }
 }

@@ -33,7 +33,11 @@ pub(crate) fn validate_positive(field: &'static str, value: u64) -> Result<(), F
     if POSITIVE_RANGE.contains(&value) {
         Ok(())
     } else {
-        field_error(field, format!("{value} ms is out of range"), "allowed: 1 to 86400000 (a day)")
+        field_error(
+            field,
+            format!("{value} ms is out of range"),
+            "allowed: 1 to 86400000 (a day)",
+        )
     }
 }
 
@@ -43,9 +47,11 @@ pub(crate) fn validate_positive(field: &'static str, value: u64) -> Result<(), F
 /// Returns an error if the number is out of range.
 pub fn validate_disk_operation_number(number: Option<u64>) -> Result<(), FieldValidationError> {
     match number {
-        Some(n) if !POSITIVE_RANGE.contains(&n) => {
-            field_error("at_operation", format!("operation number {n} is out of range"), "allowed: 1 to 86400000")
-        }
+        Some(n) if !POSITIVE_RANGE.contains(&n) => field_error(
+            "at_operation",
+            format!("operation number {n} is out of range"),
+            "allowed: 1 to 86400000",
+        ),
         _ => Ok(()),
     }
 }
@@ -55,8 +61,11 @@ pub fn validate_disk_operation_number(number: Option<u64>) -> Result<(), FieldVa
 /// # Errors
 /// Returns an error for the first field that is out of range.
 pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldValidationError> {
-    let probabilities =
-        [("loss_ppm", chaos.loss_ppm), ("reorder_ppm", chaos.reorder_ppm), ("duplicate_ppm", chaos.duplicate_ppm)];
+    let probabilities = [
+        ("loss_ppm", chaos.loss_ppm),
+        ("reorder_ppm", chaos.reorder_ppm),
+        ("duplicate_ppm", chaos.duplicate_ppm),
+    ];
     for (field, ppm) in probabilities {
         if !PROBABILITY_RANGE_PPM.contains(&ppm) {
             return field_error(
@@ -67,11 +76,19 @@ pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldValidatio
         }
     }
     if chaos.reorder_ppm > 0 && chaos.reorder_ms == 0 {
-        return field_error("reorder_ms", "reordering requires a nonzero delay", "allowed: 1 or more");
+        return field_error(
+            "reorder_ms",
+            "reordering requires a nonzero delay",
+            "allowed: 1 or more",
+        );
     }
     for (field, ms) in [("reorder_ms", chaos.reorder_ms), ("jitter_ms", chaos.jitter_ms)] {
         if !DELAY_RANGE_MS.contains(&ms) {
-            return field_error(field, format!("{ms} ms is longer than an hour"), "allowed: 0 to 3600000");
+            return field_error(
+                field,
+                format!("{ms} ms is longer than an hour"),
+                "allowed: 0 to 3600000",
+            );
         }
     }
     Ok(())
@@ -130,7 +147,11 @@ impl TargetValidator<'_> {
         match set.difference(self.topology.all_nodes()).iter().next() {
             Some(client) => field_error(
                 "target",
-                format!("`{}` includes `{}`, which is not a node", target.0, self.topology.host_name(client)),
+                format!(
+                    "`{}` includes `{}`, which is not a node",
+                    target.0,
+                    self.topology.host_name(client)
+                ),
                 "allowed: a node, the nodes of a site (`SITE.nodes`), or a role",
             ),
             None => Ok(()),
@@ -159,10 +180,18 @@ impl TargetValidator<'_> {
         for role in groups.iter().flatten().filter_map(Target::role) {
             // `@there` is replaced by a node name, which could make the groups overlap.
             if role == TargetRole::There {
-                return field_error("groups", "`@there` is not allowed in a group", "use `isolate` or `one_way`");
+                return field_error(
+                    "groups",
+                    "`@there` is not allowed in a group",
+                    "use `isolate` or `one_way`",
+                );
             }
             if roles.contains(&role) {
-                return field_error("groups", format!("`{role}` is listed twice"), "allowed: disjoint groups");
+                return field_error(
+                    "groups",
+                    format!("`{role}` is listed twice"),
+                    "allowed: disjoint groups",
+                );
             }
             roles.push(role);
         }
@@ -211,7 +240,10 @@ impl TargetValidator<'_> {
                     return field_error(
                         field,
                         format!("the role `{role}` is not allowed here"),
-                        format!("allowed: nodes and sites; roles only in {}", self.kinds_with_roles.join(", ")),
+                        format!(
+                            "allowed: nodes and sites; roles only in {}",
+                            self.kinds_with_roles.join(", ")
+                        ),
                     );
                 }
                 Err(unknown) => {

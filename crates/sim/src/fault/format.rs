@@ -9,12 +9,20 @@ pub fn format_targets(targets: &[Target]) -> String {
     if targets.is_empty() {
         return "all hosts".into();
     }
-    targets.iter().map(|target| target.0.as_str()).collect::<Vec<_>>().join(", ")
+    targets
+        .iter()
+        .map(|target| target.0.as_str())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Formats groups as in `n1, n2 | west`.
 pub fn format_groups(groups: &[Vec<Target>]) -> String {
-    groups.iter().map(|group| format_targets(group)).collect::<Vec<_>>().join(" | ")
+    groups
+        .iter()
+        .map(|group| format_targets(group))
+        .collect::<Vec<_>>()
+        .join(" | ")
 }
 
 /// Formats milliseconds as seconds, as in `4.210 s`.
@@ -25,7 +33,11 @@ pub fn format_ms_as_seconds(ms: u64) -> String {
 /// Formats fault rates as in `1.5 % lost, up to 2 ms late`.
 pub(crate) fn format_chaos_rates(chaos: &MessageChaos) -> String {
     let percent = |ppm: u32| f64::from(ppm) / 10_000.0;
-    let rates = [("lost", chaos.loss_ppm), ("reordered", chaos.reorder_ppm), ("duplicated", chaos.duplicate_ppm)];
+    let rates = [
+        ("lost", chaos.loss_ppm),
+        ("reordered", chaos.reorder_ppm),
+        ("duplicated", chaos.duplicate_ppm),
+    ];
     let mut parts: Vec<String> = rates
         .into_iter()
         .filter(|(_, ppm)| *ppm > 0)
@@ -53,7 +65,11 @@ pub fn format_message_fault(message_fault: &MessageFault, topology: &Topology) -
         MessageFaultKind::Delay => format!("{ms} ms late"),
         MessageFaultKind::Duplicate => format!("duplicated after {ms} ms"),
     };
-    format!("{message} from {} to {} {action}", topology.host_name(key.from), topology.host_name(key.to))
+    format!(
+        "{message} from {} to {} {action}",
+        topology.host_name(key.from),
+        topology.host_name(key.to)
+    )
 }
 
 #[cfg(test)]
@@ -66,14 +82,23 @@ mod tests {
     #[test]
     fn message_fault_description_identifies_the_message() {
         let topology = two_sites();
-        let key = MessageKey { from: HostId(1), to: HostId(3), kind: MessageKind::Vote, n: 2 };
+        let key = MessageKey {
+            from: HostId(1),
+            to: HostId(3),
+            kind: MessageKind::Vote,
+            n: 2,
+        };
         let describe = |key, action, us| format_message_fault(&MessageFault { key, action, us }, &topology);
         assert_eq!(describe(key, MessageFaultKind::Lose, 0), "vote 2 from n1 to n3 lost");
         let key = MessageKey {
             from: HostId(6),
             to: HostId(1),
             kind: MessageKind::Request,
-            n: AttemptId { operation: 12, attempt: 1 }.to_message_number(),
+            n: AttemptId {
+                operation: 12,
+                attempt: 1,
+            }
+            .to_message_number(),
         };
         assert_eq!(
             describe(key, MessageFaultKind::Delay, 30_500),

@@ -104,8 +104,13 @@ fn delay_ns(sample: u64, up_to_ms: u64) -> u64 {
 
 impl MessageChaos {
     /// No loss, delay, duplication or jitter.
-    pub const NONE: MessageChaos =
-        MessageChaos { loss_ppm: 0, reorder_ppm: 0, reorder_ms: 0, duplicate_ppm: 0, jitter_ms: 0 };
+    pub const NONE: MessageChaos = MessageChaos {
+        loss_ppm: 0,
+        reorder_ppm: 0,
+        reorder_ms: 0,
+        duplicate_ppm: 0,
+        jitter_ms: 0,
+    };
 
     /// Combines two sets of rates. Probabilities are treated as independent, so p and q combine to 1 - (1 - p)(1 - q).
     /// For delays, the larger value is used.
@@ -125,7 +130,13 @@ impl MessageChaos {
 
     /// Returns whether duplication is the only enabled effect.
     pub fn only_duplicates(&self) -> bool {
-        let MessageChaos { loss_ppm, reorder_ppm, duplicate_ppm, jitter_ms, .. } = *self;
+        let MessageChaos {
+            loss_ppm,
+            reorder_ppm,
+            duplicate_ppm,
+            jitter_ms,
+            ..
+        } = *self;
         duplicate_ppm > 0 && loss_ppm == 0 && reorder_ppm == 0 && jitter_ms == 0
     }
 
@@ -133,13 +144,20 @@ impl MessageChaos {
     pub fn decide(&self, seed: u64, key: &MessageKey) -> DeliveryDecision {
         let happens = |salt, ppm: u32| ppm > 0 && rng::bernoulli(sample_hash(seed, key, salt), ppm);
         if happens(Salt::Loss, self.loss_ppm) {
-            return DeliveryDecision { lost: true, ..DeliveryDecision::default() };
+            return DeliveryDecision {
+                lost: true,
+                ..DeliveryDecision::default()
+            };
         }
         let reordered = happens(Salt::Reorder, self.reorder_ppm);
         let duplicated = happens(Salt::Duplicate, self.duplicate_ppm);
         DeliveryDecision {
             lost: false,
-            delay_ns: if reordered { delay_ns(sample_hash(seed, key, Salt::ReorderBy), self.reorder_ms) } else { 0 },
+            delay_ns: if reordered {
+                delay_ns(sample_hash(seed, key, Salt::ReorderBy), self.reorder_ms)
+            } else {
+                0
+            },
             duplicate_ns: duplicated
                 .then(|| delay_ns(sample_hash(seed, key, Salt::DuplicateBy), self.reorder_ms.max(1))),
         }
@@ -157,14 +175,21 @@ impl MessageChaos {
 impl DeliveryDecision {
     /// Returns the explicit message faults that reproduce this decision.
     pub fn message_faults(&self, key: MessageKey) -> impl Iterator<Item = MessageFault> {
-        let lose = self.lost.then_some(MessageFault { key, action: MessageFaultKind::Lose, us: 0 });
+        let lose = self.lost.then_some(MessageFault {
+            key,
+            action: MessageFaultKind::Lose,
+            us: 0,
+        });
         let delay = (self.delay_ns > 0).then_some(MessageFault {
             key,
             action: MessageFaultKind::Delay,
             us: self.delay_ns / 1000,
         });
-        let duplicate =
-            self.duplicate_ns.map(|ns| MessageFault { key, action: MessageFaultKind::Duplicate, us: ns / 1000 });
+        let duplicate = self.duplicate_ns.map(|ns| MessageFault {
+            key,
+            action: MessageFaultKind::Duplicate,
+            us: ns / 1000,
+        });
         lose.into_iter().chain(delay).chain(duplicate)
     }
 
@@ -183,11 +208,21 @@ impl DeliveryDecision {
 mod tests {
     use super::*;
 
-    const CHAOS: MessageChaos =
-        MessageChaos { loss_ppm: 20_000, reorder_ppm: 50_000, reorder_ms: 30, duplicate_ppm: 30_000, jitter_ms: 2 };
+    const CHAOS: MessageChaos = MessageChaos {
+        loss_ppm: 20_000,
+        reorder_ppm: 50_000,
+        reorder_ms: 30,
+        duplicate_ppm: 30_000,
+        jitter_ms: 2,
+    };
 
     fn message_key(n: u64) -> MessageKey {
-        MessageKey { from: HostId(1), to: HostId(2), kind: MessageKind::AppendEntries, n }
+        MessageKey {
+            from: HostId(1),
+            to: HostId(2),
+            kind: MessageKind::AppendEntries,
+            n,
+        }
     }
 
     #[test]
@@ -196,7 +231,9 @@ mod tests {
             let decision = CHAOS.decide(9, &message_key(n));
             let rebuilt = decision
                 .message_faults(message_key(n))
-                .fold(DeliveryDecision::default(), |decision, message_fault| decision.with_fault(&message_fault));
+                .fold(DeliveryDecision::default(), |decision, message_fault| {
+                    decision.with_fault(&message_fault)
+                });
             assert_eq!(decision, rebuilt);
         }
     }

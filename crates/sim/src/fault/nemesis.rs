@@ -93,8 +93,12 @@ const MIN_FAULTS_FOR_REQUIRED_KINDS: usize = 8;
 
 /// The fault kinds that a sufficiently long schedule always contains, provided that they are enabled. The schedule
 /// starts with one of the first two kinds.
-const REQUIRED_KINDS: [FaultKindId; 4] =
-    [FaultKindId::Isolate, FaultKindId::Crash, FaultKindId::OneWay, FaultKindId::Partition];
+const REQUIRED_KINDS: [FaultKindId; 4] = [
+    FaultKindId::Isolate,
+    FaultKindId::Crash,
+    FaultKindId::OneWay,
+    FaultKindId::Partition,
+];
 
 /// How much earlier than its partner a correlated fault may start, in milliseconds.
 const MAX_LEAD_MS: u64 = 500;
@@ -111,7 +115,12 @@ impl Nemesis {
     pub fn possible_kinds(topology: &Topology) -> Vec<FaultKindId> {
         let nodes = topology.node_count;
         let is_possible = |kind: &FaultKindId| {
-            let FaultDescriptor { family, nemesis_policy, min_nodes, .. } = *kind.descriptor();
+            let FaultDescriptor {
+                family,
+                nemesis_policy,
+                min_nodes,
+                ..
+            } = *kind.descriptor();
 
             // Only patterns run on a single node, and they need not keep a majority up.
             let is_local = !family.affects_links() && family != FaultFamily::Members;
@@ -158,14 +167,19 @@ impl Nemesis {
     /// active. End times are unchanged, and a majority of nodes stays up.
     fn extend_seek_windows(&self, faults: &mut [Fault], topology: &Topology) {
         for index in 1..faults.len() {
-            let FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }) = &faults[index].kind else { continue };
+            let FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }) = &faults[index].kind else {
+                continue;
+            };
             let from_ms = faults[index].at_ms.saturating_sub(SEEK_WITHIN_MS).max(self.start_ms);
             let extended = Fault {
                 at_ms: from_ms,
                 for_ms: faults[index].end_ms().map(|end| end - from_ms),
                 ..faults[index].clone()
             };
-            let others = faults.iter().enumerate().filter(|(other, fault)| *other != index && disables_node(fault));
+            let others = faults
+                .iter()
+                .enumerate()
+                .filter(|(other, fault)| *other != index && disables_node(fault));
             if max_concurrent(others.map(|(_, fault)| fault), &extended) <= (topology.node_count - 1) / 2 {
                 faults[index] = extended;
             }
@@ -204,19 +218,35 @@ impl Nemesis {
             }
             // Favour the first fault: unlike most others, it is certain to last long enough to depose a leader.
             let follows_first = sampler.one_in(2) && !disables_node(&faults[index]);
-            let other_index =
-                if follows_first { 0 } else { sampler.uniform_between(0, faults.len() as u64 - 1) as usize };
+            let other_index = if follows_first {
+                0
+            } else {
+                sampler.uniform_between(0, faults.len() as u64 - 1) as usize
+            };
             let other = faults[other_index].clone();
             let (Some(target), Some(length), true) = (other.kind.target(), faults[index].for_ms, other_index != index)
             else {
                 continue;
             };
             // A role resolves to the same node only at the same instant.
-            let last_ms = if target.0.starts_with('@') { other.at_ms } else { other.end_ms().unwrap_or(other.at_ms) };
+            let last_ms = if target.0.starts_with('@') {
+                other.at_ms
+            } else {
+                other.end_ms().unwrap_or(other.at_ms)
+            };
             let from_ms = other.at_ms.saturating_sub(MAX_LEAD_MS).max(self.start_ms);
-            let at_ms = sampler.uniform_between(from_ms, last_ms.max(from_ms)).min(self.until_ms - length);
-            let correlated = Fault { at_ms, kind: faults[index].kind.with_target(target), ..faults[index].clone() };
-            let others = faults.iter().enumerate().filter(|(other, fault)| *other != index && disables_node(fault));
+            let at_ms = sampler
+                .uniform_between(from_ms, last_ms.max(from_ms))
+                .min(self.until_ms - length);
+            let correlated = Fault {
+                at_ms,
+                kind: faults[index].kind.with_target(target),
+                ..faults[index].clone()
+            };
+            let others = faults
+                .iter()
+                .enumerate()
+                .filter(|(other, fault)| *other != index && disables_node(fault));
             let fits = other_index != 0 && max_concurrent(others.map(|(_, fault)| fault), &correlated) <= max_down;
             if !disables_node(&correlated) || fits {
                 faults[index] = correlated;
@@ -226,7 +256,10 @@ impl Nemesis {
 
     /// Returns the final isolation of the leader, if enabled.
     fn final_isolation(&self) -> Option<Fault> {
-        let isolation = Isolate { target: FaultParameterSampler::leader_target(), from_clients: false };
+        let isolation = Isolate {
+            target: FaultParameterSampler::leader_target(),
+            from_clients: false,
+        };
         let fault = Fault::new(self.until_ms, Some(self.failover_ms), isolation).with_origin(Origin::Generated);
         (self.failover_ms > 0).then_some(fault)
     }
@@ -240,7 +273,11 @@ impl Nemesis {
             }
             let event = TriggerEvent::sample(&mut sampler);
             // A zero delay catches short-lived states, and longer delays catch slow operations.
-            let delay_ms = if sampler.one_in(3) { 0 } else { sampler.uniform_in(self.ranges.trigger_delay_ms) };
+            let delay_ms = if sampler.one_in(3) {
+                0
+            } else {
+                sampler.uniform_in(self.ranges.trigger_delay_ms)
+            };
             let delay_ms = delay_ms.max(u64::from(event == TriggerEvent::LeaderSilence));
             fault.when = Some(Trigger { event, delay_ms });
             fault.at_ms = sampler.uniform_between(self.start_ms, fault.at_ms);
@@ -273,11 +310,21 @@ impl Nemesis {
                 _ => false,
             };
             // The guaranteed faults last long enough to depose a leader.
-            let shortest = if guaranteed { self.min_ms.midpoint(self.max_ms) } else { self.min_ms };
+            let shortest = if guaranteed {
+                self.min_ms.midpoint(self.max_ms)
+            } else {
+                self.min_ms
+            };
             let kind = match kind {
                 FaultKindId::Isolate if targets_leader => Isolate::sample_for_leader(&mut sampler).into(),
-                FaultKindId::Crash if targets_leader => Crash { target: FaultParameterSampler::leader_target() }.into(),
-                FaultKindId::Crash if guaranteed => Crash { target: sampler.random_node() }.into(),
+                FaultKindId::Crash if targets_leader => Crash {
+                    target: FaultParameterSampler::leader_target(),
+                }
+                .into(),
+                FaultKindId::Crash if guaranteed => Crash {
+                    target: sampler.random_node(),
+                }
+                .into(),
                 kind => FaultKind::sample(kind, &mut sampler),
             };
             let mut fault = Fault::new(0, None, kind).with_origin(Origin::Generated);
@@ -288,11 +335,18 @@ impl Nemesis {
                 fault.for_ms = Some(length);
                 let end_ms = fault.at_ms + length;
                 // Start the other faults after this one, unless the window is too short.
-                start_ms = if end_ms + self.max_ms <= self.until_ms { end_ms } else { self.start_ms };
+                start_ms = if end_ms + self.max_ms <= self.until_ms {
+                    end_ms
+                } else {
+                    self.start_ms
+                };
                 faults.push(fault);
                 continue;
             }
-            let [shortest, longest] = fault.kind.duration_range_ms(&self.ranges).unwrap_or([shortest, self.max_ms]);
+            let [shortest, longest] = fault
+                .kind
+                .duration_range_ms(&self.ranges)
+                .unwrap_or([shortest, self.max_ms]);
             for _ in 0..MAX_PLACEMENT_ATTEMPTS {
                 let length = sampler.uniform_between(shortest, longest);
                 // A long pause may not fit after the first fault.
@@ -363,10 +417,18 @@ fn disables_node(fault: &Fault) -> bool {
 fn max_concurrent<'a>(others: impl Iterator<Item = &'a Fault>, fault: &Fault) -> usize {
     let span = |fault: &Fault| (fault.at_ms, fault.end_ms().unwrap_or(u64::MAX));
     let (from, to) = span(fault);
-    let overlapping: Vec<(u64, u64)> = others.map(span).filter(|(start, end)| *start < to && from < *end).collect();
+    let overlapping: Vec<(u64, u64)> = others
+        .map(span)
+        .filter(|(start, end)| *start < to && from < *end)
+        .collect();
     // The count increases only when a fault starts.
     let instants = overlapping.iter().map(|(start, _)| (*start).max(from));
-    let count_at = |instant: u64| overlapping.iter().filter(|(start, end)| *start <= instant && instant < *end).count();
+    let count_at = |instant: u64| {
+        overlapping
+            .iter()
+            .filter(|(start, end)| *start <= instant && instant < *end)
+            .count()
+    };
     1 + instants.map(count_at).max().unwrap_or(0)
 }
 
@@ -380,13 +442,25 @@ mod tests {
     use std::collections::BTreeMap;
 
     fn chaos() -> Nemesis {
-        Nemesis { faults: 10, start_ms: 4000, until_ms: 50_000, min_ms: 1000, max_ms: 6000, ..Nemesis::default() }
+        Nemesis {
+            faults: 10,
+            start_ms: 4000,
+            until_ms: 50_000,
+            min_ms: 1000,
+            max_ms: 6000,
+            ..Nemesis::default()
+        }
     }
 
     #[test]
     fn every_schedule_is_valid_ordered_and_within_its_window() {
         for nodes in [2, 3, 4, 7] {
-            let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, has_clients: true, is_witness: false };
+            let site = |name: &str, nodes| SiteSpec {
+                name: name.into(),
+                nodes,
+                has_clients: true,
+                is_witness: false,
+            };
             let topology = Topology::from_sites([site("east", nodes - 1), site("west", 1)]);
             for seed in 0..300 {
                 let faults = chaos().generate(&topology, seed);
@@ -404,7 +478,11 @@ mod tests {
     #[test]
     fn majority_is_never_down() {
         let kinds = vec![FaultKindId::Crash, FaultKindId::Pause];
-        let dense = Nemesis { faults: 30, kinds, ..chaos() };
+        let dense = Nemesis {
+            faults: 30,
+            kinds,
+            ..chaos()
+        };
         let mut max = 0;
         for seed in 0..100 {
             let faults = dense.generate(&two_sites(), seed);
@@ -432,10 +510,15 @@ mod tests {
         for seed in 0..100 {
             let faults = nemesis.generate(&two_sites(), seed);
             assert!(
-                faults.iter().all(|fault| max_concurrent(faults.iter().filter(|other| *other != fault), fault) <= 2)
+                faults
+                    .iter()
+                    .all(|fault| max_concurrent(faults.iter().filter(|other| *other != fault), fault) <= 2)
             );
             for fault in &faults {
-                if let FaultKind::PowerLoss(PowerLoss { from_seek: true, torn, .. }) = fault.kind {
+                if let FaultKind::PowerLoss(PowerLoss {
+                    from_seek: true, torn, ..
+                }) = fault.kind
+                {
                     assert!(torn);
                     waiting += 1;
                     longer += usize::from(fault.for_ms > Some(nemesis.max_ms));
@@ -459,7 +542,9 @@ mod tests {
             // The first fault targets the leader and overlaps no other fault.
             assert!(faults[0].kind.role_targets().contains(&&leader) && faults[0].for_ms >= Some(3500));
             assert!(faults[0].at_ms <= 5000 && faults[1].at_ms >= faults[0].end_ms().unwrap());
-            faults.iter().for_each(|fault| *seen.entry(fault.kind.id()).or_default() += 1);
+            faults
+                .iter()
+                .for_each(|fault| *seen.entry(fault.kind.id()).or_default() += 1);
         }
         assert_eq!(seen.len(), 11, "every kind occurs: {seen:?}");
         assert!(seen.values().all(|count| *count >= 300), "no kind is rare: {seen:?}");
@@ -474,7 +559,11 @@ mod tests {
 
     #[test]
     fn short_window_yields_valid_schedule() {
-        let short = Nemesis { start_ms: 4000, until_ms: 11_000, ..chaos() };
+        let short = Nemesis {
+            start_ms: 4000,
+            until_ms: 11_000,
+            ..chaos()
+        };
         for seed in 0..200 {
             let faults = short.generate(&two_sites(), seed);
             validate_schedule(&faults, &two_sites(), 11_000).unwrap();
@@ -486,9 +575,16 @@ mod tests {
     fn schedule_depends_only_on_seed_and_respects_kinds() {
         assert_eq!(chaos().generate(&two_sites(), 5), chaos().generate(&two_sites(), 5));
         assert_ne!(chaos().generate(&two_sites(), 5), chaos().generate(&two_sites(), 6));
-        let only = Nemesis { kinds: vec![FaultKindId::Hold, FaultKindId::Flapping], ..chaos() };
+        let only = Nemesis {
+            kinds: vec![FaultKindId::Hold, FaultKindId::Flapping],
+            ..chaos()
+        };
         let faults = only.generate(&two_sites(), 1);
-        assert!(faults.iter().all(|fault| [FaultKindId::Hold, FaultKindId::Flapping].contains(&fault.kind.id())));
+        assert!(
+            faults
+                .iter()
+                .all(|fault| [FaultKindId::Hold, FaultKindId::Flapping].contains(&fault.kind.id()))
+        );
     }
 
     #[test]
@@ -514,7 +610,12 @@ mod tests {
             duplicate_ppm: [1, 1],
             ..NemesisRanges::default()
         };
-        let mild = Nemesis { faults: 30, kinds, ranges, ..chaos() };
+        let mild = Nemesis {
+            faults: 30,
+            kinds,
+            ranges,
+            ..chaos()
+        };
         for seed in 0..50 {
             let faults = mild.generate(&two_sites(), seed);
             validate_schedule(&faults, &two_sites(), 50_000).unwrap();
@@ -522,9 +623,9 @@ mod tests {
                 let length = fault.for_ms.unwrap();
                 let is_in_range = match fault.kind {
                     FaultKind::Messages(Messages { chaos, .. }) => chaos.loss_ppm <= 10 && chaos.reorder_ppm == 0,
-                    FaultKind::Clock(Clock { offset_ms, drift_ppm, .. }) => {
-                        offset_ms == 0 && drift_ppm != 0 && drift_ppm.abs() <= 100
-                    }
+                    FaultKind::Clock(Clock {
+                        offset_ms, drift_ppm, ..
+                    }) => offset_ms == 0 && drift_ppm != 0 && drift_ppm.abs() <= 100,
                     FaultKind::Pause { .. } => (8000..=9000).contains(&length),
                     FaultKind::Latency(Latency { extra_ms, .. }) => (3..=4).contains(&extra_ms),
                     FaultKind::Flapping(Flapping { down_ms, up_ms, .. }) => (down_ms, up_ms) == (7, 7),
@@ -538,17 +639,35 @@ mod tests {
 
     #[test]
     fn restart_range_shortens_half_of_crashes_and_nothing_else() {
-        let original = Nemesis { kinds: vec![FaultKindId::Crash, FaultKindId::PowerLoss], ..chaos() };
-        let ranges = NemesisRanges { restart_ms: Some([20, 600]), ..NemesisRanges::default() };
-        let nemesis = Nemesis { ranges, ..original.clone() };
+        let original = Nemesis {
+            kinds: vec![FaultKindId::Crash, FaultKindId::PowerLoss],
+            ..chaos()
+        };
+        let ranges = NemesisRanges {
+            restart_ms: Some([20, 600]),
+            ..NemesisRanges::default()
+        };
+        let nemesis = Nemesis {
+            ranges,
+            ..original.clone()
+        };
         let (mut short, mut long) = (0, 0);
         for seed in 0..50 {
             let faults = |nemesis: &Nemesis| nemesis.generate(&two_sites(), seed);
             for (index, (before, after)) in faults(&original).into_iter().zip(faults(&nemesis)).enumerate() {
-                assert_eq!(Fault { for_ms: before.for_ms, ..after.clone() }, before);
+                assert_eq!(
+                    Fault {
+                        for_ms: before.for_ms,
+                        ..after.clone()
+                    },
+                    before
+                );
                 let waits = matches!(&after.kind, FaultKind::PowerLoss(loss) if loss.at_operation.is_some());
                 let is_short = after.for_ms != before.for_ms;
-                assert!(!is_short || (index > 0 && !waits && (20..=600).contains(&after.for_ms.unwrap())), "{after}");
+                assert!(
+                    !is_short || (index > 0 && !waits && (20..=600).contains(&after.for_ms.unwrap())),
+                    "{after}"
+                );
                 if index > 0 && !waits {
                     *(if is_short { &mut short } else { &mut long }) += 1;
                 }

@@ -87,7 +87,11 @@ impl NemesisRanges {
         }
         if self.offset_ms > 86_400_000 || self.drift_ppm == 0 && self.offset_ms == 0 {
             let help = "allowed: 0 to 86400000 (a day); must be positive if `drift_ppm` is 0";
-            return Err(("offset_ms", format!("an offset of {} ms is out of range", self.offset_ms), help.into()));
+            return Err((
+                "offset_ms",
+                format!("an offset of {} ms is out of range", self.offset_ms),
+                help.into(),
+            ));
         }
         let ranges = [
             ("latency_ms", self.latency_ms, 1, HOUR_MS),
@@ -135,11 +139,17 @@ mod tests {
             ranges.validate(5000).unwrap_err().0
         };
         assert_eq!(invalid_field(|ranges| ranges.drift_ppm = 900_001), "drift_ppm");
-        assert_eq!(invalid_field(|ranges| (ranges.drift_ppm, ranges.offset_ms) = (0, 0)), "offset_ms");
+        assert_eq!(
+            invalid_field(|ranges| (ranges.drift_ppm, ranges.offset_ms) = (0, 0)),
+            "offset_ms"
+        );
         assert_eq!(invalid_field(|ranges| ranges.latency_ms = [0, 5]), "latency_ms");
         assert_eq!(invalid_field(|ranges| ranges.flap_ms = [5, 4]), "flap_ms");
         assert_eq!(invalid_field(|ranges| ranges.pause_ms = Some([100, 5001])), "pause_ms");
-        assert_eq!(invalid_field(|ranges| ranges.duplicate_ppm = [0, 1_000_001]), "duplicate_ppm");
+        assert_eq!(
+            invalid_field(|ranges| ranges.duplicate_ppm = [0, 1_000_001]),
+            "duplicate_ppm"
+        );
         let no_effect = |ranges: &mut NemesisRanges| {
             (ranges.loss_ppm, ranges.reorder_ppm, ranges.duplicate_ppm) = ([0, 1], [0, 1], [0, 1]);
         };

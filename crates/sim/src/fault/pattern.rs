@@ -93,7 +93,10 @@ impl FaultPattern {
 
     /// Returns `true` if the pattern tests nothing but the election of a new leader.
     pub fn needs_election(self) -> bool {
-        matches!(self, FaultPattern::VoterRestart | FaultPattern::DelayedVotes | FaultPattern::LeaderChurn)
+        matches!(
+            self,
+            FaultPattern::VoterRestart | FaultPattern::DelayedVotes | FaultPattern::LeaderChurn
+        )
     }
 }
 
@@ -141,7 +144,10 @@ impl PatternSchedule {
     /// Returns the schedule for a replay, which lists the faults that this one has started.
     #[must_use]
     pub fn for_replay(&self) -> PatternSchedule {
-        PatternSchedule { may_affect_disks: self.may_affect_disks, ..PatternSchedule::default() }
+        PatternSchedule {
+            may_affect_disks: self.may_affect_disks,
+            ..PatternSchedule::default()
+        }
     }
 
     /// Returns `true` if there are neither patterns nor phases.

@@ -28,7 +28,11 @@ impl<'a> FaultParameterSampler<'a> {
         ranges: &'a NemesisRanges,
         seed: u64,
     ) -> FaultParameterSampler<'a> {
-        FaultParameterSampler { stream: rng::stream(seed, name), topology, ranges }
+        FaultParameterSampler {
+            stream: rng::stream(seed, name),
+            topology,
+            ranges,
+        }
     }
 
     /// Samples uniformly from `from..=to`.
@@ -103,7 +107,11 @@ impl<'a> FaultParameterSampler<'a> {
     /// only. In the second case, clients can reach both groups.
     pub(crate) fn bipartition(&mut self) -> (Vec<Target>, Vec<Target>) {
         let by_site = self.topology.sites.len() >= 2 && self.one_in(2);
-        let all = if by_site { self.shuffled_sites() } else { self.shuffled_nodes() };
+        let all = if by_site {
+            self.shuffled_sites()
+        } else {
+            self.shuffled_nodes()
+        };
         self.random_split(all)
     }
 

@@ -61,7 +61,13 @@ impl Origin {
 impl Fault {
     /// Creates a listed fault without a trigger.
     pub fn new(at_ms: u64, for_ms: Option<u64>, kind: impl Into<FaultKind>) -> Fault {
-        Fault { at_ms, for_ms, when: None, kind: kind.into(), origin: Origin::Listed }
+        Fault {
+            at_ms,
+            for_ms,
+            when: None,
+            kind: kind.into(),
+            origin: Origin::Listed,
+        }
     }
 
     /// Sets the origin.
@@ -72,7 +78,9 @@ impl Fault {
 
     /// Returns the end time, in milliseconds, or `None` if the fault lasts until the end of the run.
     pub fn end_ms(&self) -> Option<u64> {
-        self.for_ms.or(self.kind.default_duration_ms()).map(|length| self.at_ms.saturating_add(length))
+        self.for_ms
+            .or(self.kind.default_duration_ms())
+            .map(|length| self.at_ms.saturating_add(length))
     }
 }
 
@@ -80,8 +88,15 @@ impl fmt::Display for Fault {
     /// Formats the fault as in `partition east | west, from 6.000 s to 18.000 s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(trigger) = self.when {
-            let duration = self.for_ms.map_or("to the end".into(), |ms| format!("for {}", format_ms_as_seconds(ms)));
-            return write!(f, "{}, {duration}, {trigger}, not before {}", self.kind, format_ms_as_seconds(self.at_ms));
+            let duration = self
+                .for_ms
+                .map_or("to the end".into(), |ms| format!("for {}", format_ms_as_seconds(ms)));
+            return write!(
+                f,
+                "{}, {duration}, {trigger}, not before {}",
+                self.kind,
+                format_ms_as_seconds(self.at_ms)
+            );
         }
         let until = self.end_ms().map_or("the end".into(), format_ms_as_seconds);
         write!(f, "{}, from {} to {until}", self.kind, format_ms_as_seconds(self.at_ms))
@@ -117,11 +132,19 @@ mod tests {
     #[test]
     fn faults_display_as_readable_text() {
         let group = |names: &[&str]| names.iter().map(|name| Target((*name).into())).collect();
-        let kind = Partition { groups: vec![group(&["n1", "n2"]), group(&["west"])] };
+        let kind = Partition {
+            groups: vec![group(&["n1", "n2"]), group(&["west"])],
+        };
         let fault = Fault::new(6000, Some(500), kind);
         assert_eq!(fault.to_string(), "partition n1, n2 | west, from 6.000 s to 6.500 s");
-        let kind = Isolate { target: Target("@leader".into()), from_clients: true };
+        let kind = Isolate {
+            target: Target("@leader".into()),
+            from_clients: true,
+        };
         let fault = Fault::new(0, None, kind);
-        assert_eq!(fault.to_string(), "isolation of @leader, from clients too, from 0.000 s to the end");
+        assert_eq!(
+            fault.to_string(),
+            "isolation of @leader, from clients too, from 0.000 s to the end"
+        );
     }
 }

@@ -30,18 +30,21 @@ pub struct ScheduleError {
 /// # Errors
 /// Returns an error for the first invalid fault.
 pub fn validate_schedule(faults: &[Fault], topology: &Topology, duration_ms: u64) -> Result<(), ScheduleError> {
-    let validator = TargetValidator { topology, kinds_with_roles: &FaultKind::kinds_with_roles() };
+    let validator = TargetValidator {
+        topology,
+        kinds_with_roles: &FaultKind::kinds_with_roles(),
+    };
     for (index, fault) in faults.iter().enumerate() {
-        validate_timing(fault, duration_ms).and_then(|()| fault.kind.validate(&validator)).map_err(
-            |(field, problem, help)| ScheduleError {
+        validate_timing(fault, duration_ms)
+            .and_then(|()| fault.kind.validate(&validator))
+            .map_err(|(field, problem, help)| ScheduleError {
                 fault: index,
                 kind: fault.kind.name(),
                 at_ms: fault.at_ms,
                 field,
                 problem,
                 help,
-            },
-        )?;
+            })?;
     }
     Ok(())
 }
@@ -95,10 +98,16 @@ mod tests {
 
     #[test]
     fn fault_times_are_validated() {
-        let crash: FaultKind = Crash { target: Target("n1".into()) }.into();
+        let crash: FaultKind = Crash {
+            target: Target("n1".into()),
+        }
+        .into();
         let fault = |at_ms, for_ms| Fault::new(at_ms, for_ms, crash.clone());
-        let error =
-            |at_ms, for_ms| validate_schedule(&[fault(at_ms, for_ms)], &two_sites(), 10_000).unwrap_err().to_string();
+        let error = |at_ms, for_ms| {
+            validate_schedule(&[fault(at_ms, for_ms)], &two_sites(), 10_000)
+                .unwrap_err()
+                .to_string()
+        };
         assert!(error(10_000, None).contains("allowed: 0 to 9999"));
         assert!(error(9_000, Some(0)).contains("duration is zero"));
         assert!(error(9_000, Some(1_001)).contains("allowed: up to 1000;"));

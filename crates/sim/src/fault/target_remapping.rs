@@ -19,7 +19,11 @@ impl RemainingHosts<'_> {
 
     /// Like [`RemainingHosts::map_targets`], but an empty list denotes all hosts.
     pub(crate) fn map_targets_or_all(&self, targets: &[Target]) -> Option<Vec<Target>> {
-        if targets.is_empty() { Some(Vec::new()) } else { self.map_targets(targets) }
+        if targets.is_empty() {
+            Some(Vec::new())
+        } else {
+            self.map_targets(targets)
+        }
     }
 
     /// Returns the groups that still contain a host, or `None` if fewer than two remain.

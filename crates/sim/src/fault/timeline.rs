@@ -52,8 +52,13 @@ impl FaultTimeline {
     /// Returns the transitions of the fault with index `fault`, in unspecified order.
     pub(crate) fn fault_transitions(fault: u32, spec: &Fault, until_ms: u64) -> Vec<FaultTransition> {
         let mut transitions = Vec::new();
-        let mut transition =
-            |at_ms: u64, kind| transitions.push(FaultTransition { t_ns: at_ms.saturating_mul(NS_PER_MS), kind, fault });
+        let mut transition = |at_ms: u64, kind| {
+            transitions.push(FaultTransition {
+                t_ns: at_ms.saturating_mul(NS_PER_MS),
+                kind,
+                fault,
+            })
+        };
         transition(spec.at_ms, TransitionKind::Start);
         if let Some(FlapIntervals { down_ms, up_ms }) = spec.kind.flap_intervals() {
             let end_ms = spec.end_ms().unwrap_or(until_ms);
@@ -65,7 +70,14 @@ impl FaultTimeline {
                     break;
                 }
                 is_down = !is_down;
-                transition(at_ms, if is_down { TransitionKind::FlapDown } else { TransitionKind::FlapUp });
+                transition(
+                    at_ms,
+                    if is_down {
+                        TransitionKind::FlapDown
+                    } else {
+                        TransitionKind::FlapUp
+                    },
+                );
             }
         }
         if let Some(end_ms) = spec.end_ms() {
@@ -128,35 +140,78 @@ mod tests {
     }
 
     fn crash() -> FaultKind {
-        Crash { target: Target("n1".into()) }.into()
+        Crash {
+            target: Target("n1".into()),
+        }
+        .into()
     }
 
     #[test]
     fn transitions_are_sorted_with_ends_before_starts() {
-        let faults = vec![fault(100, Some(50), crash()), fault(150, Some(10), crash()), fault(20, None, crash())];
+        let faults = vec![
+            fault(100, Some(50), crash()),
+            fault(150, Some(10), crash()),
+            fault(20, None, crash()),
+        ];
         let schedule = FaultSchedule { faults };
         assert!(!schedule.all_faults_end());
         use TransitionKind::{End, Start};
         assert_eq!(
             transitions(schedule),
-            [(20, Start, 2), (100, Start, 0), (150, End, 0), (150, Start, 1), (160, End, 1)]
+            [
+                (20, Start, 2),
+                (100, Start, 0),
+                (150, End, 0),
+                (150, Start, 1),
+                (160, End, 1)
+            ]
         );
     }
 
     #[test]
     fn flapping_expands_into_up_and_down_transitions() {
-        let flapping = || Flapping { groups: Vec::new(), down_ms: 30, up_ms: 20 }.into();
+        let flapping = || {
+            Flapping {
+                groups: Vec::new(),
+                down_ms: 30,
+                up_ms: 20,
+            }
+            .into()
+        };
         use TransitionKind::{End, FlapDown, FlapUp, Start};
-        let bounded = transitions(FaultSchedule { faults: vec![fault(100, Some(90), flapping())] });
-        assert_eq!(bounded, [(100, Start, 0), (130, FlapUp, 0), (150, FlapDown, 0), (180, FlapUp, 0), (190, End, 0)]);
-        let open = transitions(FaultSchedule { faults: vec![fault(900, None, flapping())] });
-        assert_eq!(open, [(900, Start, 0), (930, FlapUp, 0), (950, FlapDown, 0), (980, FlapUp, 0)]);
+        let bounded = transitions(FaultSchedule {
+            faults: vec![fault(100, Some(90), flapping())],
+        });
+        assert_eq!(
+            bounded,
+            [
+                (100, Start, 0),
+                (130, FlapUp, 0),
+                (150, FlapDown, 0),
+                (180, FlapUp, 0),
+                (190, End, 0)
+            ]
+        );
+        let open = transitions(FaultSchedule {
+            faults: vec![fault(900, None, flapping())],
+        });
+        assert_eq!(
+            open,
+            [(900, Start, 0), (930, FlapUp, 0), (950, FlapDown, 0), (980, FlapUp, 0)]
+        );
     }
 
     #[test]
     fn flap_at_end_time_is_omitted() {
-        let flapping = Flapping { groups: Vec::new(), down_ms: 50, up_ms: 50 }.into();
-        let actual = transitions(FaultSchedule { faults: vec![fault(0, Some(50), flapping)] });
+        let flapping = Flapping {
+            groups: Vec::new(),
+            down_ms: 50,
+            up_ms: 50,
+        }
+        .into();
+        let actual = transitions(FaultSchedule {
+            faults: vec![fault(0, Some(50), flapping)],
+        });
         assert_eq!(actual, [(0, TransitionKind::Start, 0), (50, TransitionKind::End, 0)]);
     }
 }

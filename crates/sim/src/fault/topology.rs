@@ -116,7 +116,10 @@ impl RoleHolders {
 impl From<Option<HostId>> for RoleHolders {
     /// Converts the holder of a fault's only role, whichever role that is.
     fn from(holder: Option<HostId>) -> RoleHolders {
-        RoleHolders { leader: holder, follower: holder }
+        RoleHolders {
+            leader: holder,
+            follower: holder,
+        }
     }
 }
 
@@ -149,7 +152,11 @@ impl Topology {
     /// # Panics
     /// Panics if the sites have [`Topology::MAX_HOSTS`] or more hosts in total. Scenario validation rules this out.
     pub fn from_sites(specs: impl IntoIterator<Item = SiteSpec>) -> Topology {
-        let mut topology = Topology { host_names: vec!["world".into()], node_count: 0, sites: Vec::new() };
+        let mut topology = Topology {
+            host_names: vec!["world".into()],
+            node_count: 0,
+            sites: Vec::new(),
+        };
         let mut client_flags = Vec::new();
         for spec in specs {
             let nodes = (0..spec.nodes).map(|_| {
@@ -158,7 +165,12 @@ impl Topology {
                 HostId(topology.node_count as u16)
             });
             let nodes = nodes.collect();
-            topology.sites.push(SiteHosts { name: spec.name, nodes, client_host: None, is_witness: spec.is_witness });
+            topology.sites.push(SiteHosts {
+                name: spec.name,
+                nodes,
+                client_host: None,
+                is_witness: spec.is_witness,
+            });
             client_flags.push(spec.has_clients);
         }
         for (site, has_clients) in topology.sites.iter_mut().zip(client_flags) {
@@ -198,7 +210,10 @@ impl Topology {
 
     /// Returns the client hosts in ascending order, each with the index of its site.
     pub fn client_hosts(&self) -> impl Iterator<Item = (usize, HostId)> + '_ {
-        self.sites.iter().enumerate().filter_map(|(index, site)| Some((index, site.client_host?)))
+        self.sites
+            .iter()
+            .enumerate()
+            .filter_map(|(index, site)| Some((index, site.client_host?)))
     }
 
     /// Returns the set of all nodes.
@@ -218,7 +233,9 @@ impl Topology {
 
     /// Returns the index in [`Topology::sites`] of the site that contains `host`.
     pub fn site_index(&self, host: HostId) -> Option<usize> {
-        self.sites.iter().position(|site| site.nodes.contains(&host) || site.client_host == Some(host))
+        self.sites
+            .iter()
+            .position(|site| site.nodes.contains(&host) || site.client_host == Some(host))
     }
 
     /// Returns all valid target names, with roles last.
@@ -253,7 +270,10 @@ impl Topology {
         hosts
             .or_else(|| self.host_by_name(name).map(HostSet::singleton))
             .map(ParsedTarget::Hosts)
-            .ok_or_else(|| UnknownTargetError { name: name.to_string(), allowed: self.target_names() })
+            .ok_or_else(|| UnknownTargetError {
+                name: name.to_string(),
+                allowed: self.target_names(),
+            })
     }
 }
 
@@ -264,7 +284,12 @@ pub(crate) mod tests {
     /// Returns a topology with sites east (3 nodes) and west (2 nodes). The nodes are hosts 1 to 5, and the client
     /// hosts are 6 and 7.
     pub(crate) fn two_sites() -> Topology {
-        let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, has_clients: true, is_witness: false };
+        let site = |name: &str, nodes| SiteSpec {
+            name: name.into(),
+            nodes,
+            has_clients: true,
+            is_witness: false,
+        };
         Topology::from_sites([site("east", 3), site("west", 2)])
     }
 
@@ -278,7 +303,10 @@ pub(crate) mod tests {
     #[test]
     fn targets_resolve_to_hosts() {
         let topology = two_sites();
-        assert_eq!(topology.host_names, ["world", "n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"]);
+        assert_eq!(
+            topology.host_names,
+            ["world", "n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"]
+        );
         assert_eq!(hosts(&topology, "n4"), [4]);
         assert_eq!(hosts(&topology, "east"), [1, 2, 3, 6]);
         assert_eq!(hosts(&topology, "west.nodes"), [4, 5]);

@@ -89,7 +89,10 @@ impl TriggerEvent {
 
     /// Returns whether [`TriggerEvent::firing_host`] alone detects this event.
     pub(super) fn is_in_trace(self) -> bool {
-        !matches!(self, TriggerEvent::WriteUnsynced | TriggerEvent::LeaderSilence | TriggerEvent::RequestArriving)
+        !matches!(
+            self,
+            TriggerEvent::WriteUnsynced | TriggerEvent::LeaderSilence | TriggerEvent::RequestArriving
+        )
     }
 
     /// Returns the host on which this trigger fires for `event`, or `None` if `event` does not match.
@@ -100,9 +103,11 @@ impl TriggerEvent {
         match event.kind {
             // Fire when the chunk is sent. Firing on arrival would be too late, because a small snapshot is installed
             // in the step in which it arrives.
-            EventKind::Send { to, class: MessageKind::InstallSnapshot, .. } if self == TriggerEvent::SnapshotSent => {
-                Some(to)
-            }
+            EventKind::Send {
+                to,
+                class: MessageKind::InstallSnapshot,
+                ..
+            } if self == TriggerEvent::SnapshotSent => Some(to),
             _ => self.matches(event).then_some(event.host),
         }
     }

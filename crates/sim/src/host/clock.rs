@@ -16,8 +16,13 @@ impl Host {
 
     /// Returns this host's wall-clock time at true time `now_ns`.
     pub(crate) fn wall_at_ns(&self, now_ns: u64) -> u64 {
-        let offset_ns = self.sim_state().with_active_faults(|active| active.clock_state(self.id()).offset_ns);
-        self.sim_state().clocks().local_ns(self.id(), now_ns).saturating_add_signed(offset_ns)
+        let offset_ns = self
+            .sim_state()
+            .with_active_faults(|active| active.clock_state(self.id()).offset_ns);
+        self.sim_state()
+            .clocks()
+            .local_ns(self.id(), now_ns)
+            .saturating_add_signed(offset_ns)
     }
 
     /// Returns a future that completes at the next step of the wall clock of any host.

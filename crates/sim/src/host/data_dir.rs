@@ -26,7 +26,10 @@ impl Host {
 
     /// Calls `install` while the data directory has no faults, and then makes the directory durable.
     pub fn install_in_data_dir<T>(&self, install: impl FnOnce() -> T) -> T {
-        self.inner.disk.data_dir.with_files(|files| files.set_faults(Default::default()));
+        self.inner
+            .disk
+            .data_dir
+            .with_files(|files| files.set_faults(Default::default()));
         let result = install();
         self.inner.disk.data_dir.sync();
         result
@@ -34,7 +37,11 @@ impl Host {
 
     /// Syncs everything in the data directory, subject to the disk faults. Returns `false` if the sync fails.
     pub fn sync_data_dir(&self) -> bool {
-        self.inner.disk.data_dir.with_files(|files| files.sync_file_system().is_ok()).unwrap_or(true)
+        self.inner
+            .disk
+            .data_dir
+            .with_files(|files| files.sync_file_system().is_ok())
+            .unwrap_or(true)
     }
 
     /// Calls `start`, which may sync files of the data directory, and returns its result and a function that finishes
@@ -42,7 +49,12 @@ impl Host {
     pub fn start_syncs<T>(&self, start: impl FnOnce() -> T) -> (T, impl FnOnce()) {
         let data_dir = &self.inner.disk.data_dir;
         data_dir.with_files(|files| files.defer_syncs(true));
-        let (result, until) = (start(), data_dir.with_files(|files| files.defer_syncs(false)).unwrap_or(0));
-        (result, move || data_dir.with_files(|files| files.finish_syncs(until)).unwrap_or(()))
+        let (result, until) = (
+            start(),
+            data_dir.with_files(|files| files.defer_syncs(false)).unwrap_or(0),
+        );
+        (result, move || {
+            data_dir.with_files(|files| files.finish_syncs(until)).unwrap_or(())
+        })
     }
 }

@@ -44,7 +44,10 @@ impl SimState {
             (_, Some(process)) if process.send(ElectionFault::Transfer(successor)).is_ok() => return,
             _ => "there is no leader",
         };
-        let reason = format!("leadership_transfer to {} has no effect: {problem}", self.host_name(successor));
+        let reason = format!(
+            "leadership_transfer to {} has no effect: {problem}",
+            self.host_name(successor)
+        );
         self.report_ineffective_fault(fault, reason);
     }
 }

@@ -29,7 +29,10 @@ impl FaultPoints {
         if now_ns >= self.until_ns.load(Ordering::Relaxed) || !rng::bernoulli(seed, ENABLED_PPM) {
             return false;
         }
-        let number = *lock(&self.calls).entry((host, name)).and_modify(|number| *number += 1).or_default();
+        let number = *lock(&self.calls)
+            .entry((host, name))
+            .and_modify(|number| *number += 1)
+            .or_default();
         rng::bernoulli(rng::hash(seed, &[u64::from(host.0), number]), ppm)
     }
 }

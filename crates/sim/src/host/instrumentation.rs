@@ -64,8 +64,14 @@ macro_rules! buggify {
 macro_rules! register_site {
     ($kind:ident, $name:literal) => {{
         use $crate::host::instrumentation as __schism;
-        __schism::inventory::submit!(__schism::Site { kind: __schism::SiteKind::$kind, name: $name });
-        __schism::Site { kind: __schism::SiteKind::$kind, name: $name }
+        __schism::inventory::submit!(__schism::Site {
+            kind: __schism::SiteKind::$kind,
+            name: $name
+        });
+        __schism::Site {
+            kind: __schism::SiteKind::$kind,
+            name: $name,
+        }
     }};
 }
 
@@ -121,10 +127,18 @@ impl Site {
     /// Panics if `probability` is not between 0 and 1.
     #[track_caller]
     pub fn fires(self, probability: f64) -> bool {
-        assert!((0.0..=1.0).contains(&probability), "the probability of `{}` must be between 0 and 1", self.name);
-        let Some(host) = try_current_host().filter(|host| !host.is_halted()) else { return false };
+        assert!(
+            (0.0..=1.0).contains(&probability),
+            "the probability of `{}` must be between 0 and 1",
+            self.name
+        );
+        let Some(host) = try_current_host().filter(|host| !host.is_halted()) else {
+            return false;
+        };
         let (sim_state, ppm) = (host.sim_state(), (probability * 1e6) as u32);
-        let fires = sim_state.fault_points().decide(sim_state.seed(), (host.id(), self.name), host.scenario_ns(), ppm);
+        let fires = sim_state
+            .fault_points()
+            .decide(sim_state.seed(), (host.id(), self.name), host.scenario_ns(), ppm);
         self.record(fires);
         fires
     }

@@ -39,14 +39,24 @@ impl SimState {
         let holders: Option<Vec<HostId>> = roles.into_iter().map(|role| self.role_holder(role)).collect();
         let mut holders = holders.into_iter().flatten();
         let (resolved, follower) = (holders.next(), holders.next());
-        self.recorder().record(HostId::WORLD, EventKind::FaultStart { fault, resolved });
+        self.recorder()
+            .record(HostId::WORLD, EventKind::FaultStart { fault, resolved });
         let role_holders = follower.map_or(resolved.into(), |follower| {
-            self.recorder().record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
-            RoleHolders { leader: resolved, follower: Some(follower) }
+            self.recorder()
+                .record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
+            RoleHolders {
+                leader: resolved,
+                follower: Some(follower),
+            }
         });
         let (kind, nodes) = self.with_active_faults(|active| {
             let kind = active.schedule().faults[fault as usize].kind.clone();
-            let nodes = kind.effect(&TargetResolver { topology: active.topology(), role_holders }).nodes();
+            let nodes = kind
+                .effect(&TargetResolver {
+                    topology: active.topology(),
+                    role_holders,
+                })
+                .nodes();
             (kind, nodes)
         });
         for node in nodes.iter() {
@@ -66,7 +76,11 @@ impl SimState {
             }
             FaultKind::Command(Command { name, peer, .. }) => {
                 let resolve = |active: &mut ActiveFaults| {
-                    TargetResolver { topology: active.topology(), role_holders }.resolve_all(peer.as_slice())
+                    TargetResolver {
+                        topology: active.topology(),
+                        role_holders,
+                    }
+                    .resolve_all(peer.as_slice())
                 };
                 let peer = self.with_active_faults(resolve).iter().next().unwrap_or(node);
                 drop(self.start_command(fault, node, name, peer));
@@ -84,9 +98,12 @@ impl SimState {
     pub fn record_transition(&self, transition: &FaultTransition) -> RoleHolders {
         match transition.kind {
             TransitionKind::Start => return self.record_fault_start(transition.fault),
-            TransitionKind::End => {
-                self.recorder().record(HostId::WORLD, EventKind::FaultEnd { fault: transition.fault })
-            }
+            TransitionKind::End => self.recorder().record(
+                HostId::WORLD,
+                EventKind::FaultEnd {
+                    fault: transition.fault,
+                },
+            ),
             TransitionKind::FlapUp | TransitionKind::FlapDown => {}
         }
         RoleHolders::default()
@@ -124,7 +141,11 @@ impl SimState {
     /// Returns the nodes on which a power loss now tears writes.
     pub(crate) fn torn_disks(&self) -> HostSet {
         self.with_active_faults(|active| {
-            active.topology().node_ids().filter(|node| active.disk_state(*node).torn).collect()
+            active
+                .topology()
+                .node_ids()
+                .filter(|node| active.disk_state(*node).torn)
+                .collect()
         })
     }
 
@@ -135,14 +156,19 @@ impl SimState {
     fn update_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
         let states = || -> Vec<ProcessState> {
             self.with_active_faults(|active| {
-                (0..active.topology().host_count() as u16).map(|host| active.process_state(HostId(host))).collect()
+                (0..active.topology().host_count() as u16)
+                    .map(|host| active.process_state(HostId(host)))
+                    .collect()
             })
         };
         let before = states();
         self.change_active_faults(change);
         let after = states();
         if before != after {
-            self.processes().push_change(ProcessStateChange { states: [before, after], torn: self.torn_disks() });
+            self.processes().push_change(ProcessStateChange {
+                states: [before, after],
+                torn: self.torn_disks(),
+            });
         }
     }
 }

@@ -90,7 +90,9 @@ pub fn current_host() -> Host {
 /// Returns the host of the running task, or `None` outside a simulation.
 fn try_current_host() -> Option<Host> {
     let owner: Arc<dyn Any + Send + Sync> = current_owner()?;
-    Some(Host { inner: owner.downcast().expect("only hosts own tasks") })
+    Some(Host {
+        inner: owner.downcast().expect("only hosts own tasks"),
+    })
 }
 
 impl std::fmt::Debug for Host {
@@ -105,7 +107,16 @@ impl Host {
         let rng = Mutex::new(rng::stream(sim_state.seed(), &format!("host {}", id.0)));
         let transport = Mutex::new(sim_state.create_transport(id));
         let disk = Arc::new(sim_state.create_disk(id));
-        Host { inner: Arc::new(HostInner { id, observer_state: Mutex::default(), sim_state, transport, rng, disk }) }
+        Host {
+            inner: Arc::new(HostInner {
+                id,
+                observer_state: Mutex::default(),
+                sim_state,
+                transport,
+                rng,
+                disk,
+            }),
+        }
     }
 
     /// Returns the ID of this host.
@@ -123,7 +134,10 @@ impl Host {
     pub fn nodes(&self) -> Vec<String> {
         self.inner.sim_state.with_active_faults(|active| {
             let topology = active.topology();
-            topology.node_ids().map(|node| topology.host_name(node).to_owned()).collect()
+            topology
+                .node_ids()
+                .map(|node| topology.host_name(node).to_owned())
+                .collect()
         })
     }
 
@@ -136,7 +150,10 @@ impl Host {
     pub fn observer_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         let mut slot = lock(&self.inner.observer_state);
         let state = slot.get_or_insert_with(|| Arc::new(T::default()));
-        state.clone().downcast().expect("a host has only one type of observer state")
+        state
+            .clone()
+            .downcast()
+            .expect("a host has only one type of observer state")
     }
 
     /// Discards the observer state, because the disk that it describes has been wiped.
@@ -165,7 +182,9 @@ impl Host {
     /// Panics if called outside the process's tokio runtime.
     pub fn boot(&self) {
         self.inner.sim_state.recorder().on_boot(self.inner.id);
-        self.inner.disk.power_on(self.inner.sim_state.take_pending_damage(self.inner.id));
+        self.inner
+            .disk
+            .power_on(self.inner.sim_state.take_pending_damage(self.inner.id));
         *lock(&self.inner.transport) = self.inner.sim_state.create_transport(self.inner.id);
         self.network().links.on_start(self.inner.id);
         self.spawn(receive_loop(self.network().clone(), self.inner.id, self.transport()));
@@ -239,7 +258,11 @@ impl Host {
     /// # Panics
     /// Panics if this host is not a node.
     pub fn end_process(&self, reason: impl Into<ExitReason>, is_intended: bool) -> ! {
-        assert!(self.sim_state().is_node(self.id()), "only a node can exit, but {} is a client host", self.name());
+        assert!(
+            self.sim_state().is_node(self.id()),
+            "only a node can exit, but {} is a client host",
+            self.name()
+        );
         self.record_process_end(reason, is_intended);
         // A detached disk does not report the activity of the current step.
         self.inner.disk.end_step();
@@ -261,7 +284,12 @@ impl Host {
     }
 
     fn record_process_end(&self, reason: impl Into<ExitReason>, is_intended: bool) {
-        let exit = NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason: reason.into(), is_intended };
+        let exit = NodeExit {
+            host: self.id(),
+            t_ns: self.scenario_ns(),
+            reason: reason.into(),
+            is_intended,
+        };
         self.sim_state().processes().record_exit(exit);
     }
 
@@ -299,7 +327,11 @@ impl Host {
 
     /// Records that a command took effect in this node's store. Intended for systems that have no log.
     pub fn record_apply(&self, request_id: RequestId, key: Key) {
-        self.record(EventKind::Apply { request_id, key, entry: None });
+        self.record(EventKind::Apply {
+            request_id,
+            key,
+            entry: None,
+        });
     }
 
     /// Records that this node, acting as leader, acknowledged a command.

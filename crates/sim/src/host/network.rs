@@ -36,8 +36,16 @@ impl Host {
     pub async fn connect(&self, to: &str, port: u16) -> io::Result<Stream> {
         let no_host = || io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{to}`"));
         let to = (self.sim_state().host_by_name(to).ok_or_else(no_host)?, port);
-        let options = TcpOptions { is_nodelay: true, ..TcpOptions::default() };
-        let attempt = ConnectionAttempt { to, is_loopback: false, local_port: None, options };
+        let options = TcpOptions {
+            is_nodelay: true,
+            ..TcpOptions::default()
+        };
+        let attempt = ConnectionAttempt {
+            to,
+            is_loopback: false,
+            local_port: None,
+            options,
+        };
         self.network().connect_stream(self.id(), attempt).await
     }
 
@@ -46,6 +54,7 @@ impl Host {
     /// # Errors
     /// Returns `AddrInUse` if the port is already bound or no port is free.
     pub fn bind_datagram_socket(&self, port: Option<u16>) -> io::Result<DatagramSocket> {
-        self.network().bind_datagram_socket(self.id(), Ipv4Addr::UNSPECIFIED.into(), port)
+        self.network()
+            .bind_datagram_socket(self.id(), Ipv4Addr::UNSPECIFIED.into(), port)
     }
 }

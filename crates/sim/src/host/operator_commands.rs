@@ -43,7 +43,9 @@ impl Host {
     ) {
         let ((sender, mut requests), host, run) = (mpsc::unbounded_channel(), self.clone(), Rc::new(run));
         let mut commands = lock(&self.sim_state().commands);
-        names.iter().for_each(|name| _ = commands.successes.entry(name.clone()).or_default());
+        names
+            .iter()
+            .for_each(|name| _ = commands.successes.entry(name.clone()).or_default());
         commands.nodes.insert(self.id(), (names, sender));
         self.spawn(async move {
             while let Some((name, peer, reply)) = requests.recv().await {
@@ -59,14 +61,30 @@ impl Host {
         let sim_state = self.sim_state();
         let log = |text: &str| sim_state.record_output(self.id(), None, format!("command `{name}` {text}"));
         self.record(EventKind::CommandStart);
-        log(&if peer == self.id() { "starts".to_owned() } else { format!("starts for {peer}") });
+        log(&if peer == self.id() {
+            "starts".to_owned()
+        } else {
+            format!("starts for {peer}")
+        });
         let result = run.await;
-        self.record(EventKind::CommandEnd { succeeded: result.is_ok() });
-        let reason = result.as_ref().err().map(|reason| Vec::from_iter(reason.split_whitespace()).join(" "));
-        log(&reason.as_ref().map_or("succeeded".to_owned(), |reason| format!("failed (outcome unknown): {reason}")));
+        self.record(EventKind::CommandEnd {
+            succeeded: result.is_ok(),
+        });
+        let reason = result
+            .as_ref()
+            .err()
+            .map(|reason| Vec::from_iter(reason.split_whitespace()).join(" "));
+        log(&reason.as_ref().map_or("succeeded".to_owned(), |reason| {
+            format!("failed (outcome unknown): {reason}")
+        }));
         let mut commands = lock(&sim_state.commands);
         *commands.successes.entry(name.to_owned()).or_default() += u64::from(result.is_ok());
-        commands.failures.get_mut(name).into_iter().zip(reason).for_each(|(failure, reason)| failure.1 = reason);
+        commands
+            .failures
+            .get_mut(name)
+            .into_iter()
+            .zip(reason)
+            .for_each(|(failure, reason)| failure.1 = reason);
         result.is_ok()
     }
 }
@@ -82,16 +100,26 @@ impl SimState {
         peer: HostId,
     ) -> oneshot::Receiver<bool> {
         let (mut commands, (reply, result)) = (lock(&self.commands), oneshot::channel());
-        let (names, channel) = commands.nodes.get(&node).map(|(names, channel)| (names, channel)).unzip();
+        let (names, channel) = commands
+            .nodes
+            .get(&node)
+            .map(|(names, channel)| (names, channel))
+            .unzip();
         let reason = match names.filter(|names| !names.is_empty()) {
             Some(names) if names.contains(name) => {
                 _ = channel.map(|channel| channel.send((name.to_owned(), peer, reply)));
                 format!("{node} was down, or the command did not end")
             }
-            Some(names) => format!("{node} accepts only: {}", Vec::from_iter(names.iter().cloned()).join(", ")),
+            Some(names) => format!(
+                "{node} accepts only: {}",
+                Vec::from_iter(names.iter().cloned()).join(", ")
+            ),
             None => format!("{node} accepts no commands; a system file declares them under [commands]"),
         };
-        let (faults, _) = commands.failures.entry(name.to_owned()).or_insert((BTreeSet::new(), reason));
+        let (faults, _) = commands
+            .failures
+            .entry(name.to_owned())
+            .or_insert((BTreeSet::new(), reason));
         faults.insert(fault);
         result
     }
@@ -113,13 +141,20 @@ impl SimState {
 
     /// Returns a report for each fault whose command has never succeeded.
     pub(super) fn untested_commands(&self) -> Vec<IneffectiveFault> {
-        let OperatorCommands { successes, failures, .. } = &*lock(&self.commands);
-        let untested = failures.iter().filter(|(name, _)| successes.get(*name).is_none_or(|count| *count == 0));
+        let OperatorCommands {
+            successes, failures, ..
+        } = &*lock(&self.commands);
+        let untested = failures
+            .iter()
+            .filter(|(name, _)| successes.get(*name).is_none_or(|count| *count == 0));
 
         let mut reports = Vec::new();
         for (name, (faults, failure)) in untested {
             let reason = format!("the command `{name}` was not tested, because it never succeeded: {failure}");
-            reports.extend(faults.iter().map(|subject| IneffectiveFault { subject: *subject, reason: reason.clone() }));
+            reports.extend(faults.iter().map(|subject| IneffectiveFault {
+                subject: *subject,
+                reason: reason.clone(),
+            }));
         }
         reports
     }

@@ -42,21 +42,30 @@ impl Host {
         let mut requests = lock(&self.sim_state().processes().stop_requests);
         // The request of an earlier process has no receivers left.
         requests.retain(|_, request| request.receiver_count() > 0);
-        StopHandler { host: self.clone(), is_requested: requests.entry(self.id()).or_default().subscribe() }
+        StopHandler {
+            host: self.clone(),
+            is_requested: requests.entry(self.id()).or_default().subscribe(),
+        }
     }
 
     /// Declares that this node has a process called `name`, which `crash_process` and `pause_process` faults can target.
     /// Returns the state that they require of it. The caller must carry them out.
     pub fn watch_named_process(&self, name: &str) -> watch::Receiver<ProcessState> {
-        let state =
-            lock(&self.sim_state().named_processes).entry((self.id(), name.to_owned())).or_default().subscribe();
+        let state = lock(&self.sim_state().named_processes)
+            .entry((self.id(), name.to_owned()))
+            .or_default()
+            .subscribe();
         self.sim_state().update_named_processes();
         state
     }
 
     /// Returns a future that completes when this process next resumes from a pause.
     pub fn resumption(&self) -> impl Future<Output = ()> + '_ {
-        self.sim_state().processes().pause_gate(self.id()).resumptions.notified()
+        self.sim_state()
+            .processes()
+            .pause_gate(self.id())
+            .resumptions
+            .notified()
     }
 }
 
@@ -68,8 +77,12 @@ impl SimState {
 
     /// Reports a fault of `kind` as ineffective unless `node` has a process called `name`.
     pub(super) fn check_process_name(&self, fault: FaultSubject, kind: FaultKindId, node: HostId, name: &str) {
-        let names =
-            Vec::from_iter(self.process_names().into_iter().filter(|(host, _)| *host == node).map(|(_, name)| name));
+        let names = Vec::from_iter(
+            self.process_names()
+                .into_iter()
+                .filter(|(host, _)| *host == node)
+                .map(|(_, name)| name),
+        );
         if !names.iter().any(|known| known == name) {
             let help = if names.is_empty() {
                 "give a program a `name`".to_owned()
@@ -92,7 +105,10 @@ impl SimState {
 
     /// Asks the process of `host` to shut down, and ends it if no handler is left.
     pub(crate) fn request_stop(&self, host: HostId) {
-        if lock(&self.processes().stop_requests).get(&host).is_none_or(|request| request.send(true).is_err()) {
+        if lock(&self.processes().stop_requests)
+            .get(&host)
+            .is_none_or(|request| request.send(true).is_err())
+        {
             self.processes().request_restart(host);
         }
     }

@@ -50,7 +50,9 @@ pub struct ProgramOutput {
 /// Returns the first words of `line` that contain no digit, and so are not times, counts or identifiers.
 fn constant_words(line: &str) -> impl Iterator<Item = &str> {
     let words = line.split(|c: char| !c.is_ascii_alphanumeric());
-    words.filter(|word| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_alphabetic())).take(SHAPE_WORDS)
+    words
+        .filter(|word| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_alphabetic()))
+        .take(SHAPE_WORDS)
 }
 
 /// Returns the words that `line` has in common with other instances of the same message.
@@ -93,21 +95,40 @@ mod tests {
         let mut output = ProgramOutput::default();
         assert!(output.add_shape("12:00:01 8e9e05c5 became leader at term 2").is_some());
         assert!(output.add_shape("12:07:44 91bc3c39 became leader at term 17").is_none());
-        assert!(output.add_shape("12:07:45 91bc3c39 became follower at term 18").is_some());
+        assert!(
+            output
+                .add_shape("12:07:45 91bc3c39 became follower at term 18")
+                .is_some()
+        );
     }
 
     #[test]
     fn wording_omits_the_date() {
-        assert_eq!(wording("7:M 14 Nov 2023 22:13:20.100 # Bad file format"), "Bad file format");
-        assert_eq!(wording("Fri Dec  1 10:13:20 PM UTC 2023: Bad file format"), "Bad file format");
+        assert_eq!(
+            wording("7:M 14 Nov 2023 22:13:20.100 # Bad file format"),
+            "Bad file format"
+        );
+        assert_eq!(
+            wording("Fri Dec  1 10:13:20 PM UTC 2023: Bad file format"),
+            "Bad file format"
+        );
     }
 
     #[test]
     fn long_output_keeps_its_end() {
         let mut output = ProgramOutput::default();
-        (0..20_000)
-            .for_each(|t_ns| output.push(OutputLine { t_ns, host: HostId(1), client: None, text: "é".repeat(1500) }));
+        (0..20_000).for_each(|t_ns| {
+            output.push(OutputLine {
+                t_ns,
+                host: HostId(1),
+                client: None,
+                text: "é".repeat(1500),
+            })
+        });
         assert!(output.dropped_lines > 0 && output.lines[0].t_ns == output.dropped_lines);
-        assert_eq!(output.lines.back().map(|line| (line.t_ns, line.text.len())), Some((19_999, MAX_LINE_BYTES)));
+        assert_eq!(
+            output.lines.back().map(|line| (line.t_ns, line.text.len())),
+            Some((19_999, MAX_LINE_BYTES))
+        );
     }
 }

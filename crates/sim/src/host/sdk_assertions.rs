@@ -29,10 +29,17 @@ impl SdkAssertions {
         let unreadable =
             || format!("{host} wrote a line to $ANTITHESIS_SDK_LOCAL_OUTPUT that is not valid: {line:.200}");
         // Python writes `NaN` and `Infinity`, which JSON lacks.
-        let lenient = || line.replace("-Infinity", "null").replace("Infinity", "null").replace("NaN", "null");
-        let json: Value =
-            serde_json::from_str(line).or_else(|_| serde_json::from_str(&lenient())).map_err(|_| unreadable())?;
-        let Some(assertion) = json.get("antithesis_assert") else { return Ok(()) };
+        let lenient = || {
+            line.replace("-Infinity", "null")
+                .replace("Infinity", "null")
+                .replace("NaN", "null")
+        };
+        let json: Value = serde_json::from_str(line)
+            .or_else(|_| serde_json::from_str(&lenient()))
+            .map_err(|_| unreadable())?;
+        let Some(assertion) = json.get("antithesis_assert") else {
+            return Ok(());
+        };
         let message = assertion["message"].as_str().ok_or_else(unreadable)?;
         // An entry without `hit` only announces the assertion.
         let [is_hit, must_hit, is_true] = ["hit", "must_hit", "condition"].map(|field| is_truthy(&assertion[field]));
@@ -51,10 +58,25 @@ impl SdkAssertions {
         }
         if let Some(problem) = problem.filter(|_| is_hit && self.failure.is_none()) {
             let (location, details) = (&assertion["location"], &assertion["details"]);
-            let file = location["file"].as_str().and_then(|path| path.rsplit('/').next()).unwrap_or("?");
-            let details = if is_truthy(details) { format!(": {:.500}", details.to_string()) } else { String::new() };
-            let message = format!("`{message}` {problem} on {host}, at {file}:{}{details}", location["begin_line"]);
-            self.failure = Some(NodePanic { host, t_ns, message, origin: PanicOrigin::Unknown });
+            let file = location["file"]
+                .as_str()
+                .and_then(|path| path.rsplit('/').next())
+                .unwrap_or("?");
+            let details = if is_truthy(details) {
+                format!(": {:.500}", details.to_string())
+            } else {
+                String::new()
+            };
+            let message = format!(
+                "`{message}` {problem} on {host}, at {file}:{}{details}",
+                location["begin_line"]
+            );
+            self.failure = Some(NodePanic {
+                host,
+                t_ns,
+                message,
+                origin: PanicOrigin::Unknown,
+            });
         }
         Ok(())
     }
@@ -110,6 +132,9 @@ mod tests {
     #[test]
     fn what_is_not_understood_is_an_error() {
         assert!(read("eventually", true, true, "false").is_err() && read("always", true, true, "").is_err());
-        assert_eq!(SdkAssertions::default().read_line(HostId(1), 0, r#"{"my_event": {}}"#), Ok(()));
+        assert_eq!(
+            SdkAssertions::default().read_line(HostId(1), 0, r#"{"my_event": {}}"#),
+            Ok(())
+        );
     }
 }

@@ -77,11 +77,23 @@ impl SimState {
     /// # Panics
     /// Panics if `config.latency_ns` does not have one entry per ordered pair of hosts.
     pub fn new(recorder: EventRecorder, config: SimStateConfig) -> SimState {
-        let SimStateConfig { seed, latency_ns, active_faults, message_faults, has_external_network, .. } = config;
+        let SimStateConfig {
+            seed,
+            latency_ns,
+            active_faults,
+            message_faults,
+            has_external_network,
+            ..
+        } = config;
         let context = Arc::new(RunContext::new(seed, recorder, active_faults));
         let processes = Arc::new(ProcessTable::new(context.clone()));
-        let network =
-            Network::new(context.clone(), processes.clone(), latency_ns, message_faults, has_external_network);
+        let network = Network::new(
+            context.clone(),
+            processes.clone(),
+            latency_ns,
+            message_faults,
+            has_external_network,
+        );
         SimState {
             clocks: Arc::new(Clocks::new(context.clone())),
             context,
@@ -121,7 +133,11 @@ impl SimState {
 
     /// Returns the host called `name`, if any.
     pub fn host_by_name(&self, name: &str) -> Option<HostId> {
-        self.context.host_names().iter().position(|known| known == name).map(|index| HostId(index as u16))
+        self.context
+            .host_names()
+            .iter()
+            .position(|known| known == name)
+            .map(|index| HostId(index as u16))
     }
 
     /// Returns whether `host` exists.
@@ -163,12 +179,21 @@ impl SimState {
     pub(super) fn create_disk(&self, host: HostId) -> Disk {
         let network = self.network.clone();
         let on_power_loss = Box::new(move || network.forget_connections(host));
-        Disk::new(host, self.context.clone(), self.processes.clone(), self.crash_model, on_power_loss)
+        Disk::new(
+            host,
+            self.context.clone(),
+            self.processes.clone(),
+            self.crash_model,
+            on_power_loss,
+        )
     }
 
     /// Takes the `corrupt_file` faults that wait for `host` to restart.
     pub(super) fn take_pending_damage(&self, host: HostId) -> Vec<(FaultSubject, CorruptFile)> {
-        lock(&self.pending_damage).extract_if(.., |(node, _)| *node == host).map(|(_, damage)| damage).collect()
+        lock(&self.pending_damage)
+            .extract_if(.., |(node, _)| *node == host)
+            .map(|(_, damage)| damage)
+            .collect()
     }
 
     /// Returns the state of the service's fault points.
@@ -260,9 +285,19 @@ impl SimState {
 
     /// Records a line that a program on `host` has printed, or the error of the current attempt of `client`.
     pub fn record_output(&self, host: HostId, client: Option<u32>, text: String) {
-        let shape = self.is_node(host).then(|| lock(&self.output).add_shape(&text)).flatten();
-        lock(&self.output).push(OutputLine { t_ns: self.recorder().scenario_ns(), host, client, text });
-        shape.into_iter().for_each(|shape| self.recorder().record(host, EventKind::NewOutput { shape }));
+        let shape = self
+            .is_node(host)
+            .then(|| lock(&self.output).add_shape(&text))
+            .flatten();
+        lock(&self.output).push(OutputLine {
+            t_ns: self.recorder().scenario_ns(),
+            host,
+            client,
+            text,
+        });
+        shape
+            .into_iter()
+            .for_each(|shape| self.recorder().record(host, EventKind::NewOutput { shape }));
     }
 
     /// Takes the output so far.
@@ -302,7 +337,9 @@ impl SimState {
         self.update_named_processes();
         let hosts = || (0..self.context.host_names().len() as u16).map(HostId);
         for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
-            self.network.links.set_link_state(from, to, self.with_active_faults(|active| active.link_state(from, to)));
+            self.network
+                .links
+                .set_link_state(from, to, self.with_active_faults(|active| active.link_state(from, to)));
         }
         let now_ns = self.recorder().now_ns();
         for host in hosts() {

@@ -9,7 +9,9 @@ impl axum::serve::Listener for TcpListener {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (TcpStream, SocketAddr) {
-        TcpListener::accept(self).await.expect("a simulated accept should not fail")
+        TcpListener::accept(self)
+            .await
+            .expect("a simulated accept should not fail")
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -51,7 +51,9 @@ impl Connected for Stream {
     type ConnectInfo = PeerInfo;
 
     fn connect_info(&self) -> PeerInfo {
-        PeerInfo { name: self.peer_name().to_owned() }
+        PeerInfo {
+            name: self.peer_name().to_owned(),
+        }
     }
 }
 
@@ -84,17 +86,20 @@ pub async fn serve(host: &Host, listener: StreamListener, routes: Routes) {
 /// # Errors
 /// Returns the errors of [`Host::connect`], or an error of another kind if the HTTP/2 handshake fails.
 pub async fn connect(host: &Host, endpoint: Endpoint) -> io::Result<Channel> {
-    make_deterministic(host, endpoint).connect_with_connector(HttpConnector::new(host.clone())).await.map_err(|error| {
-        // tonic wraps the connector's error.
-        let mut cause: Option<&dyn Error> = Some(&error);
-        while let Some(inner) = cause {
-            if let Some(io_error) = inner.downcast_ref::<io::Error>() {
-                return io::Error::new(io_error.kind(), error);
+    make_deterministic(host, endpoint)
+        .connect_with_connector(HttpConnector::new(host.clone()))
+        .await
+        .map_err(|error| {
+            // tonic wraps the connector's error.
+            let mut cause: Option<&dyn Error> = Some(&error);
+            while let Some(inner) = cause {
+                if let Some(io_error) = inner.downcast_ref::<io::Error>() {
+                    return io::Error::new(io_error.kind(), error);
+                }
+                cause = inner.source();
             }
-            cause = inner.source();
-        }
-        io::Error::other(error)
-    })
+            io::Error::other(error)
+        })
 }
 
 /// Creates a channel that connects on its first request and reconnects after a failure. Use this for calls between
@@ -109,7 +114,9 @@ pub fn channel(host: &Host, endpoint: Endpoint) -> Channel {
 /// while it remembers the stream, and treats them as errors afterwards. By default, h2 remembers a stream for one
 /// second of real time, so this function extends that period beyond the end of the run.
 fn make_deterministic(host: &Host, endpoint: Endpoint) -> Endpoint {
-    endpoint.executor(HostExecutor::new(host.clone())).http2_reset_stream_duration(RESET_STREAM_DURATION)
+    endpoint
+        .executor(HostExecutor::new(host.clone()))
+        .http2_reset_stream_duration(RESET_STREAM_DURATION)
 }
 
 /// A stream of incoming connections for `tonic::transport::Server::serve_with_incoming`. Prefer [`serve`], as explained
@@ -123,7 +130,10 @@ type AcceptFuture = Pin<Box<dyn Future<Output = Stream> + Send>>;
 
 impl From<StreamListener> for IncomingConnections {
     fn from(listener: StreamListener) -> IncomingConnections {
-        IncomingConnections { listener: Arc::new(listener), next: None }
+        IncomingConnections {
+            listener: Arc::new(listener),
+            next: None,
+        }
     }
 }
 

@@ -36,12 +36,19 @@ pub async fn send(host: &Host, mut request: Request<String>) -> io::Result<Respo
         panic!("expected a URL such as http://n1:8080/path, but found `{url}`")
     };
     *request.uri_mut() = path.clone().into();
-    request.headers_mut().entry(HOST).or_insert(server.as_str().parse().map_err(io::Error::other)?);
+    request
+        .headers_mut()
+        .entry(HOST)
+        .or_insert(server.as_str().parse().map_err(io::Error::other)?);
     let stream = host.connect(server.host(), server.port_u16().unwrap_or(80)).await?;
     let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     // The connection closes when the sender and the response are dropped.
     host.spawn(connection);
-    let (head, mut body) = sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
+    let (head, mut body) = sender
+        .send_request(request)
+        .await
+        .map_err(io::Error::other)?
+        .into_parts();
     let mut bytes = Vec::new();
     while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
         bytes.extend(frame.map_err(io::Error::other)?.into_data().unwrap_or_default());

@@ -71,8 +71,15 @@ impl ToSocketAddrs for str {
         if let Ok(address) = self.parse() {
             return Ok(address);
         }
-        let parts = self.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?)));
-        let no_port = || io::Error::new(io::ErrorKind::InvalidInput, format!("expected `HOST:PORT`, found `{self}`"));
+        let parts = self
+            .rsplit_once(':')
+            .and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?)));
+        let no_port = || {
+            io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("expected `HOST:PORT`, found `{self}`"),
+            )
+        };
         parts.ok_or_else(no_port)?.to_socket_addr()
     }
 }

@@ -27,7 +27,9 @@ impl TcpSocket {
     /// Changes the socket options.
     pub fn configure(&mut self, change: impl FnOnce(&mut TcpOptions)) {
         change(&mut self.options);
-        self.bound.iter().for_each(|bound| bound.configure(|options| *options = self.options));
+        self.bound
+            .iter()
+            .for_each(|bound| bound.configure(|options| *options = self.options));
     }
 
     /// Binds the socket to an address of the current host. Port 0 selects a free port.
@@ -41,8 +43,13 @@ impl TcpSocket {
         }
         let host = current_host();
         let addr = resolve_local(&host, addr)?;
-        let listener = host.network().bind_port(host.id(), addr.ip(), addr.port(), self.options)?;
-        self.bound = Some(TcpListener { local_addr: (addr.ip(), listener.port()).into(), listener });
+        let listener = host
+            .network()
+            .bind_port(host.id(), addr.ip(), addr.port(), self.options)?;
+        self.bound = Some(TcpListener {
+            local_addr: (addr.ip(), listener.port()).into(),
+            listener,
+        });
         Ok(())
     }
 
@@ -58,7 +65,9 @@ impl TcpSocket {
     pub fn listen(mut self, backlog: u32) -> io::Result<TcpListener> {
         match self.bound {
             Some(bound) => bound.set_backlog(backlog).map(|()| bound),
-            None => self.bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|()| self.listen(backlog)),
+            None => self
+                .bind((Ipv4Addr::UNSPECIFIED, 0))
+                .and_then(|()| self.listen(backlog)),
         }
     }
 
@@ -152,7 +161,13 @@ impl TcpStream {
         let [local_port, peer_port] = stream.ports();
         let local = (interface_address(stream.local(), stream.is_loopback()), local_port).into();
         let peer = (interface_address(stream.peer(), stream.is_loopback()), peer_port).into();
-        TcpStream { ends: Arc::new(Connection { stream: Mutex::new(stream), local, peer }) }
+        TcpStream {
+            ends: Arc::new(Connection {
+                stream: Mutex::new(stream),
+                local,
+                peer,
+            }),
+        }
     }
 
     /// Opens a connection to a host. During a partition this blocks, as a real connection attempt does, so use a

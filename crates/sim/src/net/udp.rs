@@ -40,7 +40,12 @@ impl UdpSocket {
         let port = Some(addr.port()).filter(|port| *port != 0);
         let socket = host.network().bind_datagram_socket(host.id(), addr.ip(), port)?;
         socket.set_capacity(RECEIVE_BUFFER_BYTES);
-        Ok(UdpSocket { host, socket, ip: addr.ip(), peer: Mutex::default() })
+        Ok(UdpSocket {
+            host,
+            socket,
+            ip: addr.ip(),
+            peer: Mutex::default(),
+        })
     }
 
     /// Sets the size of the receive buffer. Datagrams that arrive while it is full are dropped.
@@ -55,7 +60,9 @@ impl UdpSocket {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         // Connecting selects the interface of a socket that is bound to all of them.
         let peer = lock(&self.peer).filter(|_| self.ip.is_unspecified());
-        let ip = peer.map_or(self.ip, |peer| interface_address(self.host.id(), peer.ip().is_loopback()));
+        let ip = peer.map_or(self.ip, |peer| {
+            interface_address(self.host.id(), peer.ip().is_loopback())
+        });
         Ok((ip, self.socket.port()).into())
     }
 
@@ -90,7 +97,10 @@ impl UdpSocket {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "message too long"));
         }
         if self.ip.is_loopback() && host != self.host.id() {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("cannot reach {to} from {}", self.ip)));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("cannot reach {to} from {}", self.ip),
+            ));
         }
         self.socket.send_to(bytes, (host, to.port()), uses_loopback(to.ip()));
         if *lock(&self.peer) == Some(to) {
@@ -119,7 +129,11 @@ impl UdpSocket {
                 () = self.socket.refusal() => return Err(io::ErrorKind::ConnectionRefused.into()),
                 datagram = self.socket.receive() => datagram,
             };
-            let from: SocketAddr = (interface_address(datagram.from.0, datagram.is_loopback), datagram.from.1).into();
+            let from: SocketAddr = (
+                interface_address(datagram.from.0, datagram.is_loopback),
+                datagram.from.1,
+            )
+                .into();
             if lock(&self.peer).is_none_or(|peer| peer == from) {
                 let length = datagram.bytes.len().min(buffer.len());
                 buffer[..length].copy_from_slice(&datagram.bytes[..length]);

@@ -32,7 +32,10 @@ impl Network {
             tokio::time::sleep(timeout.saturating_sub(elapsed)).await;
             Err(io::ErrorKind::TimedOut.into())
         };
-        let (outbound, inbound) = (self.one_way_latency(caller, server), self.one_way_latency(server, caller));
+        let (outbound, inbound) = (
+            self.one_way_latency(caller, server),
+            self.one_way_latency(server, caller),
+        );
         if self.is_partitioned(caller, server) || self.is_partitioned(server, caller) {
             return time_out(Duration::ZERO).await;
         }
@@ -49,7 +52,9 @@ impl Network {
         if process.is_none() || serving_process() != process {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        lock(&self.connections).open.insert(connection_id, Endpoints { caller, server });
+        lock(&self.connections)
+            .open
+            .insert(connection_id, Endpoints { caller, server });
         self.links.open(server, caller, connection_id);
         self.links.open(caller, server, connection_id);
         Ok(())
@@ -68,7 +73,8 @@ impl Network {
         for (connection_id, Endpoints { caller, server }) in closed {
             if server == host {
                 let close_frame = ProtocolMessage::Rpc(RpcFrame::Close(connection_id));
-                self.links.send_untraced(server, caller, DeliveryPolicy::Frame(connection_id), close_frame);
+                self.links
+                    .send_untraced(server, caller, DeliveryPolicy::Frame(connection_id), close_frame);
                 self.links.close(server, caller, connection_id);
                 self.links.close(caller, server, connection_id);
             } else {

@@ -38,6 +38,8 @@ impl ConnectionTable {
     /// Unregisters the crashed process of `host`, and removes and returns its connections.
     pub(crate) fn remove_host(&mut self, host: HostId) -> Vec<(ConnectionId, Endpoints)> {
         self.serving.remove(&host);
-        self.open.extract_if(.., |_, endpoints| endpoints.caller == host || endpoints.server == host).collect()
+        self.open
+            .extract_if(.., |_, endpoints| endpoints.caller == host || endpoints.server == host)
+            .collect()
     }
 }

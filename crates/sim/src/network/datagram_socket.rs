@@ -46,7 +46,10 @@ impl Network {
                 lock(&mailbox.arrived).push_back((*meta, datagram.clone()));
                 mailbox.changed.notify_one();
             }
-            _ => self.context.recorder().record(meta.from, meta.drop_event(DropReason::Connection)),
+            _ => self
+                .context
+                .recorder()
+                .record(meta.from, meta.drop_event(DropReason::Connection)),
         }
     }
 
@@ -67,7 +70,9 @@ impl Network {
                 let ports = (first..=u16::MAX).chain(FIRST_EPHEMERAL_PORT..first);
                 let free = ports.into_iter().find(|port| !table.bound.contains_key(&(host, *port)));
                 let port = free.ok_or_else(in_use)?;
-                table.next_ephemeral.insert(host, port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT));
+                table
+                    .next_ephemeral
+                    .insert(host, port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT));
                 port
             }
         };
@@ -75,9 +80,20 @@ impl Network {
             return Err(in_use());
         }
         let (arrived, changed, capacity_bytes, refused) = Default::default();
-        let mailbox = Arc::new(Mailbox { ip, arrived, changed, capacity_bytes, refused });
+        let mailbox = Arc::new(Mailbox {
+            ip,
+            arrived,
+            changed,
+            capacity_bytes,
+            refused,
+        });
         table.bound.insert((host, port), mailbox.clone());
-        Ok(DatagramSocket { network: self.clone(), host, port, mailbox })
+        Ok(DatagramSocket {
+            network: self.clone(),
+            host,
+            port,
+            mailbox,
+        })
     }
 }
 
@@ -115,10 +131,20 @@ impl DatagramSocket {
             return;
         }
         let (network, from) = (&self.network, self.host);
-        let sent =
-            network.record_send(OutgoingMessage { from, to, class, cause, payload: bytes, attempt_number: None });
-        let datagram =
-            Datagram { message: sent.meta.message, from: (from, self.port), is_loopback, bytes: bytes.to_vec() };
+        let sent = network.record_send(OutgoingMessage {
+            from,
+            to,
+            class,
+            cause,
+            payload: bytes,
+            attempt_number: None,
+        });
+        let datagram = Datagram {
+            message: sent.meta.message,
+            from: (from, self.port),
+            is_loopback,
+            bytes: bytes.to_vec(),
+        };
         let body = ProtocolMessage::Datagram(Arc::new(AddressedDatagram { port, datagram }));
         network.transmit(sent, DeliveryPolicy::Datagram, body);
     }
@@ -139,7 +165,9 @@ impl DatagramSocket {
             && network.is_link_open(from, to.0)
         {
             let report = ProtocolMessage::PortUnreachable(self.mailbox.clone());
-            network.links.send_untraced(to.0, from, DeliveryPolicy::Datagram, report);
+            network
+                .links
+                .send_untraced(to.0, from, DeliveryPolicy::Datagram, report);
         }
     }
 

@@ -30,7 +30,13 @@ impl DeliveryDecider {
             decisions
         });
         let (counts, first_decisions, message_faults) = Default::default();
-        DeliveryDecider { seed, explicit, counts, first_decisions, message_faults }
+        DeliveryDecider {
+            seed,
+            explicit,
+            counts,
+            first_decisions,
+            message_faults,
+        }
     }
 
     /// Returns the key of the next message of `kind` on a link. On client links, the caller supplies the message number
@@ -49,7 +55,10 @@ impl DeliveryDecider {
     pub(crate) fn decide(&mut self, key: MessageKey, may_recur: bool, chaos: &MessageChaos) -> (DeliveryDecision, u64) {
         let decision = match &self.explicit {
             Some(decisions) => decisions.get(&key).copied().unwrap_or_default(),
-            None if may_recur => *self.first_decisions.entry(key).or_insert_with(|| chaos.decide(self.seed, &key)),
+            None if may_recur => *self
+                .first_decisions
+                .entry(key)
+                .or_insert_with(|| chaos.decide(self.seed, &key)),
             None => chaos.decide(self.seed, &key),
         };
         self.message_faults.extend(decision.message_faults(key));
@@ -59,7 +68,9 @@ impl DeliveryDecider {
     /// Returns whether the message with `key` was duplicated. The key must be one that may recur.
     pub(crate) fn is_duplicated(&self, key: &MessageKey) -> bool {
         let decisions = self.explicit.as_ref().unwrap_or(&self.first_decisions);
-        decisions.get(key).is_some_and(|decision| decision.duplicate_ns.is_some())
+        decisions
+            .get(key)
+            .is_some_and(|decision| decision.duplicate_ns.is_some())
     }
 
     /// Takes the message faults applied so far, in the order in which they were decided.

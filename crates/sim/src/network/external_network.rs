@@ -21,7 +21,9 @@ impl Network {
             self.links.poll_handoff(from, tick_end_ns, context)
         })
         .await;
-        let ProtocolMessage::Rpc(frame) = body else { unreachable!("only frames travel on an external network") };
+        let ProtocolMessage::Rpc(frame) = body else {
+            unreachable!("only frames travel on an external network")
+        };
         let mut datagram = postcard_encoding::encode(&frame);
         datagram.extend(number.to_le_bytes());
         (to, datagram)
@@ -34,7 +36,8 @@ impl Network {
     pub(crate) fn receive_datagram(&self, from: HostId, to: HostId, datagram: &[u8]) {
         let (frame, number) = datagram.split_last_chunk().expect("a datagram ends with its number");
         let frame = postcard::from_bytes(frame).expect("the network does not corrupt datagrams");
-        self.links.receive_external(from, to, u64::from_le_bytes(*number), ProtocolMessage::Rpc(frame));
+        self.links
+            .receive_external(from, to, u64::from_le_bytes(*number), ProtocolMessage::Rpc(frame));
     }
 
     /// Ends a tick at `now`, and records the loss of every datagram that was due during the tick but was not delivered.

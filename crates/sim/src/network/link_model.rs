@@ -136,7 +136,9 @@ impl<M> Default for TimedQueue<M> {
 
 impl<M> TimedQueue<M> {
     fn insert(&mut self, at_ns: u64, copy: MessageCopy<M>) {
-        let index = self.0.partition_point(|(other_ns, other)| (*other_ns, other.number) < (at_ns, copy.number));
+        let index = self
+            .0
+            .partition_point(|(other_ns, other)| (*other_ns, other.number) < (at_ns, copy.number));
         self.0.insert(index, (at_ns, copy));
     }
 
@@ -146,7 +148,11 @@ impl<M> TimedQueue<M> {
 
     /// Removes the first copy if it is due.
     fn pop_due(&mut self, now_ns: u64) -> Option<(u64, MessageCopy<M>)> {
-        if self.next_ns()? <= now_ns { self.0.pop_front() } else { None }
+        if self.next_ns()? <= now_ns {
+            self.0.pop_front()
+        } else {
+            None
+        }
     }
 
     fn copies(&self) -> impl Iterator<Item = &MessageCopy<M>> {
@@ -159,8 +165,9 @@ impl<M> TimedQueue<M> {
         if !self.0.iter().any(|(at_ns, copy)| predicate(copy, *at_ns)) {
             return Vec::new();
         }
-        let (matching, others) =
-            std::mem::take(&mut self.0).into_iter().partition(|(at_ns, copy)| predicate(copy, *at_ns));
+        let (matching, others) = std::mem::take(&mut self.0)
+            .into_iter()
+            .partition(|(at_ns, copy)| predicate(copy, *at_ns));
         self.0 = others;
         VecDeque::into_iter(matching).map(|(_, copy)| copy).collect()
     }
@@ -244,7 +251,10 @@ impl<M: Clone> DirectedLink<M> {
         } else if decision.lost {
             return vec![LinkEffect::Lost(message, DropReason::Loss)];
         }
-        if policy.frame_connection().is_some_and(|connection_id| !self.accepts_frames(connection_id)) {
+        if policy
+            .frame_connection()
+            .is_some_and(|connection_id| !self.accepts_frames(connection_id))
+        {
             return vec![LinkEffect::Lost(message, DropReason::Connection)];
         }
         if delay_ns > 0 {
@@ -263,11 +273,19 @@ impl<M: Clone> DirectedLink<M> {
 
     fn new_copy(&mut self, sent_ns: u64, message: M, policy: DeliveryPolicy, jitter_ns: u64) -> MessageCopy<M> {
         self.copy_count += 1;
-        MessageCopy { message, policy, number: self.copy_count, sent_ns, jitter_ns }
+        MessageCopy {
+            message,
+            policy,
+            number: self.copy_count,
+            sent_ns,
+            jitter_ns,
+        }
     }
 
     fn accepts_frames(&self, connection_id: ConnectionId) -> bool {
-        self.connections.get(&connection_id).is_some_and(|connection| connection.stage != ConnectionStage::Closed)
+        self.connections
+            .get(&connection_id)
+            .is_some_and(|connection| connection.stage != ConnectionStage::Closed)
     }
 
     /// Returns the time of the next departure.
@@ -289,11 +307,19 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Performs steps 3 to 6 for one copy.
     fn depart_copy(&mut self, at_ns: u64, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
-        let connection =
-            copy.policy.frame_connection().map(|connection_id| self.connections.get(&connection_id).copied());
+        let connection = copy
+            .policy
+            .frame_connection()
+            .map(|connection_id| self.connections.get(&connection_id).copied());
         let is_external = copy.policy.is_external();
         match (connection, self.state.status()) {
-            (Some(Some(Connection { stage: ConnectionStage::Opening, .. })), _) => self.unconnected.push(copy),
+            (
+                Some(Some(Connection {
+                    stage: ConnectionStage::Opening,
+                    ..
+                })),
+                _,
+            ) => self.unconnected.push(copy),
             (_, LinkStatus::Partitioned) if !copy.policy.is_segment() && !is_external => {
                 self.drop_copy(copy, DropReason::Partition, effects)
             }
@@ -321,8 +347,10 @@ impl<M: Clone> DirectedLink<M> {
     }
 
     fn drop_copy(&mut self, copy: MessageCopy<M>, reason: DropReason, effects: &mut Vec<LinkEffect<M>>) {
-        if let Some(connection) =
-            copy.policy.frame_connection().and_then(|connection_id| self.connections.get_mut(&connection_id))
+        if let Some(connection) = copy
+            .policy
+            .frame_connection()
+            .and_then(|connection_id| self.connections.get_mut(&connection_id))
         {
             connection.broken |= reason == DropReason::Partition;
         }
@@ -381,13 +409,19 @@ impl<M: Clone> DirectedLink<M> {
     /// not delivered it.
     pub(crate) fn expire(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
         let mut effects = Vec::new();
-        while let Some((due_ns, copy)) = now_ns.checked_sub(1).and_then(|before_ns| self.handed_off.pop_due(before_ns))
+        while let Some((due_ns, copy)) = now_ns
+            .checked_sub(1)
+            .and_then(|before_ns| self.handed_off.pop_due(before_ns))
         {
             let hit_partition = self.state.partitioned || due_ns - self.latency_ns < self.repaired_ns;
             // If no partition explains the loss, then no process was listening.
             self.drop_copy(
                 copy,
-                if hit_partition { DropReason::Partition } else { DropReason::Connection },
+                if hit_partition {
+                    DropReason::Partition
+                } else {
+                    DropReason::Connection
+                },
                 &mut effects,
             );
         }
@@ -396,7 +430,10 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Applies a new fault state. Copies that depart at `now_ns` are subject to the new state.
     pub fn set_state(&mut self, now_ns: u64, state: LinkState) -> Vec<LinkEffect<M>> {
-        let mut effects = now_ns.checked_sub(1).map(|before_ns| self.depart(before_ns)).unwrap_or_default();
+        let mut effects = now_ns
+            .checked_sub(1)
+            .map(|before_ns| self.depart(before_ns))
+            .unwrap_or_default();
         let previous = std::mem::replace(&mut self.state, state);
         if state.partitioned && !previous.partitioned {
             self.start_partition(now_ns, &mut effects);
@@ -457,13 +494,28 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Starts opening a connection. Frames sent on it wait until it is open.
     pub fn start_opening(&mut self, connection_id: ConnectionId) {
-        self.connections.insert(connection_id, Connection { stage: ConnectionStage::Opening, broken: false });
+        self.connections.insert(
+            connection_id,
+            Connection {
+                stage: ConnectionStage::Opening,
+                broken: false,
+            },
+        );
     }
 
     /// Marks a connection as open and sends the frames that were waiting for it.
     pub fn open(&mut self, now_ns: u64, connection_id: ConnectionId) -> Vec<LinkEffect<M>> {
-        self.connections.insert(connection_id, Connection { stage: ConnectionStage::Open, broken: false });
-        for copy in self.unconnected.extract_if(.., |copy| copy.policy.frame_connection() == Some(connection_id)) {
+        self.connections.insert(
+            connection_id,
+            Connection {
+                stage: ConnectionStage::Open,
+                broken: false,
+            },
+        );
+        for copy in self
+            .unconnected
+            .extract_if(.., |copy| copy.policy.frame_connection() == Some(connection_id))
+        {
             self.departing.insert(now_ns, copy);
         }
         self.depart(now_ns)
@@ -484,7 +536,9 @@ impl<M: Clone> DirectedLink<M> {
     /// Drops a connection and its frames, because it could not be opened or the receiver closed it.
     pub fn abandon(&mut self, connection_id: ConnectionId) -> Vec<LinkEffect<M>> {
         self.connections.remove(&connection_id);
-        self.drop_matching(DropReason::Connection, |copy, _| copy.policy.frame_connection() == Some(connection_id))
+        self.drop_matching(DropReason::Connection, |copy, _| {
+            copy.policy.frame_connection() == Some(connection_id)
+        })
     }
 
     /// Drops the segments of a stream that wait for a retransmission, because their sender has given up.
@@ -496,7 +550,8 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Drops the messages that do not survive a crash of the sender.
     pub(crate) fn on_sender_crash(&mut self) -> Vec<LinkEffect<M>> {
-        self.connections.retain(|_, connection| connection.stage != ConnectionStage::Opening);
+        self.connections
+            .retain(|_, connection| connection.stage != ConnectionStage::Opening);
         self.drop_matching(DropReason::Crash, |copy, arrives_ns| match copy.policy {
             DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) => arrives_ns.is_none(),
             DeliveryPolicy::AwaitedDatagram => true,
@@ -506,20 +561,26 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Drops the frames and datagrams in flight to a crashed receiver.
     pub(crate) fn on_receiver_crash(&mut self) -> Vec<LinkEffect<M>> {
-        self.drop_matching(DropReason::Crash, |copy, arrives_ns| !copy.policy.is_segment() && arrives_ns.is_some())
+        self.drop_matching(DropReason::Crash, |copy, arrives_ns| {
+            !copy.policy.is_segment() && arrives_ns.is_some()
+        })
     }
 
     /// Drops the messages that arrived while the receiver was down.
     pub(crate) fn on_receiver_start(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
         self.drop_matching(DropReason::Connection, |copy, arrives_ns| {
-            matches!(copy.policy, DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) | DeliveryPolicy::Datagram)
-                && arrives_ns.is_some_and(|at_ns| at_ns <= now_ns)
+            matches!(
+                copy.policy,
+                DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) | DeliveryPolicy::Datagram
+            ) && arrives_ns.is_some_and(|at_ns| at_ns <= now_ns)
         })
     }
 
     /// At the end of a run, drops the undelivered frames and datagrams that were sent before `before_ns`.
     pub fn drop_undelivered(&mut self, before_ns: u64) -> Vec<LinkEffect<M>> {
-        self.drop_matching(DropReason::Connection, |copy, _| !copy.policy.is_segment() && copy.sent_ns < before_ns)
+        self.drop_matching(DropReason::Connection, |copy, _| {
+            !copy.policy.is_segment() && copy.sent_ns < before_ns
+        })
     }
 
     /// Drops every copy for which `is_lost` holds. The second argument of `is_lost` is the arrival time, if the copy is
@@ -539,7 +600,9 @@ impl<M: Clone> DirectedLink<M> {
             lost.extend(arriving.extract(|copy, at_ns| is_lost(copy, Some(at_ns))));
         }
         lost.sort_by_key(|copy| copy.number);
-        lost.into_iter().map(|copy| LinkEffect::Lost(copy.message, reason)).collect()
+        lost.into_iter()
+            .map(|copy| LinkEffect::Lost(copy.message, reason))
+            .collect()
     }
 }
 

@@ -66,7 +66,10 @@ const NEVER: u64 = u64::MAX;
 
 impl Deadlines {
     fn new(count: usize) -> Deadlines {
-        Deadlines { all_ns: vec![NEVER; count], first_ns: NEVER }
+        Deadlines {
+            all_ns: vec![NEVER; count],
+            first_ns: NEVER,
+        }
     }
 
     fn set(&mut self, index: usize, deadline_ns: Option<u64>) {
@@ -86,7 +89,11 @@ impl Deadlines {
 
 impl DueTimes {
     fn new(hosts: usize) -> DueTimes {
-        DueTimes { hosts, departures: Deadlines::new(hosts * hosts), arrivals: vec![Deadlines::new(2 * hosts); hosts] }
+        DueTimes {
+            hosts,
+            departures: Deadlines::new(hosts * hosts),
+            arrivals: vec![Deadlines::new(2 * hosts); hosts],
+        }
     }
 
     /// Updates the cached times after a link has changed.
@@ -99,8 +106,18 @@ impl DueTimes {
     /// Returns the peer and the link end of the next arrival at `host`.
     fn next_arrival(&self, host: usize) -> (usize, LinkEnd) {
         let Deadlines { all_ns, first_ns } = &self.arrivals[host];
-        let index = all_ns.iter().position(|at_ns| at_ns == first_ns).expect("the minimum is in the list");
-        (index / 2, if index % 2 == 0 { LinkEnd::Receiver } else { LinkEnd::Sender })
+        let index = all_ns
+            .iter()
+            .position(|at_ns| at_ns == first_ns)
+            .expect("the minimum is in the list");
+        (
+            index / 2,
+            if index % 2 == 0 {
+                LinkEnd::Receiver
+            } else {
+                LinkEnd::Sender
+            },
+        )
     }
 }
 
@@ -114,27 +131,64 @@ pub(crate) struct Links {
 impl Links {
     /// Creates the links from a square matrix of latencies with one row per sender.
     pub(crate) fn new(context: Arc<RunContext>, latency_ns: &[u64]) -> Links {
-        let links: Vec<_> = latency_ns.iter().map(|latency_ns| DirectedLink::new(*latency_ns)).collect();
+        let links: Vec<_> = latency_ns
+            .iter()
+            .map(|latency_ns| DirectedLink::new(*latency_ns))
+            .collect();
         let hosts = links.len().isqrt();
-        assert_eq!(hosts * hosts, links.len(), "expected one latency for each ordered pair of hosts");
+        assert_eq!(
+            hosts * hosts,
+            links.len(),
+            "expected one latency for each ordered pair of hosts"
+        );
         let receivers = (0..hosts).map(|_| ReceiverState::default()).collect();
-        let state = LinksState { links, receivers, senders: vec![None; hosts], due: DueTimes::new(hosts) };
-        Links { hosts, context, state: Mutex::new(state) }
+        let state = LinksState {
+            links,
+            receivers,
+            senders: vec![None; hosts],
+            due: DueTimes::new(hosts),
+        };
+        Links {
+            hosts,
+            context,
+            state: Mutex::new(state),
+        }
     }
 
     /// Sends a message on its link.
     pub(crate) fn transmit(&self, sent: SentMessage, policy: DeliveryPolicy, body: ProtocolMessage) {
-        let SentMessage { meta, decision, jitter_ns } = sent;
-        let packet = Packet { meta, is_recorded: true, body };
-        self.with_link(meta.from, meta.to, |link, now_ns| link.send(now_ns, packet, policy, &decision, jitter_ns));
+        let SentMessage {
+            meta,
+            decision,
+            jitter_ns,
+        } = sent;
+        let packet = Packet {
+            meta,
+            is_recorded: true,
+            body,
+        };
+        self.with_link(meta.from, meta.to, |link, now_ns| {
+            link.send(now_ns, packet, policy, &decision, jitter_ns)
+        });
     }
 
     /// Sends a message that is not traced, and that random message faults do not affect: a notification that the sender
     /// has closed a connection or a port.
     pub(crate) fn send_untraced(&self, from: HostId, to: HostId, policy: DeliveryPolicy, body: ProtocolMessage) {
-        let meta = MessageMeta { from, to, message: MessageId { host: from, number: 0 }, class: MessageKind::Other };
-        let packet = Packet { meta, is_recorded: false, body };
-        self.with_link(from, to, |link, now_ns| link.send(now_ns, packet, policy, &DeliveryDecision::default(), 0));
+        let meta = MessageMeta {
+            from,
+            to,
+            message: MessageId { host: from, number: 0 },
+            class: MessageKind::Other,
+        };
+        let packet = Packet {
+            meta,
+            is_recorded: false,
+            body,
+        };
+        self.with_link(from, to, |link, now_ns| {
+            link.send(now_ns, packet, policy, &DeliveryDecision::default(), 0)
+        });
     }
 
     /// Applies a new fault state to a link.
@@ -256,7 +310,9 @@ impl Links {
     pub(crate) fn drop_undelivered(&self, grace: Duration) {
         let grace_ns = grace.as_nanos() as u64;
         for (from, to) in self.hosts().flat_map(|from| self.hosts().map(move |to| (from, to))) {
-            self.with_link(from, to, |link, now_ns| link.drop_undelivered(now_ns.saturating_sub(grace_ns)));
+            self.with_link(from, to, |link, now_ns| {
+                link.drop_undelivered(now_ns.saturating_sub(grace_ns))
+            });
         }
     }
 
@@ -286,16 +342,29 @@ impl Links {
         let now_ns = self.context.recorder().now_ns();
         let (effects, wakers, sender) = {
             let mut guard = lock(&self.state);
-            let LinksState { links, receivers, senders, due } = &mut *guard;
+            let LinksState {
+                links,
+                receivers,
+                senders,
+                due,
+            } = &mut *guard;
             let link = &mut links[from.index() * self.hosts + to.index()];
             let effects = change(link, now_ns);
             due.update(from.index(), to.index(), link);
             let wakers = [(to, LinkEnd::Receiver), (from, LinkEnd::Sender)].map(|(host, end)| {
                 let receiver = &mut receivers[host.index()];
                 let is_earlier = |at_ns: u64| receiver.deadline_ns.is_none_or(|deadline_ns| at_ns < deadline_ns);
-                if link.next_arrival_ns(end).is_some_and(is_earlier) { receiver.waker.take() } else { None }
+                if link.next_arrival_ns(end).is_some_and(is_earlier) {
+                    receiver.waker.take()
+                } else {
+                    None
+                }
             });
-            (effects, wakers, link.next_handoff_ns().and_then(|_| senders[from.index()].take()))
+            (
+                effects,
+                wakers,
+                link.next_handoff_ns().and_then(|_| senders[from.index()].take()),
+            )
         };
         wakers.into_iter().flatten().for_each(Waker::wake);
         sender.into_iter().for_each(Waker::wake);
@@ -305,7 +374,9 @@ impl Links {
     fn record(&self, effect: &LinkEffect<Packet>) {
         let packet = effect.message();
         if packet.is_recorded {
-            self.context.recorder().record(packet.meta.from, packet.meta.effect_event(effect));
+            self.context
+                .recorder()
+                .record(packet.meta.from, packet.meta.effect_event(effect));
         }
     }
 
@@ -320,7 +391,9 @@ impl Links {
             let now_ns = self.context.recorder().now_ns();
             let next_ns = {
                 let mut guard = lock(&self.state);
-                let LinksState { links, receivers, due, .. } = &mut *guard;
+                let LinksState {
+                    links, receivers, due, ..
+                } = &mut *guard;
                 let next_ns = due.arrivals[host.index()].first_ns();
                 if next_ns.is_some_and(|next_ns| next_ns <= now_ns) {
                     let (other, end) = due.next_arrival(host.index());
@@ -333,7 +406,10 @@ impl Links {
                     due.update(from, to, link);
                     return Poll::Ready((packet.meta, packet.body));
                 }
-                receivers[host.index()] = ReceiverState { waker: Some(context.waker().clone()), deadline_ns: next_ns };
+                receivers[host.index()] = ReceiverState {
+                    waker: Some(context.waker().clone()),
+                    deadline_ns: next_ns,
+                };
                 next_ns
             };
             let Some(next_ns) = next_ns else { return Poll::Pending };
@@ -351,9 +427,14 @@ pub(super) struct ArrivalTimer(Option<(u64, Pin<Box<Sleep>>)>);
 impl ArrivalTimer {
     fn poll(&mut self, at_ns: u64, now_ns: u64, context: &mut Context<'_>) -> Poll<()> {
         if self.0.as_ref().is_none_or(|(set_ns, _)| *set_ns != at_ns) {
-            self.0 = Some((at_ns, Box::pin(tokio::time::sleep(Duration::from_nanos(at_ns - now_ns)))));
+            self.0 = Some((
+                at_ns,
+                Box::pin(tokio::time::sleep(Duration::from_nanos(at_ns - now_ns))),
+            ));
         }
-        let Some((_, sleep)) = &mut self.0 else { return Poll::Pending };
+        let Some((_, sleep)) = &mut self.0 else {
+            return Poll::Pending;
+        };
         let poll = sleep.as_mut().poll(context);
         if poll.is_ready() {
             self.0 = None;

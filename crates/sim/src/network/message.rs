@@ -28,12 +28,21 @@ pub struct MessageMeta {
 impl MessageMeta {
     /// Returns the event that the receiver records on delivery.
     pub fn deliver_event(&self) -> EventKind {
-        EventKind::Deliver { from: self.from, message: self.message, class: self.class }
+        EventKind::Deliver {
+            from: self.from,
+            message: self.message,
+            class: self.class,
+        }
     }
 
     /// Returns the event that the sender records when the message is dropped.
     pub fn drop_event(&self, reason: DropReason) -> EventKind {
-        EventKind::Drop { to: self.to, message: self.message, class: self.class, reason }
+        EventKind::Drop {
+            to: self.to,
+            message: self.message,
+            class: self.class,
+            reason,
+        }
     }
 
     /// Returns the event that the sender records when the link applies `effect` to the message.
@@ -41,8 +50,16 @@ impl MessageMeta {
         let &MessageMeta { to, message, .. } = self;
         match effect {
             LinkEffect::Lost(_, reason) => self.drop_event(*reason),
-            LinkEffect::Delayed(_, by_ns) => EventKind::Delay { to, message, by_ns: *by_ns },
-            LinkEffect::Duplicated(_, by_ns) => EventKind::Duplicate { to, message, by_ns: *by_ns },
+            LinkEffect::Delayed(_, by_ns) => EventKind::Delay {
+                to,
+                message,
+                by_ns: *by_ns,
+            },
+            LinkEffect::Duplicated(_, by_ns) => EventKind::Duplicate {
+                to,
+                message,
+                by_ns: *by_ns,
+            },
             LinkEffect::Held(_) => EventKind::Hold { to, message },
         }
     }

@@ -104,7 +104,12 @@ impl RpcTransport {
             payload: &payload,
             attempt_number,
         });
-        peer.send_request(sent, |connection| Request { connection, call, attempt_number, payload });
+        peer.send_request(sent, |connection| Request {
+            connection,
+            call,
+            attempt_number,
+            payload,
+        });
         match self.clocks.timeout(self.id, deadline, response).await {
             Some(Ok(result)) => result,
             Some(Err(_)) => Err(RpcError::Broken),
@@ -117,7 +122,14 @@ impl RpcTransport {
 
     fn peer(&self, to: HostId) -> Arc<Peer> {
         let mut peers = lock(&self.peers);
-        let new = || Arc::new(Peer { id: self.id, to, network: self.network.clone(), state: Mutex::default() });
+        let new = || {
+            Arc::new(Peer {
+                id: self.id,
+                to,
+                network: self.network.clone(),
+                state: Mutex::default(),
+            })
+        };
         peers.entry(to).or_insert_with(new).clone()
     }
 
@@ -135,16 +147,31 @@ impl RpcTransport {
             let (meta, request) = match arrived {
                 QueuedRequest::Frame(meta, request) => (meta, request),
                 QueuedRequest::Local(kind, payload, caller) => {
-                    let response = handler(RpcRequest { from: self.id, kind, payload });
+                    let response = handler(RpcRequest {
+                        from: self.id,
+                        kind,
+                        payload,
+                    });
                     // The caller may have stopped waiting.
                     let respond = async move { response.await.map(|payload| drop(caller.send(payload))) };
                     host_task::spawn_in_current_process(respond);
                     continue;
                 }
             };
-            let Request { connection, call, attempt_number, payload } = Arc::try_unwrap(request)
-                .unwrap_or_else(|shared| Request { payload: shared.payload.clone(), ..*shared });
-            let response = handler(RpcRequest { from: meta.from, kind: meta.class, payload });
+            let Request {
+                connection,
+                call,
+                attempt_number,
+                payload,
+            } = Arc::try_unwrap(request).unwrap_or_else(|shared| Request {
+                payload: shared.payload.clone(),
+                ..*shared
+            });
+            let response = handler(RpcRequest {
+                from: meta.from,
+                kind: meta.class,
+                payload,
+            });
             let transport = self.clone();
             host_task::spawn_in_current_process(async move {
                 if let Some(payload) = host_task::with_cause(meta.message, response).await {
@@ -159,7 +186,10 @@ impl RpcTransport {
     /// handler does not reply.
     pub async fn call_local(&self, kind: MessageKind, payload: Vec<u8>) -> Option<Vec<u8>> {
         let (caller, response) = oneshot::channel();
-        lock(&self.requests).as_ref()?.send(QueuedRequest::Local(kind, payload, caller)).ok()?;
+        lock(&self.requests)
+            .as_ref()?
+            .send(QueuedRequest::Local(kind, payload, caller))
+            .ok()?;
         response.await.ok()
     }
 
@@ -168,8 +198,14 @@ impl RpcTransport {
             return;
         }
         let (from, to, class) = (self.id, request.from, request.class.reply());
-        let outgoing =
-            OutgoingMessage { from, to, class, cause: Some(request.message), payload: &reply.payload, attempt_number };
+        let outgoing = OutgoingMessage {
+            from,
+            to,
+            class,
+            cause: Some(request.message),
+            payload: &reply.payload,
+            attempt_number,
+        };
         let sent = self.network.record_send(outgoing);
         let body = ProtocolMessage::Rpc(RpcFrame::Reply(Arc::new(reply)));
         self.network.transmit(sent, self.network.frame_policy(connection), body);
@@ -197,7 +233,12 @@ impl RpcTransport {
     }
 
     fn deliver_reply(&self, reply: Arc<Reply>, meta: &MessageMeta) {
-        let &MessageMeta { from, to, message, class } = meta;
+        let &MessageMeta {
+            from,
+            to,
+            message,
+            class,
+        } = meta;
         let recorder = self.network.context.recorder();
         match self.peer(from).on_reply(reply.call, recorder.now_ns()) {
             Some(caller) => {
@@ -308,7 +349,9 @@ impl Peer {
             }
         };
         self.network.links.abandon(self.id, self.to, connection_id);
-        refused.into_iter().for_each(|reply| drop(reply.send(Err(RpcError::NotSent))));
+        refused
+            .into_iter()
+            .for_each(|reply| drop(reply.send(Err(RpcError::NotSent))));
     }
 
     /// Handles a call timeout. A partition does not close a connection, so this method closes it after several
@@ -348,6 +391,8 @@ impl Peer {
             std::mem::take(&mut state.waiting)
         };
         self.network.disconnect(self.id, self.to, connection_id);
-        broken.into_values().for_each(|reply| drop(reply.send(Err(RpcError::Broken))));
+        broken
+            .into_values()
+            .for_each(|reply| drop(reply.send(Err(RpcError::Broken))));
     }
 }

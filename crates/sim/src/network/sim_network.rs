@@ -58,7 +58,11 @@ impl Network {
         has_external_network: bool,
     ) -> Network {
         let hosts = context.host_names().len();
-        assert_eq!(latency_ns.len(), hosts * hosts, "expected one latency for each ordered pair of hosts");
+        assert_eq!(
+            latency_ns.len(),
+            hosts * hosts,
+            "expected one latency for each ordered pair of hosts"
+        );
         Network {
             links: Links::new(context.clone(), &latency_ns),
             connections: Mutex::default(),
@@ -76,7 +80,11 @@ impl Network {
 
     /// Returns the delivery policy for requests and replies on `connection`.
     pub(crate) fn frame_policy(&self, connection: ConnectionId) -> DeliveryPolicy {
-        if self.has_external_network { DeliveryPolicy::External(connection) } else { DeliveryPolicy::Frame(connection) }
+        if self.has_external_network {
+            DeliveryPolicy::External(connection)
+        } else {
+            DeliveryPolicy::Frame(connection)
+        }
     }
 
     /// Returns the one-way latency of a link, without faults or jitter.
@@ -91,7 +99,8 @@ impl Network {
 
     /// Returns whether the link from `from` to `to` is partitioned.
     pub(crate) fn is_partitioned(&self, from: HostId, to: HostId) -> bool {
-        self.context.with_active_faults(|active| active.link_state(from, to).partitioned)
+        self.context
+            .with_active_faults(|active| active.link_state(from, to).partitioned)
     }
 
     /// Returns whether the link from `from` to `to` is neither partitioned nor held.
@@ -107,7 +116,12 @@ impl Network {
 
     /// Returns whether the network duplicated the request of a client's attempt.
     pub fn is_request_duplicated(&self, from: HostId, to: HostId, attempt: AttemptId) -> bool {
-        let key = MessageKey { from, to, kind: MessageKind::Request, n: attempt.to_message_number() };
+        let key = MessageKey {
+            from,
+            to,
+            kind: MessageKind::Request,
+            n: attempt.to_message_number(),
+        };
         lock(&self.decider).is_duplicated(&key)
     }
 
@@ -120,7 +134,9 @@ impl Network {
         kind: MessageKind,
         key: Option<u64>,
     ) -> (DeliveryDecision, u64) {
-        let chaos = self.context.with_active_faults(|active| active.message_chaos(from, to, kind));
+        let chaos = self
+            .context
+            .with_active_faults(|active| active.message_chaos(from, to, kind));
         let mut decider = lock(&self.decider);
         let (may_recur, key) = (key.is_some(), decider.next_key(from, to, kind, key));
         decider.decide(key, may_recur, &chaos)
@@ -129,20 +145,44 @@ impl Network {
     /// Records a message as sent and decides its delivery. This is step 1 in [`super::link_model`].
     /// [`Network::transmit_custom`] performs the remaining steps.
     pub fn record_send(&self, outgoing: OutgoingMessage<'_>) -> SentMessage {
-        let OutgoingMessage { from, to, class, cause, payload, attempt_number } = outgoing;
+        let OutgoingMessage {
+            from,
+            to,
+            class,
+            cause,
+            payload,
+            attempt_number,
+        } = outgoing;
         if self.context.is_node(from) && self.context.is_node(to) {
-            self.bytes_between_nodes.fetch_add(payload.len() as u64, Ordering::Relaxed);
+            self.bytes_between_nodes
+                .fetch_add(payload.len() as u64, Ordering::Relaxed);
         } else if self.context.is_node(to) {
             self.count_contact(from, to);
         } else if to != HostId::WORLD && !payload.is_empty() {
             lock(&self.client_traffic)[from.index()].responses += 1;
         }
         let message = self.context.recorder().next_message_id(from);
-        self.context
-            .recorder()
-            .record(from, EventKind::Send { to, message, class, cause, payload: rng::hash_bytes(0, payload) });
+        self.context.recorder().record(
+            from,
+            EventKind::Send {
+                to,
+                message,
+                class,
+                cause,
+                payload: rng::hash_bytes(0, payload),
+            },
+        );
         let (decision, jitter_ns) = self.decide(from, to, class, attempt_number);
-        SentMessage { meta: MessageMeta { from, to, message, class }, decision, jitter_ns }
+        SentMessage {
+            meta: MessageMeta {
+                from,
+                to,
+                message,
+                class,
+            },
+            decision,
+            jitter_ns,
+        }
     }
 
     /// Counts a message or a connection attempt, if it comes from a client.
@@ -183,6 +223,11 @@ impl Network {
 
     /// Returns the time at which the next delayed message or timer of a kernel is due.
     pub(crate) fn next_departure(&self) -> Option<Duration> {
-        self.links.next_departure_ns().into_iter().chain(self.streams.next_timer_ns()).min().map(Duration::from_nanos)
+        self.links
+            .next_departure_ns()
+            .into_iter()
+            .chain(self.streams.next_timer_ns())
+            .min()
+            .map(Duration::from_nanos)
     }
 }

@@ -71,7 +71,14 @@ impl std::fmt::Debug for Stream {
 impl Stream {
     pub(crate) fn new(network: &Arc<Network>, connection: SharedConnection, side: Side) -> Stream {
         let [local, peer] = [side, side.other()].map(|side| lock(&connection).ends(side).0.host);
-        Stream { network: network.clone(), connection, side, local, peer, yielder: RandomYield::default() }
+        Stream {
+            network: network.clone(),
+            connection,
+            side,
+            local,
+            peer,
+            yielder: RandomYield::default(),
+        }
     }
 
     /// Calls `f` with the local end. It must change nothing to which the kernel reacts.
@@ -111,7 +118,8 @@ impl Stream {
 
     /// Changes the socket options.
     pub fn configure(&self, change: impl FnOnce(&mut TcpOptions)) {
-        self.network.with_tcp(&self.connection, self.side, |tcp| change(&mut tcp.end().options));
+        self.network
+            .with_tcp(&self.connection, self.side, |tcp| change(&mut tcp.end().options));
     }
 
     /// Shuts down the write half of the stream.
@@ -161,7 +169,13 @@ impl Stream {
             let is_write_closed = end.is_write_shut_down || end.state == EndpointState::Closed;
             let (has_data, has_room, has_error) =
                 (end.has_data(), end.has_room() || is_write_closed, end.error.is_some());
-            Readiness { has_data, has_room, is_read_closed: end.is_at_end(), is_write_closed, has_error }
+            Readiness {
+                has_data,
+                has_room,
+                is_read_closed: end.is_at_end(),
+                is_write_closed,
+                has_error,
+            }
         })
     }
 
@@ -174,12 +188,18 @@ impl Stream {
     pub fn try_read(&self, max_bytes: usize, peeks: bool, consume: impl FnMut(&[u8])) -> Result<(), ErrorKind> {
         self.with_end(|end| match end.has_data() || end.has_received_end || max_bytes == 0 {
             true => Ok(()),
-            false => end.error.take().or((!end.is_at_end()).then_some(ErrorKind::WouldBlock)).map_or(Ok(()), Err),
+            false => end
+                .error
+                .take()
+                .or((!end.is_at_end()).then_some(ErrorKind::WouldBlock))
+                .map_or(Ok(()), Err),
         })?;
         let recorder = self.network.context.recorder();
         self.network.with_tcp(&self.connection, self.side, |tcp| {
             let limits = (max_bytes, peeks, tcp.now_ns);
-            tcp.end().read(limits, consume, |meta| recorder.record(self.local, meta.deliver_event()));
+            tcp.end().read(limits, consume, |meta| {
+                recorder.record(self.local, meta.deliver_event())
+            });
         });
         Ok(())
     }
@@ -195,13 +215,19 @@ impl Stream {
             if end.is_write_shut_down || end.state == EndpointState::Closed {
                 return Err(end.error.take().unwrap_or(ErrorKind::BrokenPipe));
             }
-            let length = bytes.len().min(end.options.send_buffer_bytes.saturating_sub(end.queued_bytes()));
+            let length = bytes
+                .len()
+                .min(end.options.send_buffer_bytes.saturating_sub(end.queued_bytes()));
             end.needs_room |= length < bytes.len();
             if end.unsent.is_empty() {
                 end.waiting_since_ns = now_ns;
             }
             end.unsent.extend(&bytes[..length]);
-            if length == 0 && !bytes.is_empty() { Err(ErrorKind::WouldBlock) } else { Ok(length) }
+            if length == 0 && !bytes.is_empty() {
+                Err(ErrorKind::WouldBlock)
+            } else {
+                Ok(length)
+            }
         })
     }
 }
@@ -210,7 +236,11 @@ impl AsyncRead for Stream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let is_new = this.with_end(|end| end.readable().next().is_some_and(|segment| segment.read == 0));
-        if is_new && this.yielder.should_yield(|| this.network.processes.sample_task_order(this.local), context) {
+        if is_new
+            && this
+                .yielder
+                .should_yield(|| this.network.processes.sample_task_order(this.local), context)
+        {
             return Poll::Pending;
         }
         match this.try_read(buffer.remaining(), false, |bytes| buffer.put_slice(bytes)) {

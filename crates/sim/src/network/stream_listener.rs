@@ -47,7 +47,9 @@ impl StreamListener {
     pub(crate) fn listen(&self, capacity: usize) -> io::Result<()> {
         let BoundSocket { ip, options, .. } = *lock(&self.socket);
         let ports = lock(&self.network.streams.ports);
-        let mut others = ports.bound[&self.port].iter().filter(|other| !Arc::ptr_eq(other, &self.socket));
+        let mut others = ports.bound[&self.port]
+            .iter()
+            .filter(|other| !Arc::ptr_eq(other, &self.socket));
         if others.any(|other| conflicts(&lock(other), ip, options)) {
             return Err(io::ErrorKind::AddrInUse.into());
         }
@@ -79,7 +81,11 @@ impl StreamListener {
         if let Some((ready_ns, _)) = socket.backlog.front() {
             return Poll::Ready(*ready_ns);
         }
-        if !socket.acceptors.iter().any(|acceptor| acceptor.will_wake(context.waker())) {
+        if !socket
+            .acceptors
+            .iter()
+            .any(|acceptor| acceptor.will_wake(context.waker()))
+        {
             socket.acceptors.push(context.waker().clone());
         }
         Poll::Pending
@@ -107,7 +113,11 @@ fn conflicts(other: &BoundSocket, ip: IpAddr, options: TcpOptions) -> bool {
 impl Network {
     /// Listens on `port` of all addresses of `host`, and refuses connections while the backlog is full.
     pub(crate) fn listen(self: &Arc<Self>, host: HostId, port: u16) -> io::Result<StreamListener> {
-        let options = TcpOptions { is_nodelay: true, reuses_address: true, ..TcpOptions::default() };
+        let options = TcpOptions {
+            is_nodelay: true,
+            reuses_address: true,
+            ..TcpOptions::default()
+        };
         let listener = self.bind_port(host, Ipv4Addr::UNSPECIFIED.into(), port, options)?;
         lock(&listener.socket).refuses_when_full = true;
         listener.listen(DEFAULT_BACKLOG).map(|()| listener)
@@ -124,10 +134,18 @@ impl Network {
         let mut ports = lock(&self.streams.ports);
         let has_connections = |port: u16| {
             let uses_port = |connection: &Arc<Mutex<Connection>>| {
-                let Endpoint { host: own_host, port: own_port, state, .. } = *lock(connection).ends(Side::Server).0;
+                let Endpoint {
+                    host: own_host,
+                    port: own_port,
+                    state,
+                    ..
+                } = *lock(connection).ends(Side::Server).0;
                 (own_host, own_port) == (host, port) && state != EndpointState::Closed
             };
-            ports.time_waits.get(&(host, port)).is_some_and(|until_ns| self.context.recorder().now_ns() < *until_ns)
+            ports
+                .time_waits
+                .get(&(host, port))
+                .is_some_and(|until_ns| self.context.recorder().now_ns() < *until_ns)
                 || lock(&self.streams.connections).values().any(uses_port)
         };
         let may_reuse = port != 0 && (options.reuses_address || options.reuses_port);
@@ -136,16 +154,36 @@ impl Network {
             !others.any(|other| port == 0 || conflicts(&lock(other), ip, options))
                 && (may_reuse || !has_connections(*candidate))
         };
-        let mut candidates = if port == 0 { FIRST_EPHEMERAL_PORT..=u16::MAX } else { port..=port };
+        let mut candidates = if port == 0 {
+            FIRST_EPHEMERAL_PORT..=u16::MAX
+        } else {
+            port..=port
+        };
         let name = self.context.host_name(host);
-        let in_use = || io::Error::new(io::ErrorKind::AddrInUse, format!("{name} is already listening on port {port}"));
+        let in_use = || {
+            io::Error::new(
+                io::ErrorKind::AddrInUse,
+                format!("{name} is already listening on port {port}"),
+            )
+        };
         let port = (host, candidates.find(is_free).ok_or_else(in_use)?);
         let (backlog, acceptors) = Default::default();
-        let socket = BoundSocket { ip, options, capacity: None, refuses_when_full: false, backlog, acceptors };
+        let socket = BoundSocket {
+            ip,
+            options,
+            capacity: None,
+            refuses_when_full: false,
+            backlog,
+            acceptors,
+        };
         let socket = Arc::new(Mutex::new(socket));
         ports.bound.entry(port).or_default().push(socket.clone());
         drop(ports);
-        Ok(StreamListener { network: self.clone(), port, socket })
+        Ok(StreamListener {
+            network: self.clone(),
+            port,
+            socket,
+        })
     }
 
     /// Opens a stream from the host `from`, and retries as Linux does while there is no response.
@@ -156,12 +194,20 @@ impl Network {
     ) -> io::Result<Stream> {
         let to = attempt.to.0;
         self.count_contact(from, to);
-        let (mut wait, mut left) = (INITIAL_CONNECT_TIMEOUT, attempt.options.user_timeout.unwrap_or(CONNECT_LIMIT));
+        let (mut wait, mut left) = (
+            INITIAL_CONNECT_TIMEOUT,
+            attempt.options.user_timeout.unwrap_or(CONNECT_LIMIT),
+        );
         while !left.is_zero() {
             if self.is_link_open(from, to) {
-                let (decision, jitter_ns) =
-                    if from == to { Default::default() } else { self.decide(from, to, MessageKind::Segment, None) };
-                let extra_ns = self.context.with_active_faults(|active| active.link_state(from, to).extra_ns)
+                let (decision, jitter_ns) = if from == to {
+                    Default::default()
+                } else {
+                    self.decide(from, to, MessageKind::Segment, None)
+                };
+                let extra_ns = self
+                    .context
+                    .with_active_faults(|active| active.link_state(from, to).extra_ns)
                     + jitter_ns
                     + decision.delay_ns;
                 tokio::time::sleep(self.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
@@ -177,7 +223,11 @@ impl Network {
 
     /// Returns the listeners that `attempt` can reach. One for a specific address takes precedence.
     fn find_listeners(&self, attempt: &ConnectionAttempt) -> Vec<Arc<Mutex<BoundSocket>>> {
-        let mut sockets = lock(&self.streams.ports).bound.get(&attempt.to).cloned().unwrap_or_default();
+        let mut sockets = lock(&self.streams.ports)
+            .bound
+            .get(&attempt.to)
+            .cloned()
+            .unwrap_or_default();
         sockets.retain(|socket| {
             let BoundSocket { ip, capacity, .. } = *lock(socket);
             capacity.is_some() && listens_on_interface(ip, attempt.is_loopback)
@@ -192,18 +242,32 @@ impl Network {
     /// Returns whether `attempt` gets no response, because the host has no power or the backlog is full.
     fn is_ignored(&self, attempt: &ConnectionAttempt) -> bool {
         let is_full = |socket: &Arc<Mutex<BoundSocket>>| {
-            let BoundSocket { backlog, capacity, refuses_when_full, .. } = &*lock(socket);
-            let established = backlog.iter().filter(|(ready_ns, _)| *ready_ns <= self.context.recorder().now_ns());
+            let BoundSocket {
+                backlog,
+                capacity,
+                refuses_when_full,
+                ..
+            } = &*lock(socket);
+            let established = backlog
+                .iter()
+                .filter(|(ready_ns, _)| *ready_ns <= self.context.recorder().now_ns());
             !refuses_when_full && Some(established.count()) >= *capacity
         };
         let listeners = self.find_listeners(attempt);
-        self.context.with_active_faults(|active| active.process_state(attempt.to.0)) == ProcessState::PoweredOff
+        self.context
+            .with_active_faults(|active| active.process_state(attempt.to.0))
+            == ProcessState::PoweredOff
             || !listeners.is_empty() && listeners.iter().all(is_full)
     }
 
     /// Completes a connection attempt that has reached its host.
     async fn complete_handshake(self: &Arc<Self>, from: HostId, attempt: &ConnectionAttempt) -> io::Result<Stream> {
-        let ConnectionAttempt { to: (to, port), is_loopback, local_port, options } = *attempt;
+        let ConnectionAttempt {
+            to: (to, port),
+            is_loopback,
+            local_port,
+            options,
+        } = *attempt;
         let earlier = self.find_listeners(attempt);
         tokio::time::sleep(self.one_way_latency(to, from)).await;
         // If a listener has closed in the meantime, nothing would ever accept or close the connection.
@@ -219,15 +283,26 @@ impl Network {
         }
         // No port is reused until the run has exhausted the ephemeral range.
         let ephemeral_port = FIRST_EPHEMERAL_PORT + (id.0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16;
-        let end = |host: HostId, port, options| Endpoint { host, port, options, heard_ns, ..Endpoint::default() };
-        let ends = [end(from, local_port.unwrap_or(ephemeral_port), options), end(to, port, listener.options)];
+        let end = |host: HostId, port, options| Endpoint {
+            host,
+            port,
+            options,
+            heard_ns,
+            ..Endpoint::default()
+        };
+        let ends = [
+            end(from, local_port.unwrap_or(ephemeral_port), options),
+            end(to, port, listener.options),
+        ];
         let connection = Arc::new(Mutex::new(Connection { id, is_loopback, ends }));
         lock(&self.streams.connections).insert(id, connection.clone());
         let ready_ns = heard_ns + self.one_way_latency(from, to).as_nanos() as u64;
         listener.backlog.push_back((ready_ns, connection.clone()));
         listener.acceptors.drain(..).for_each(Waker::wake);
         // This starts the keep-alive timers.
-        Side::BOTH.into_iter().for_each(|side| self.with_tcp(&connection, side, |_| ()));
+        Side::BOTH
+            .into_iter()
+            .for_each(|side| self.with_tcp(&connection, side, |_| ()));
         Ok(Stream::new(self, connection, Side::Client))
     }
 }

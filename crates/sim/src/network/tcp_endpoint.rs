@@ -32,7 +32,11 @@ impl Side {
     pub(crate) const BOTH: [Side; 2] = [Side::Client, Side::Server];
 
     pub(crate) fn other(self) -> Side {
-        if self == Side::Client { Side::Server } else { Side::Client }
+        if self == Side::Client {
+            Side::Server
+        } else {
+            Side::Client
+        }
     }
 }
 
@@ -40,7 +44,11 @@ impl Connection {
     /// Returns the end at `side`, and its peer.
     pub(crate) fn ends(&mut self, side: Side) -> (&mut Endpoint, &mut Endpoint) {
         let [client, server] = &mut self.ends;
-        if side == Side::Client { (client, server) } else { (server, client) }
+        if side == Side::Client {
+            (client, server)
+        } else {
+            (server, client)
+        }
     }
 }
 
@@ -147,7 +155,9 @@ impl Endpoint {
 
     /// Returns the segments that can be read, in order.
     pub(crate) fn readable(&mut self) -> impl Iterator<Item = &mut ReceivedSegment> {
-        self.received.range_mut(..self.first_missing).map(|(_, segment)| segment)
+        self.received
+            .range_mut(..self.first_missing)
+            .map(|(_, segment)| segment)
     }
 
     pub(crate) fn has_data(&mut self) -> bool {
@@ -200,8 +210,12 @@ impl Endpoint {
                 break;
             }
             segment.meta.take().into_iter().for_each(&on_delivery);
-            let split_at = segment.split_at.filter(|_| now_ns <= segment.arrived_ns + SEGMENT_SPREAD_NS);
-            let end = split_at.unwrap_or(segment.bytes.len()).min(segment.read.saturating_add(max_bytes - total));
+            let split_at = segment
+                .split_at
+                .filter(|_| now_ns <= segment.arrived_ns + SEGMENT_SPREAD_NS);
+            let end = split_at
+                .unwrap_or(segment.bytes.len())
+                .min(segment.read.saturating_add(max_bytes - total));
             consume(&segment.bytes[segment.read..end]);
             total += end - segment.read;
             is_split = split_at == Some(end);

@@ -59,8 +59,19 @@ impl Tcp<'_> {
     }
 
     fn peer(&mut self) -> Tcp<'_> {
-        let Tcp { network, shared, now_ns, .. } = *self;
-        Tcp { network, shared, connection: self.connection, side: self.side.other(), now_ns }
+        let Tcp {
+            network,
+            shared,
+            now_ns,
+            ..
+        } = *self;
+        Tcp {
+            network,
+            shared,
+            connection: self.connection,
+            side: self.side.other(),
+            now_ns,
+        }
     }
 
     fn hosts(&mut self) -> (HostId, HostId) {
@@ -88,8 +99,10 @@ impl Tcp<'_> {
     /// Selects the packet boundary at which an immediate read of a segment ends. One segment in eight has none.
     fn choose_split(&self, number: u64, length: usize) -> Option<usize> {
         let boundaries = length.saturating_sub(1) / PACKET_BYTES;
-        let random =
-            rng::hash(self.network.context.seed(), &[0x7370_6c69, self.connection.id.0, self.side as u64, number]);
+        let random = rng::hash(
+            self.network.context.seed(),
+            &[0x7370_6c69, self.connection.id.0, self.side as u64, number],
+        );
         (boundaries > 0 && !random.is_multiple_of(8)).then(|| (1 + (random >> 3) as usize % boundaries) * PACKET_BYTES)
     }
 
@@ -99,10 +112,20 @@ impl Tcp<'_> {
             _ if self.end().state == EndpointState::Closed => return,
             Payload::Segment(number, bytes) => {
                 let (arrived_ns, split_at) = (self.now_ns, meta.and_then(|_| self.choose_split(number, bytes.len())));
-                self.end().receive(number, ReceivedSegment { bytes, read: 0, arrived_ns, split_at, meta });
+                self.end().receive(
+                    number,
+                    ReceivedSegment {
+                        bytes,
+                        read: 0,
+                        arrived_ns,
+                        split_at,
+                        meta,
+                    },
+                );
             }
             Payload::Reset(after) => {
-                meta.into_iter().for_each(|meta| self.network.context.recorder().record(meta.to, meta.deliver_event()));
+                meta.into_iter()
+                    .for_each(|meta| self.network.context.recorder().record(meta.to, meta.deliver_event()));
                 let reset_after = &mut self.end().reset_after;
                 *reset_after = Some(reset_after.map_or(after, |known| known.min(after)));
             }
@@ -120,14 +143,30 @@ impl Tcp<'_> {
             self.peer().deliver(payload, None);
             return 0;
         }
-        let packet = Arc::new(TcpPacket { connection: self.shared.clone(), to: self.side.other(), payload });
+        let packet = Arc::new(TcpPacket {
+            connection: self.shared.clone(),
+            to: self.side.other(),
+            payload,
+        });
         if !is_traced {
-            self.network.links.send_untraced(from, to, policy, ProtocolMessage::Tcp(packet));
+            self.network
+                .links
+                .send_untraced(from, to, policy, ProtocolMessage::Tcp(packet));
             return 0;
         }
-        let payload = if let Payload::Segment(_, bytes) = &packet.payload { &bytes[..] } else { &[] };
-        let message =
-            OutgoingMessage { from, to, class: MessageKind::Segment, cause: None, payload, attempt_number: None };
+        let payload = if let Payload::Segment(_, bytes) = &packet.payload {
+            &bytes[..]
+        } else {
+            &[]
+        };
+        let message = OutgoingMessage {
+            from,
+            to,
+            class: MessageKind::Segment,
+            cause: None,
+            payload,
+            attempt_number: None,
+        };
         let sent = self.network.record_send(message);
         let delay_ns =
             sent.decision.delay_ns + sent.jitter_ns + u64::from(sent.decision.lost) * RETRANSMISSION_TIMEOUT_NS;
@@ -150,7 +189,11 @@ impl Tcp<'_> {
     /// Forgets the connection and sends a reset, which is not retransmitted.
     fn abort(&mut self, error: Option<ErrorKind>, is_traced: bool) {
         let end = self.end();
-        let after = if end.stall.is_none() && end.state != EndpointState::Closed { end.sent_segments } else { 0 };
+        let after = if end.stall.is_none() && end.state != EndpointState::Closed {
+            end.sent_segments
+        } else {
+            0
+        };
         if end.state != EndpointState::Closed {
             self.fail(error);
         }
@@ -162,7 +205,11 @@ impl Tcp<'_> {
 
     /// Ends the connection as a reset from the peer does.
     pub(crate) fn accept_reset(&mut self) {
-        let error = if self.end().has_received_end { ErrorKind::BrokenPipe } else { ErrorKind::ConnectionReset };
+        let error = if self.end().has_received_end {
+            ErrorKind::BrokenPipe
+        } else {
+            ErrorKind::ConnectionReset
+        };
         self.fail(Some(error));
     }
 
@@ -182,7 +229,9 @@ impl Tcp<'_> {
         if has_data_in_flight && self.path().is_open {
             self.abort(None, false);
         } else if is_first && self.side == Side::Server {
-            lock(&self.network.streams.ports).time_waits.insert(port, now_ns + TIME_WAIT_NS);
+            lock(&self.network.streams.ports)
+                .time_waits
+                .insert(port, now_ns + TIME_WAIT_NS);
         }
     }
 
@@ -204,9 +253,19 @@ impl Tcp<'_> {
     /// Records that the last segment is unacknowledged.
     fn stall(&mut self, path: Path) {
         let (now_ns, end) = (self.now_ns, self.end());
-        let LastSegment { bytes, sent_ns: since_ns, .. } = end.last_segment;
+        let LastSegment {
+            bytes,
+            sent_ns: since_ns,
+            ..
+        } = end.last_segment;
         let retries_ns = [u64::MAX, next_retransmission_ns(since_ns, now_ns + 1)];
-        let stall = end.stall.get_or_insert(Stall { since_ns, retries_ns, has_losses: false, segments: 0, bytes: 0 });
+        let stall = end.stall.get_or_insert(Stall {
+            since_ns,
+            retries_ns,
+            has_losses: false,
+            segments: 0,
+            bytes: 0,
+        });
         stall.has_losses |= path.loses_packets;
         (stall.segments, stall.bytes) = (stall.segments + 1, stall.bytes + bytes);
     }
@@ -214,10 +273,17 @@ impl Tcp<'_> {
     /// Ends a stall, or gives up. Returns the time at which to try again.
     fn retransmit(&mut self, path: Path) -> Option<u64> {
         let (now_ns, end) = (self.now_ns, self.end());
-        let default_limit_ns = if end.state == EndpointState::Open { RETRY_LIMIT_NS } else { ORPHAN_RETRY_LIMIT_NS };
+        let default_limit_ns = if end.state == EndpointState::Open {
+            RETRY_LIMIT_NS
+        } else {
+            ORPHAN_RETRY_LIMIT_NS
+        };
         let stall = end.stall.as_mut()?;
-        let limit_ns =
-            stall.since_ns + end.options.user_timeout.map_or(default_limit_ns, |time| time.as_nanos() as u64);
+        let limit_ns = stall.since_ns
+            + end
+                .options
+                .user_timeout
+                .map_or(default_limit_ns, |time| time.as_nanos() as u64);
         stall.has_losses |= path.loses_packets;
         if now_ns >= stall.retries_ns[1] {
             stall.retries_ns = [now_ns, next_retransmission_ns(stall.since_ns, now_ns + 1)];
@@ -288,7 +354,10 @@ impl Tcp<'_> {
         if peer.state == EndpointState::Open && length > 0 {
             let window = peer.options.receive_buffer_bytes.saturating_sub(peer.window_used);
             if window < length.min(PACKET_BYTES) && peer.window_used > 0 {
-                return Err(end.options.user_timeout.map(|timeout| end.waiting_since_ns + timeout.as_nanos() as u64));
+                return Err(end
+                    .options
+                    .user_timeout
+                    .map(|timeout| end.waiting_since_ns + timeout.as_nanos() as u64));
             }
             length = length.min(window);
         }
@@ -299,7 +368,9 @@ impl Tcp<'_> {
             return Err(Some(end.waiting_since_ns + CORK_LIMIT_NS));
         }
         // Nagle's algorithm (RFC 896) allows one small unacknowledged segment.
-        let LastSegment { bytes, acknowledged_ns, .. } = end.last_segment;
+        let LastSegment {
+            bytes, acknowledged_ns, ..
+        } = end.last_segment;
         match end.stall {
             _ if end.options.is_nodelay || bytes.is_multiple_of(PACKET_BYTES) => Ok(length),
             Some(_) => Err(None),
@@ -316,14 +387,25 @@ impl Tcp<'_> {
         let (end, peer) = self.connection.ends(self.side);
         peer.window_used += length;
         // Linux delays acknowledgements once it has responded promptly, and until one has waited in vain.
-        end.delays_acknowledgements |= end.last_data_ns.is_some_and(|ns| now_ns < ns + ACKNOWLEDGEMENT_DELAY_NS);
-        let LastSegment { arrives_ns: earlier_ns, acknowledged_ns, .. } = end.last_segment;
+        end.delays_acknowledgements |= end
+            .last_data_ns
+            .is_some_and(|ns| now_ns < ns + ACKNOWLEDGEMENT_DELAY_NS);
+        let LastSegment {
+            arrives_ns: earlier_ns,
+            acknowledged_ns,
+            ..
+        } = end.last_segment;
         peer.delays_acknowledgements &=
             now_ns < acknowledged_ns || acknowledged_ns < earlier_ns + ACKNOWLEDGEMENT_DELAY_NS;
         let is_delayed = peer.delays_acknowledgements && (1..=PACKET_BYTES).contains(&length);
         let arrives_ns = now_ns + delay_ns + path.one_way_ns;
         let acknowledged_ns = now_ns + delay_ns + path.round_trip_ns + u64::from(is_delayed) * ACKNOWLEDGEMENT_DELAY_NS;
-        end.last_segment = LastSegment { bytes: length, sent_ns: now_ns, arrives_ns, acknowledged_ns };
+        end.last_segment = LastSegment {
+            bytes: length,
+            sent_ns: now_ns,
+            arrives_ns,
+            acknowledged_ns,
+        };
         if !path.is_open || end.stall.is_some() {
             return self.stall(path);
         }
@@ -362,7 +444,12 @@ impl Tcp<'_> {
             end.wake_writer();
         }
         end.timer_ns.take_if(|timer_ns| *timer_ns <= now_ns);
-        if let Some(due_ns) = timers.into_iter().flatten().min().filter(|ns| end.timer_ns.is_none_or(|set| *ns < set)) {
+        if let Some(due_ns) = timers
+            .into_iter()
+            .flatten()
+            .min()
+            .filter(|ns| end.timer_ns.is_none_or(|set| *ns < set))
+        {
             end.timer_ns = Some(due_ns);
             lock(&streams.timers).insert((due_ns, id, side));
         }
@@ -373,7 +460,13 @@ impl Network {
     /// Calls `change` with one end of a connection, and then lets the kernels react.
     pub(crate) fn with_tcp<T>(&self, shared: &SharedConnection, side: Side, change: impl FnOnce(&mut Tcp) -> T) -> T {
         let (mut connection, now_ns) = (lock(shared), self.context.recorder().now_ns());
-        let mut tcp = Tcp { network: self, shared, connection: &mut connection, side, now_ns };
+        let mut tcp = Tcp {
+            network: self,
+            shared,
+            connection: &mut connection,
+            side,
+            now_ns,
+        };
         let result = change(&mut tcp);
         tcp.advance();
         // A read may have opened the peer's window.
@@ -389,27 +482,35 @@ impl Network {
     /// Passes a packet that has arrived to its end of the connection.
     pub(super) fn deliver_tcp(&self, packet: &TcpPacket, meta: &MessageMeta) {
         let traced = Some(*meta).filter(|meta| meta.class == MessageKind::Segment);
-        self.with_tcp(&packet.connection, packet.to, |tcp| tcp.deliver(packet.payload.clone(), traced));
+        self.with_tcp(&packet.connection, packet.to, |tcp| {
+            tcp.deliver(packet.payload.clone(), traced)
+        });
     }
 
     /// Calls `change` with each end of each connection.
     pub(crate) fn with_each_tcp(&self, mut change: impl FnMut(&mut Tcp)) {
         let connections: Vec<SharedConnection> = lock(&self.streams.connections).values().cloned().collect();
         for connection in connections {
-            Side::BOTH.into_iter().for_each(|side| self.with_tcp(&connection, side, &mut change));
+            Side::BOTH
+                .into_iter()
+                .for_each(|side| self.with_tcp(&connection, side, &mut change));
         }
     }
 
     /// Runs the timers that are due at `now_ns`.
     pub(crate) fn run_tcp_timers(&self, now_ns: u64) {
         while let Some((connection, side)) = self.streams.take_due_timer(now_ns) {
-            connection.into_iter().for_each(|connection| self.with_tcp(&connection, side, |_| ()));
+            connection
+                .into_iter()
+                .for_each(|connection| self.with_tcp(&connection, side, |_| ()));
         }
     }
 
     /// Makes the kernel of `host` forget its connections, because it has lost power.
     pub(crate) fn forget_connections(&self, host: HostId) {
-        lock(&self.streams.ports).time_waits.retain(|(other, _), _| *other != host);
+        lock(&self.streams.ports)
+            .time_waits
+            .retain(|(other, _), _| *other != host);
         self.with_each_tcp(|tcp| {
             if tcp.end().host == host {
                 tcp.fail(None);

@@ -74,12 +74,21 @@ impl<W: SimWorkload> SharedRuntimeExecutor<W> {
         let take_ready = |HostSlot { waker: host_waker, .. }: &HostSlot| {
             host_waker.is_ready.load(Ordering::Relaxed) && host_waker.is_ready.swap(false, Ordering::Relaxed)
         };
-        let mut ready: Vec<usize> = (0..self.slots.len()).filter(|index| take_ready(&self.slots[*index])).collect();
+        let mut ready: Vec<usize> = (0..self.slots.len())
+            .filter(|index| take_ready(&self.slots[*index]))
+            .collect();
         if ready.len() > 1 {
             ready.shuffle(order);
         }
         for index in &ready {
-            let HostSlot { tasks: Some(tasks), waker: host_waker, .. } = &mut self.slots[*index] else { continue };
+            let HostSlot {
+                tasks: Some(tasks),
+                waker: host_waker,
+                ..
+            } = &mut self.slots[*index]
+            else {
+                continue;
+            };
             let waker = Waker::from(host_waker.clone());
             // The host stays up even if all of its tasks have finished.
             let _ = Pin::new(tasks).poll(&mut Context::from_waker(&waker));
@@ -128,7 +137,9 @@ pub(crate) fn run<W: SimWorkload + 'static>(
         runtime.run_for(CANCEL_CHECK_INTERVAL);
     }
     drop(runtime);
-    Ok(Rc::into_inner(controller).expect("the simulation should have dropped its references").into_inner())
+    Ok(Rc::into_inner(controller)
+        .expect("the simulation should have dropped its references")
+        .into_inner())
 }
 
 /// Derives the runtime's seed as turmoil does on 64-bit targets, on which existing recordings depend. turmoil itself
@@ -149,9 +160,15 @@ async fn event_loop<W: SimWorkload>(
     let slot = |host| HostSlot {
         host,
         tasks: None,
-        waker: Arc::new(HostWaker { is_ready: AtomicBool::new(false), executor_waker: executor_waker.clone() }),
+        waker: Arc::new(HostWaker {
+            is_ready: AtomicBool::new(false),
+            executor_waker: executor_waker.clone(),
+        }),
     };
-    let mut executor = SharedRuntimeExecutor { slots: hosts.into_iter().map(slot).collect(), workload };
+    let mut executor = SharedRuntimeExecutor {
+        slots: hosts.into_iter().map(slot).collect(),
+        workload,
+    };
     (1..=executor.slots.len() as u16).for_each(|id| executor.start(HostId(id)));
     let (start, mut order) = (Instant::now(), rng::stream(seed, "hosts"));
     controller.borrow().sim_state.recorder().set_shared_runtime_start(start);

@@ -89,7 +89,9 @@ impl FaultInjector {
                 // The fault may be why a process could not run, and the system must not be blamed for the back-off.
                 if transition.kind == TransitionKind::End {
                     self.last_restarts.clear();
-                    self.restart_times.values_mut().for_each(|at| *at = (*at).min(now + RESTART_DELAY));
+                    self.restart_times
+                        .values_mut()
+                        .for_each(|at| *at = (*at).min(now + RESTART_DELAY));
                 }
             }
         }
@@ -118,14 +120,19 @@ impl FaultInjector {
             .iter()
             .any(|(host, at)| self.sim_state.with_active_faults(|active| is_due(active, *host, *at)))
         {
-            self.update_faults(processes, |active, restarts| restarts.retain(|host, at| !is_due(active, *host, *at)));
+            self.update_faults(processes, |active, restarts| {
+                restarts.retain(|host, at| !is_due(active, *host, *at))
+            });
         }
     }
 
     /// Returns the time at which to restart a process that has ended at `now`. The delay doubles for as long as the
     /// processes of a node run for less time than they waited.
     fn next_restart(&mut self, host: HostId, now: Duration) -> Duration {
-        let failed_start = self.last_restarts.get(&host).filter(|(at, delay)| (*at..*at + *delay).contains(&now));
+        let failed_start = self
+            .last_restarts
+            .get(&host)
+            .filter(|(at, delay)| (*at..*at + *delay).contains(&now));
         let delay = failed_start.map_or(RESTART_DELAY, |(_, delay)| 2 * *delay);
         self.last_restarts.insert(host, (now + delay, delay));
         now + delay
@@ -138,12 +145,31 @@ impl FaultInjector {
 
     /// Returns the time of the next scheduled change.
     pub(crate) fn next_change(&self, now: Duration) -> Option<Duration> {
-        let restart = self.restart_times.values().copied().filter(|restart| *restart > now).min();
-        let Some(start) = self.sim_state.recorder().scenario_start() else { return restart };
-        let transition = self.transitions.last().map(|transition| Duration::from_nanos(transition.t_ns));
+        let restart = self
+            .restart_times
+            .values()
+            .copied()
+            .filter(|restart| *restart > now)
+            .min();
+        let Some(start) = self.sim_state.recorder().scenario_start() else {
+            return restart;
+        };
+        let transition = self
+            .transitions
+            .last()
+            .map(|transition| Duration::from_nanos(transition.t_ns));
         let pattern = self.patterns.is_active().then_some(now - start);
-        let scheduled = [transition, pattern, self.triggers.next_check(&self.sim_state, now - start)];
-        scheduled.into_iter().flatten().map(|elapsed| start + elapsed).chain(restart).min()
+        let scheduled = [
+            transition,
+            pattern,
+            self.triggers.next_check(&self.sim_state, now - start),
+        ];
+        scheduled
+            .into_iter()
+            .flatten()
+            .map(|elapsed| start + elapsed)
+            .chain(restart)
+            .min()
     }
 
     /// Adds the transitions of the triggered faults that fire at scenario time `now`, and those of the current pattern.
@@ -155,8 +181,10 @@ impl FaultInjector {
         }
         self.transitions.extend(from_pattern);
         for (fault, fired) in fired {
-            self.transitions.extend(FaultTimeline::fault_transitions(fault, &fired, self.duration_ms));
-            self.sim_state.with_active_faults(|active| active.replace_triggered(fault, fired));
+            self.transitions
+                .extend(FaultTimeline::fault_transitions(fault, &fired, self.duration_ms));
+            self.sim_state
+                .with_active_faults(|active| active.replace_triggered(fault, fired));
         }
         // If transitions have the same time and kind, order them by when their faults started, as the recorded schedule
         // does.
@@ -171,8 +199,9 @@ impl FaultInjector {
         if !self.is_dynamic {
             return self.sim_state.with_active_faults(|active| active.schedule().clone());
         }
-        let (executed, new_index) =
-            self.sim_state.with_active_faults(|active| executed_schedule::resolve_triggers(active.schedule()));
+        let (executed, new_index) = self
+            .sim_state
+            .with_active_faults(|active| executed_schedule::resolve_triggers(active.schedule()));
         let renumber = |fault: u32| new_index[fault as usize].expect("a started fault should be in the schedule");
 
         for event in &mut trace.events {
@@ -194,13 +223,22 @@ impl FaultInjector {
     /// Returns the faults that still wait for their triggers.
     pub(crate) fn untriggered_faults(&self) -> Vec<Fault> {
         self.sim_state.with_active_faults(|active| {
-            active.schedule().faults.iter().filter(|fault| fault.when.is_some()).cloned().collect()
+            active
+                .schedule()
+                .faults
+                .iter()
+                .filter(|fault| fault.when.is_some())
+                .cloned()
+                .collect()
         })
     }
 
     /// Returns all panics of the run, including those of its last step.
     pub(crate) fn into_panics(self) -> Vec<NodePanic> {
-        self.panics.into_iter().chain(self.sim_state.processes().take_panics()).collect()
+        self.panics
+            .into_iter()
+            .chain(self.sim_state.processes().take_panics())
+            .collect()
     }
 
     fn apply(&mut self, processes: &mut impl ProcessControl, transition: &FaultTransition) {
@@ -215,7 +253,8 @@ impl FaultInjector {
         change: impl FnOnce(&mut ActiveFaults, &mut BTreeMap<HostId, Duration>),
     ) {
         let before = self.states();
-        self.sim_state.change_active_faults(|active| change(active, &mut self.restart_times));
+        self.sim_state
+            .change_active_faults(|active| change(active, &mut self.restart_times));
         self.apply_process_states(processes, &before, &self.states(), self.sim_state.torn_disks());
     }
 
@@ -223,7 +262,8 @@ impl FaultInjector {
     fn states(&self) -> Vec<ProcessState> {
         let hosts = (0..self.hosts.len() as u16).map(HostId);
         self.with_panicked(
-            self.sim_state.with_active_faults(|active| hosts.map(|host| active.process_state(host)).collect()),
+            self.sim_state
+                .with_active_faults(|active| hosts.map(|host| active.process_state(host)).collect()),
         )
     }
 

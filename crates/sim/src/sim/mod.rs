@@ -120,7 +120,11 @@ impl SimProgress<'_> {
     pub fn trace(&self) -> Trace {
         let nodes = self.sim_state.with_active_faults(|active| active.topology().node_count);
         let events = self.sim_state.recorder().with_events_since(0, <[_]>::to_vec);
-        let mut trace = Trace { nodes, events, ..Trace::default() };
+        let mut trace = Trace {
+            nodes,
+            events,
+            ..Trace::default()
+        };
         trace.sort();
         trace
     }
@@ -156,7 +160,9 @@ pub fn simulate_while<W: SimWorkload + 'static>(
 ) -> Result<(SimOutput, W::Output), SimulationError> {
     // The harness enables interposition earlier, before it creates the service.
     let needs_interposition = cfg!(not(tokio_unstable)) && !interpose::is_simulated();
-    let _interposition = needs_interposition.then(|| interpose::start_interposition(spec.seed)).flatten();
+    let _interposition = needs_interposition
+        .then(|| interpose::start_interposition(spec.seed))
+        .flatten();
     if cfg!(not(tokio_unstable)) && !interpose::is_simulated() {
         return Err(SimulationError::NotDeterministic);
     }
@@ -181,8 +187,9 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         sim_state.expect_disk_faults();
     }
     let (sim_state, _run_locals) = (Arc::new(sim_state), RunLocals);
-    let hosts: Vec<Host> =
-        (0..spec.topology.host_count() as u16).map(|id| Host::new(HostId(id), sim_state.clone())).collect();
+    let hosts: Vec<Host> = (0..spec.topology.host_count() as u16)
+        .map(|id| Host::new(HostId(id), sim_state.clone()))
+        .collect();
     let progress = StepCounter::current();
     let check_aborted = || match sim_state.context().abort_reason() {
         Some((cause, reason)) => Err(SimulationError::Aborted(*cause, reason.clone())),
@@ -195,7 +202,10 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         }
         if sim_state.recorder().event_count() > MAX_EVENTS {
             let after_s = sim_state.recorder().scenario_ns() / 1_000_000_000;
-            return Err(SimulationError::TooManyEvents { after_s, duration_s: spec.duration_ms / 1000 });
+            return Err(SimulationError::TooManyEvents {
+                after_s,
+                duration_s: spec.duration_ms / 1000,
+            });
         }
         progress.start_step();
         Ok(())
@@ -206,7 +216,9 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         Some(SimulatorKind::Fast) => fast_simulator::run(spec, hosts, workload, controller, &check_continue),
         None => per_host_runtime::run(spec, &hosts, workload, controller, &check_continue),
     });
-    let output = check_aborted().and(result).map(|controller| finish(controller, workload, simulator));
+    let output = check_aborted()
+        .and(result)
+        .map(|controller| finish(controller, workload, simulator));
     progress.end();
     output
 }
@@ -219,11 +231,19 @@ fn finish<W: SimWorkload>(
     workload: &Rc<W>,
     simulator: Option<SimulatorKind>,
 ) -> (SimOutput, W::Output) {
-    let RunController { sim_state, mut injector, ended_at, .. } = controller;
+    let RunController {
+        sim_state,
+        mut injector,
+        ended_at,
+        ..
+    } = controller;
     injector.stop_patterns(ended_at);
     sim_state.network().links.drop_undelivered(DELIVERY_GRACE_PERIOD);
     let record = workload.finish(sim_state.recorder());
-    let (mut trace, message_faults) = (sim_state.recorder().take_trace(), sim_state.network().take_message_faults());
+    let (mut trace, message_faults) = (
+        sim_state.recorder().take_trace(),
+        sim_state.network().take_message_faults(),
+    );
     let mut ineffective = sim_state.ineffective_faults();
     let schedule = injector.executed_schedule(&mut trace, &mut ineffective);
 

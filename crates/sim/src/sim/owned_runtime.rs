@@ -23,8 +23,15 @@ impl OwnedRuntime {
         // Without `tokio_unstable`, the runtime cannot be seeded directly. tokio then gets its randomness from libc,
         // whose entropy functions the simulator overrides.
         let _ = seed;
-        let runtime = builder.enable_time().start_paused(true).build().expect("a runtime without I/O should build");
-        let owned = OwnedRuntime { runtime, tasks: new_local_set() };
+        let runtime = builder
+            .enable_time()
+            .start_paused(true)
+            .build()
+            .expect("a runtime without I/O should build");
+        let owned = OwnedRuntime {
+            runtime,
+            tasks: new_local_set(),
+        };
         // Align the clock to a whole millisecond, or timers would fire late.
         owned.run_for(Duration::from_millis(1));
         owned
@@ -44,6 +51,7 @@ impl OwnedRuntime {
     /// Runs the tasks for `duration` of simulated time.
     pub(super) fn run_for(&self, duration: Duration) {
         // A timer must be created inside the runtime.
-        self.runtime.block_on(self.tasks.run_until(async { tokio::time::sleep(duration).await }));
+        self.runtime
+            .block_on(self.tasks.run_until(async { tokio::time::sleep(duration).await }));
     }
 }

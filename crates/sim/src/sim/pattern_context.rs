@@ -54,7 +54,9 @@ impl Drop for FaultGuard<'_> {
         let Some(fault) = self.fault else { return };
         // A fault's duration must be positive.
         let end_ms = self.context.now_ms.get().max(self.at_ms + 1);
-        self.context.sim_state.with_active_faults(|active| active.set_end(fault, end_ms));
+        self.context
+            .sim_state
+            .with_active_faults(|active| active.set_end(fault, end_ms));
         self.context.push_transition(fault, TransitionKind::End, end_ms);
     }
 }
@@ -62,7 +64,15 @@ impl Drop for FaultGuard<'_> {
 impl PatternContext {
     pub(super) fn new(schedule: PatternSchedule, topology: Topology, sim_state: Arc<SimState>) -> PatternContext {
         let (now_ms, transitions, activity, seen_triggers) = Default::default();
-        PatternContext { schedule, topology, sim_state, now_ms, transitions, activity, seen_triggers }
+        PatternContext {
+            schedule,
+            topology,
+            sim_state,
+            now_ms,
+            transitions,
+            activity,
+            seen_triggers,
+        }
     }
 
     /// Starts a fault before the next step. An excluded power loss becomes a crash, and other excluded faults are skipped,
@@ -71,25 +81,43 @@ impl PatternContext {
         let is_excluded = |kind: &FaultKind| self.schedule.excluded_kinds.contains(&kind.id());
         let (at_ms, mut kind) = (self.now_ms.get(), kind.into());
         if let (true, FaultKind::PowerLoss(loss)) = (is_excluded(&kind), &kind) {
-            kind = Crash { target: loss.target.clone() }.into();
+            kind = Crash {
+                target: loss.target.clone(),
+            }
+            .into();
         }
         if is_excluded(&kind) || self.is_schedule_full() {
-            return FaultGuard { context: self, fault: None, at_ms };
+            return FaultGuard {
+                context: self,
+                fault: None,
+                at_ms,
+            };
         }
 
-        let origin = if self.schedule.phases.is_empty() { Origin::Generated } else { Origin::Enumerated };
+        let origin = if self.schedule.phases.is_empty() {
+            Origin::Generated
+        } else {
+            Origin::Enumerated
+        };
         let fault = Fault::new(at_ms, None, kind).with_origin(origin);
         let index = self.sim_state.with_active_faults(|active| active.register(fault));
         let index = index.expect("a pattern's faults are valid in a cluster that is large enough for it");
         self.push_transition(index, TransitionKind::Start, at_ms);
-        FaultGuard { context: self, fault: Some(index), at_ms }
+        FaultGuard {
+            context: self,
+            fault: Some(index),
+            at_ms,
+        }
     }
 
     /// Returns the triggers that have occurred on nodes in this run, except `RequestArriving`.
     pub(super) fn seen_triggers(&self) -> Vec<TriggerEvent> {
         let (examined, seen) = &mut *self.seen_triggers.borrow_mut();
         *examined += self.sim_state.recorder().with_events_since(*examined, |events| {
-            for trigger in TriggerEvent::ALL.iter().filter(|trigger| **trigger != TriggerEvent::RequestArriving) {
+            for trigger in TriggerEvent::ALL
+                .iter()
+                .filter(|trigger| **trigger != TriggerEvent::RequestArriving)
+            {
                 if !seen.contains(trigger) && events.iter().any(|event| self.firing_node(*trigger, event).is_some()) {
                     seen.insert(*trigger);
                 }
@@ -105,7 +133,11 @@ impl PatternContext {
     }
 
     fn push_transition(&self, fault: u32, kind: TransitionKind, at_ms: u64) {
-        self.transitions.borrow_mut().push(FaultTransition { t_ns: at_ms * 1_000_000, kind, fault });
+        self.transitions.borrow_mut().push(FaultTransition {
+            t_ns: at_ms * 1_000_000,
+            kind,
+            fault,
+        });
     }
 
     /// Returns the target that names `host`.
@@ -126,15 +158,25 @@ impl PatternContext {
     /// Returns whether the patterns have used up their time, the room in the schedule, or their allowance of failed
     /// operations.
     pub(super) fn is_over(&self) -> bool {
-        let (PatternSchedule { start_ms, until_ms, max_failures, min_acks, .. }, now_ms) =
-            (&self.schedule, self.now_ms.get());
+        let (
+            PatternSchedule {
+                start_ms,
+                until_ms,
+                max_failures,
+                min_acks,
+                ..
+            },
+            now_ms,
+        ) = (&self.schedule, self.now_ms.get());
         let Activity { failures, acks, .. } = self.activity();
         let is_behind = now_ms > start_ms.midpoint(*until_ms) && min_acks.is_some_and(|min| acks < min.max(failures));
         now_ms >= *until_ms || failures > *max_failures || is_behind || self.is_schedule_full()
     }
 
     fn is_schedule_full(&self) -> bool {
-        self.sim_state.with_active_faults(|active| active.schedule().faults.len()) >= self.schedule.max_faults
+        self.sim_state
+            .with_active_faults(|active| active.schedule().faults.len())
+            >= self.schedule.max_faults
     }
 
     fn activity(&self) -> Activity {
@@ -159,7 +201,11 @@ impl PatternContext {
 
     /// Returns the time to wait for an election. Nodes that never communicate do not hold any.
     pub(super) fn election_wait_ms(&self) -> u64 {
-        if self.activity().has_peer_messages { self.schedule.max_wait_ms } else { self.schedule.restart_wait_ms }
+        if self.activity().has_peer_messages {
+            self.schedule.max_wait_ms
+        } else {
+            self.schedule.restart_wait_ms
+        }
     }
 
     /// Waits until `condition` returns a value, but for at most `limit_ms`.
@@ -191,7 +237,9 @@ impl PatternContext {
 
     /// Returns the receiver if `event` sends data to a host that can receive it. The end of a stream is not data.
     fn data_receiver(&self, event: &Event) -> Option<HostId> {
-        let EventKind::Send { to, payload, .. } = event.kind else { return None };
+        let EventKind::Send { to, payload, .. } = event.kind else {
+            return None;
+        };
         let arrives = self.sim_state.network().is_link_open(event.host, to) && !self.sim_state.is_down(to);
         (arrives && to != event.host && payload != rng::hash_bytes(0, &[])).then_some(to)
     }
@@ -201,7 +249,8 @@ impl PatternContext {
     pub(super) async fn peer_message(&self, from: Option<HostId>) -> Option<(HostId, HostId)> {
         let select = |event: &Event| {
             let to = self.data_receiver(event).filter(|to| self.sim_state.is_node(*to))?;
-            from.map_or(self.sim_state.is_node(event.host), |from| from == event.host).then_some((event.host, to))
+            from.map_or(self.sim_state.is_node(event.host), |from| from == event.host)
+                .then_some((event.host, to))
         };
         self.event(self.election_wait_ms(), select).await
     }
@@ -209,7 +258,9 @@ impl PatternContext {
     /// Waits until `node` has sent a response to a client.
     pub(super) async fn response(&self, node: HostId) {
         let select = |event: &Event| {
-            self.data_receiver(event).filter(|to| event.host == node && !self.sim_state.is_node(*to)).map(drop)
+            self.data_receiver(event)
+                .filter(|to| event.host == node && !self.sim_state.is_node(*to))
+                .map(drop)
         };
         self.event(self.schedule.attempt_timeout_ms, select).await;
     }
@@ -244,7 +295,12 @@ impl PatternContext {
     pub(super) async fn new_leader(&self, old: HostId) -> Option<HostId> {
         if !self.has_roles() {
             let writer = self.write_ack(Some(old)).await?;
-            return self.sim_state.recorder().leader().filter(|leader| *leader != old).or(Some(writer));
+            return self
+                .sim_state
+                .recorder()
+                .leader()
+                .filter(|leader| *leader != old)
+                .or(Some(writer));
         }
         self.election(|node| node != old).await
     }

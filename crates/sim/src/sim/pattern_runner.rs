@@ -26,9 +26,16 @@ pub(super) struct PatternRunner {
 
 impl PatternRunner {
     pub(super) fn new(spec: &SimulationSpec, sim_state: Arc<SimState>) -> PatternRunner {
-        let context = Rc::new(PatternContext::new(spec.patterns.clone(), spec.topology.clone(), sim_state));
+        let context = Rc::new(PatternContext::new(
+            spec.patterns.clone(),
+            spec.topology.clone(),
+            sim_state,
+        ));
         let has_patterns = !spec.patterns.is_empty();
-        PatternRunner { future: has_patterns.then(|| Box::pin(run_patterns(context.clone())) as _), context }
+        PatternRunner {
+            future: has_patterns.then(|| Box::pin(run_patterns(context.clone())) as _),
+            context,
+        }
     }
 
     /// Returns whether [`PatternRunner::poll`] must be called at every instant.
@@ -38,8 +45,12 @@ impl PatternRunner {
 
     /// Advances the current pattern, and returns the starts and ends of faults that it causes.
     pub(super) fn poll(&mut self, now: Duration) -> Vec<FaultTransition> {
-        let Some(future) = &mut self.future else { return Vec::new() };
-        self.context.now_ms.set(self.context.schedule.until_ms.min(now.as_millis() as u64));
+        let Some(future) = &mut self.future else {
+            return Vec::new();
+        };
+        self.context
+            .now_ms
+            .set(self.context.schedule.until_ms.min(now.as_millis() as u64));
         if self.context.is_over() || future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
             // Dropping the future ends its faults.
             self.future = None;
@@ -67,10 +78,16 @@ async fn run_patterns(context: Rc<PatternContext>) {
         sampler.shuffle(&mut patterns);
         for pattern in &patterns {
             context.write_ack(None).await;
-            context.sleep(sampler.uniform_in(GAP_MS) * context.schedule.time_scale).await;
+            context
+                .sleep(sampler.uniform_in(GAP_MS) * context.schedule.time_scale)
+                .await;
             let any_node = HostId(sampler.uniform_between(1, context.topology.node_count as u64) as u16);
             // A system that reports no roles may have no leader, so the other nodes are targets too.
-            let leader = context.sim_state.recorder().leader().filter(|_| context.has_roles() || !sampler.one_in(4));
+            let leader = context
+                .sim_state
+                .recorder()
+                .leader()
+                .filter(|_| context.has_roles() || !sampler.one_in(4));
             let leader = leader.unwrap_or(any_node);
             pattern_steps::run(*pattern, &context, leader, &mut sampler).await;
         }

@@ -29,7 +29,11 @@ pub(super) async fn run(
     leader: HostId,
     sampler: &mut FaultParameterSampler<'_>,
 ) {
-    let mut steps = Steps { context, leader, sampler };
+    let mut steps = Steps {
+        context,
+        leader,
+        sampler,
+    };
     match pattern {
         FaultPattern::StaleLeader => steps.stale_leader().await,
         FaultPattern::VoterRestart => steps.voter_restart().await,
@@ -76,7 +80,9 @@ impl Steps<'_, '_> {
     async fn stale_leader(&mut self) -> Option<()> {
         // A paused leader cannot step down, and finds old responses from its followers when it resumes.
         self.context.peer_message(Some(self.leader)).await;
-        let pause = self.context.inject(Pause { target: self.target(self.leader) });
+        let pause = self.context.inject(Pause {
+            target: self.target(self.leader),
+        });
         self.context.sleep(ROUND_TRIPS_MS[1]).await;
         let _isolation = self.isolate(self.leader);
         self.context.write_ack(Some(self.leader)).await;
@@ -156,7 +162,11 @@ impl Steps<'_, '_> {
     async fn lagging_follower(&mut self) -> Option<()> {
         let mut followers = self.context.peers(self.leader);
         self.sampler.shuffle(&mut followers);
-        let lag = if self.sampler.one_in(2) { self.isolate(followers[0]) } else { self.crash(followers[0]) };
+        let lag = if self.sampler.one_in(2) {
+            self.isolate(followers[0])
+        } else {
+            self.crash(followers[0])
+        };
         self.sleep_scaled(OBSERVATION_MS).await;
         self.context.write_ack(None).await;
         let _isolation = self.isolate(self.leader);
@@ -166,8 +176,10 @@ impl Steps<'_, '_> {
 
     /// Exposes retries that take effect twice, and responses that reach the wrong request.
     async fn stalled_commit(&mut self) -> Option<()> {
-        let _loss =
-            self.context.inject(OneWay { from: self.peer_targets(self.leader), to: vec![self.target(self.leader)] });
+        let _loss = self.context.inject(OneWay {
+            from: self.peer_targets(self.leader),
+            to: vec![self.target(self.leader)],
+        });
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
         self.sleep([timeout_ms * 3 / 2, timeout_ms * 5 / 2]).await;
         Some(())
@@ -177,7 +189,10 @@ impl Steps<'_, '_> {
     /// clients observe the first attempt in the meantime.
     async fn lost_responses(&mut self) -> Option<()> {
         let client = self.context.request(self.leader).await?;
-        let _loss = self.context.inject(OneWay { from: vec![self.target(self.leader)], to: vec![self.target(client)] });
+        let _loss = self.context.inject(OneWay {
+            from: vec![self.target(self.leader)],
+            to: vec![self.target(client)],
+        });
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
         self.sleep([timeout_ms, 2 * timeout_ms]).await;
         let _crash = self.sampler.one_in(2).then(|| self.crash(self.leader));
@@ -187,13 +202,32 @@ impl Steps<'_, '_> {
 
     /// Exposes an old message that undoes a newer one. The crash makes the followers' state visible.
     async fn reordered_messages(&mut self) -> Option<()> {
-        let reorder_ms = self.sampler.uniform_between(20, 20 + 2 * self.context.schedule.attempt_timeout_ms);
-        let chaos = MessageChaos { reorder_ppm: 100_000, reorder_ms, ..MessageChaos::NONE };
-        let _delays = self.context.inject(Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos });
+        let reorder_ms = self
+            .sampler
+            .uniform_between(20, 20 + 2 * self.context.schedule.attempt_timeout_ms);
+        let chaos = MessageChaos {
+            reorder_ppm: 100_000,
+            reorder_ms,
+            ..MessageChaos::NONE
+        };
+        let _delays = self.context.inject(Messages {
+            from: Vec::new(),
+            to: Vec::new(),
+            kinds: Vec::new(),
+            chaos,
+        });
         // Clients' requests are not duplicated, because a service that is not idempotent need not tolerate that.
         let from = [self.peer_targets(self.leader), vec![self.target(self.leader)]].concat();
-        let chaos = MessageChaos { duplicate_ppm: 200_000, ..chaos };
-        let _duplicates = self.context.inject(Messages { from, to: Vec::new(), kinds: Vec::new(), chaos });
+        let chaos = MessageChaos {
+            duplicate_ppm: 200_000,
+            ..chaos
+        };
+        let _duplicates = self.context.inject(Messages {
+            from,
+            to: Vec::new(),
+            kinds: Vec::new(),
+            chaos,
+        });
         self.sleep([reorder_ms, reorder_ms + OBSERVATION_MS[1]]).await;
         self.context.write_ack(None).await;
         let _crash = self.crash(self.leader);
@@ -206,20 +240,37 @@ impl Steps<'_, '_> {
     async fn late_messages(&mut self) -> Option<()> {
         let (failover_ms, leader) = (self.context.schedule.failover_ms, self.target(self.leader));
         let follower = self.sampler.choose(&self.context.peers(self.leader));
-        self.context.request(self.sampler.choose(&[follower, follower, follower, self.leader])).await;
+        self.context
+            .request(self.sampler.choose(&[follower, follower, follower, self.leader]))
+            .await;
         self.context.peer_message(Some(self.leader)).await?;
         let delay_ms = self.sampler.uniform_between(failover_ms * 5 / 4, failover_ms * 2);
         // One follower is heard first, so that its retries overtake the responses of the others.
         let delay = |peer| {
             let extra_ms =
                 delay_ms + self.sampler.uniform_between(0, failover_ms * 3 / 4) * u64::from(peer != follower);
-            self.context.inject(Latency { a: vec![leader.clone()], b: vec![self.context.target(peer)], extra_ms })
+            self.context.inject(Latency {
+                a: vec![leader.clone()],
+                b: vec![self.context.target(peer)],
+                extra_ms,
+            })
         };
         let _delays: Vec<_> = self.context.peers(self.leader).into_iter().map(delay).collect();
         // A paused leader cannot step down. Without clients, it also has no backlog of requests when it resumes.
         let pause = self.context.inject(Pause { target: leader.clone() });
-        let clients = self.context.topology.all_clients().iter().map(|client| self.target(client)).collect();
-        let partition = self.sampler.one_in(2).then(|| self.context.inject(OneWay { from: clients, to: vec![leader] }));
+        let clients = self
+            .context
+            .topology
+            .all_clients()
+            .iter()
+            .map(|client| self.target(client))
+            .collect();
+        let partition = self.sampler.one_in(2).then(|| {
+            self.context.inject(OneWay {
+                from: clients,
+                to: vec![leader],
+            })
+        });
         self.context.sleep(delay_ms).await;
         drop((pause, partition));
         self.context.sleep(failover_ms).await;
@@ -235,10 +286,17 @@ impl Steps<'_, '_> {
         drop(absence);
         self.sleep([failover_ms / 2, failover_ms]).await;
         context.write_ack(None).await?;
-        let leader = context.sim_state.recorder().leader().filter(|leader| *leader != follower)?;
+        let leader = context
+            .sim_state
+            .recorder()
+            .leader()
+            .filter(|leader| *leader != follower)?;
         // As many nodes as the cluster can spare miss a write, and so cannot be elected.
         let others = context.peers(leader).into_iter().filter(|node| *node != follower);
-        let lags: Vec<_> = others.take((context.topology.node_count - 1) / 2).map(|node| self.isolate(node)).collect();
+        let lags: Vec<_> = others
+            .take((context.topology.node_count - 1) / 2)
+            .map(|node| self.isolate(node))
+            .collect();
         self.sleep_scaled(OBSERVATION_MS).await;
         context.write_ack(None).await;
         let _isolation = self.isolate(leader);
@@ -252,7 +310,10 @@ impl Steps<'_, '_> {
         let follower = self.sampler.choose(&context.peers(self.leader));
         context.request(follower).await?;
         context.peer_message(Some(follower)).await?;
-        let _loss = context.inject(OneWay { from: vec![self.target(self.leader)], to: vec![self.target(follower)] });
+        let _loss = context.inject(OneWay {
+            from: vec![self.target(self.leader)],
+            to: vec![self.target(follower)],
+        });
         self.sleep([failover_ms / 4, failover_ms * 3 / 2]).await;
         Some(())
     }
@@ -283,11 +344,18 @@ impl Steps<'_, '_> {
     /// has left on the disk (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
     async fn power_loss_after_disk_fault(&mut self) -> Option<()> {
         let (is_slow, at_operation) = (self.sampler.one_in(2), Some(self.sampler.uniform_between(1, 3)));
-        let extra_ms =
-            self.sampler.log_uniform_in([RESTART_MS[0], RESTART_MS[0] + self.context.schedule.attempt_timeout_ms]);
+        let extra_ms = self
+            .sampler
+            .log_uniform_in([RESTART_MS[0], RESTART_MS[0] + self.context.schedule.attempt_timeout_ms]);
         let start = |node| match is_slow {
-            true => self.context.inject(SlowDisk { target: self.target(node), extra_ms }),
-            false => self.context.inject(DiskErrors { target: self.target(node), at_operation }),
+            true => self.context.inject(SlowDisk {
+                target: self.target(node),
+                extra_ms,
+            }),
+            false => self.context.inject(DiskErrors {
+                target: self.target(node),
+                at_operation,
+            }),
         };
         let faults = self.context.topology.node_ids().map(start).collect();
         // The first acknowledgement may belong to a write from before the fault.
@@ -303,10 +371,21 @@ impl Steps<'_, '_> {
         // If the leader keeps running, it can act on the followers' last replies.
         nodes.extend((self.sampler.one_in(2) || nodes.is_empty()).then_some(self.leader));
         // The first operation is a write. Its sync is usually the second, but a record may take several writes.
-        let operation = if self.sampler.one_in(3) { self.sampler.uniform_between(3, 4) } else { 2 };
-        let losses = nodes.into_iter().map(|node| self.power_off(node, Some(operation))).collect();
+        let operation = if self.sampler.one_in(3) {
+            self.sampler.uniform_between(3, 4)
+        } else {
+            2
+        };
+        let losses = nodes
+            .into_iter()
+            .map(|node| self.power_off(node, Some(operation)))
+            .collect();
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
-        self.context.event(timeout_ms, |event| matches!(event.kind, EventKind::PowerOff { .. }).then_some(())).await?;
+        self.context
+            .event(timeout_ms, |event| {
+                matches!(event.kind, EventKind::PowerOff { .. }).then_some(())
+            })
+            .await?;
         self.sleep_scaled([ROUND_TRIPS_MS[1] / 2, ROUND_TRIPS_MS[1]]).await;
         self.power_cycle(losses).await
     }
@@ -318,8 +397,12 @@ impl<'a> Steps<'a, '_> {
     /// returns only after it has been replaced, so that its disk cannot make up for the others.
     async fn power_cycle(&mut self, earlier: Vec<FaultGuard<'a>>) -> Option<()> {
         let _leader = self.power_off(self.leader, None);
-        let followers: Vec<_> =
-            self.context.peers(self.leader).into_iter().map(|node| self.power_off(node, None)).collect();
+        let followers: Vec<_> = self
+            .context
+            .peers(self.leader)
+            .into_iter()
+            .map(|node| self.power_off(node, None))
+            .collect();
         self.sleep(RESTART_MS).await;
         drop((earlier, followers));
         if self.sampler.one_in(2) {
@@ -345,7 +428,9 @@ impl<'a> Steps<'a, '_> {
 
     /// Like [`Self::sleep`], for a range that suits a system whose responses take a few round trips.
     async fn sleep_scaled(&mut self, range_ms: [u64; 2]) {
-        self.context.sleep(self.sampler.uniform_in(range_ms) * self.context.schedule.time_scale).await;
+        self.context
+            .sleep(self.sampler.uniform_in(range_ms) * self.context.schedule.time_scale)
+            .await;
     }
 
     fn any_node(&mut self) -> HostId {
@@ -357,24 +442,41 @@ impl<'a> Steps<'a, '_> {
     }
 
     fn peer_targets(&self, node: HostId) -> Vec<Target> {
-        self.context.peers(node).into_iter().map(|peer| self.target(peer)).collect()
+        self.context
+            .peers(node)
+            .into_iter()
+            .map(|peer| self.target(peer))
+            .collect()
     }
 
     fn crash(&self, node: HostId) -> FaultGuard<'a> {
-        self.context.inject(Crash { target: self.target(node) })
+        self.context.inject(Crash {
+            target: self.target(node),
+        })
     }
 
     fn isolate(&self, node: HostId) -> FaultGuard<'a> {
-        self.context.inject(Isolate { target: self.target(node), from_clients: false })
+        self.context.inject(Isolate {
+            target: self.target(node),
+            from_clients: false,
+        })
     }
 
     fn hold(&self, node: HostId) -> FaultGuard<'a> {
-        self.context.inject(Hold { a: vec![self.target(node)], b: self.peer_targets(node) })
+        self.context.inject(Hold {
+            a: vec![self.target(node)],
+            b: self.peer_targets(node),
+        })
     }
 
     /// Takes power from `node`. A power loss at a disk operation tears writes, and half of the others do.
     fn power_off(&mut self, node: HostId, at_operation: Option<u64>) -> FaultGuard<'a> {
         let torn = at_operation.is_some() || self.sampler.one_in(2);
-        self.context.inject(PowerLoss { target: self.target(node), torn, at_operation, from_seek: false })
+        self.context.inject(PowerLoss {
+            target: self.target(node),
+            torn,
+            at_operation,
+            from_seek: false,
+        })
     }
 }

@@ -52,12 +52,20 @@ impl<'a> IsolatedHost<'a> {
             process_host.enter(|| owned.enter(|| start_process(&process_host, workload)));
             owned
         };
-        IsolatedHost { host, runtime: Some(start()), start: Box::new(start), paused_since: None, stalled: None }
+        IsolatedHost {
+            host,
+            runtime: Some(start()),
+            start: Box::new(start),
+            paused_since: None,
+            stalled: None,
+        }
     }
 
     /// Runs the host for one tick. A panic in a node crashes its process.
     fn step(&self, tick: Duration) {
-        let (Some(owned), None, None) = (&self.runtime, self.paused_since, self.stalled) else { return };
+        let (Some(owned), None, None) = (&self.runtime, self.paused_since, self.stalled) else {
+            return;
+        };
         let (host, sim_state) = (&self.host, self.host.sim_state());
         host.enter(|| {
             if !sim_state.is_node(host.id()) {
@@ -102,7 +110,14 @@ impl PerHostExecutor<'_> {
 
 impl ProcessControl for PerHostExecutor<'_> {
     fn crash(&mut self, id: HostId) {
-        if let Some(IsolatedHost { host, runtime: owned, paused_since, stalled, .. }) = self.hosts.get_mut(&id) {
+        if let Some(IsolatedHost {
+            host,
+            runtime: owned,
+            paused_since,
+            stalled,
+            ..
+        }) = self.hosts.get_mut(&id)
+        {
             (*paused_since, *stalled) = (None, None);
             host.enter(|| drop(owned.take()));
         }
@@ -118,11 +133,18 @@ impl ProcessControl for PerHostExecutor<'_> {
     fn pause(&mut self, id: HostId) -> bool {
         let now = self.now;
         let since = |isolated: &mut IsolatedHost| isolated.stalled.take().map_or(now, |(since, _)| since);
-        self.hosts.get_mut(&id).map(|isolated| isolated.paused_since = Some(since(isolated))).is_some()
+        self.hosts
+            .get_mut(&id)
+            .map(|isolated| isolated.paused_since = Some(since(isolated)))
+            .is_some()
     }
 
     fn resume(&mut self, id: HostId) {
-        if let Some(IsolatedHost { runtime: Some(runtime), paused_since, .. }) = self.hosts.get_mut(&id)
+        if let Some(IsolatedHost {
+            runtime: Some(runtime),
+            paused_since,
+            ..
+        }) = self.hosts.get_mut(&id)
             && let Some(since) = paused_since.take()
         {
             runtime.advance_clock(self.now - since);
@@ -146,13 +168,30 @@ pub(crate) fn run<W: SimWorkload>(
     check_continue: &dyn Fn() -> Result<(), SimulationError>,
 ) -> Result<RunController<W>, SimulationError> {
     // Limit the tick to the lowest latency, so that no message arrives in the tick in which it was sent.
-    let min_latency = spec.latency_ns.iter().copied().filter(|ns| *ns > 0).min().map(Duration::from_nanos);
-    let tick = min_latency.into_iter().fold(Duration::from_millis(spec.tick_ms), Duration::min);
+    let min_latency = spec
+        .latency_ns
+        .iter()
+        .copied()
+        .filter(|ns| *ns > 0)
+        .min()
+        .map(Duration::from_nanos);
+    let tick = min_latency
+        .into_iter()
+        .fold(Duration::from_millis(spec.tick_ms), Duration::min);
     let (topology, host) = (&spec.topology, |id: HostId| hosts[id.index()].clone());
-    let all = topology.node_ids().chain(topology.client_hosts().map(|(_, id)| id)).map(host);
-    let isolated = all.map(|host| (host.id(), IsolatedHost::boot(spec.seed, host, &**workload))).collect();
-    let mut hosts =
-        PerHostExecutor { now: Duration::ZERO, tick, sim_state: hosts[0].sim_state().clone(), hosts: isolated };
+    let all = topology
+        .node_ids()
+        .chain(topology.client_hosts().map(|(_, id)| id))
+        .map(host);
+    let isolated = all
+        .map(|host| (host.id(), IsolatedHost::boot(spec.seed, host, &**workload)))
+        .collect();
+    let mut hosts = PerHostExecutor {
+        now: Duration::ZERO,
+        tick,
+        sim_state: hosts[0].sim_state().clone(),
+        hosts: isolated,
+    };
     loop {
         let now = hosts.now;
         if controller.begin_instant(&mut hosts, now) {

@@ -83,16 +83,32 @@ impl<W: SimWorkload> RunController<W> {
         let (workload, now_ns) = (&self.workload, elapsed.as_nanos() as u64);
         let is_over = || elapsed >= self.quiet_from + workload.drain_timeout() || workload.is_done(now_ns);
         elapsed >= self.quiet_from && is_over()
-            || workload.ends_early(&SimProgress { sim_state: &self.sim_state, now_ns, panics: &self.injector.panics })
+            || workload.ends_early(&SimProgress {
+                sim_state: &self.sim_state,
+                now_ns,
+                panics: &self.injector.panics,
+            })
     }
 
     /// Returns the next time at which the controller must run.
     pub(crate) fn next_wakeup(&self, now: Duration) -> Duration {
         let start = self.sim_state.recorder().scenario_start();
-        let quiet_from = start.map(|start| start + self.quiet_from).filter(|quiet_from| now < *quiet_from);
+        let quiet_from = start
+            .map(|start| start + self.quiet_from)
+            .filter(|quiet_from| now < *quiet_from);
         let quiet = quiet_from.unwrap_or(self.last_poll + POLL_INTERVAL);
-        let deadline = start.zip(self.workload_deadline).map(|(start, deadline)| start + deadline);
-        let others = [deadline, self.injector.next_change(now), self.sim_state.network().next_departure()];
-        others.into_iter().flatten().fold(quiet, Duration::min).max(now + Duration::from_millis(1))
+        let deadline = start
+            .zip(self.workload_deadline)
+            .map(|(start, deadline)| start + deadline);
+        let others = [
+            deadline,
+            self.injector.next_change(now),
+            self.sim_state.network().next_departure(),
+        ];
+        others
+            .into_iter()
+            .flatten()
+            .fold(quiet, Duration::min)
+            .max(now + Duration::from_millis(1))
     }
 }

@@ -54,7 +54,9 @@ impl SimulationSpec {
     pub fn latency_matrix(topology: &Topology, one_way_ns: impl Fn(HostId, HostId) -> u64) -> Vec<u64> {
         let hosts = || (0..topology.host_count() as u16).map(HostId);
         let pairs = hosts().flat_map(|from| hosts().map(move |to| (from, to)));
-        pairs.map(|(from, to)| if from == to { 0 } else { one_way_ns(from, to) }).collect()
+        pairs
+            .map(|(from, to)| if from == to { 0 } else { one_way_ns(from, to) })
+            .collect()
     }
 
     /// Returns the timeline of the faults.

@@ -44,7 +44,12 @@ impl TriggerWatcher {
     pub(crate) fn new(schedule: &FaultSchedule, topology: &Topology, duration_ms: u64) -> TriggerWatcher {
         let triggered = (0u32..).zip(&schedule.faults);
         let triggered = triggered.filter_map(|(fault, spec)| {
-            Some(PendingTrigger { fault, spec: spec.clone(), trigger: spec.when?, due: None })
+            Some(PendingTrigger {
+                fault,
+                spec: spec.clone(),
+                trigger: spec.when?,
+                due: None,
+            })
         });
         TriggerWatcher {
             topology: topology.clone(),
@@ -89,7 +94,9 @@ impl TriggerWatcher {
         let mut fired = Vec::new();
         let at_ms = now.as_millis() as u64;
         for pending_trigger in &mut self.pending {
-            let Some((node, _)) = pending_trigger.due.filter(|(_, due)| *due <= now) else { continue };
+            let Some((node, _)) = pending_trigger.due.filter(|(_, due)| *due <= now) else {
+                continue;
+            };
             let fault = executed_schedule::to_timed_fault(
                 &pending_trigger.spec,
                 TriggerFiring { at_ms, node },
@@ -103,13 +110,22 @@ impl TriggerWatcher {
                 fired.push((pending_trigger.fault, fault));
             }
         }
-        self.pending.retain(|pending_trigger| fired.iter().all(|(fault, _)| *fault != pending_trigger.fault));
+        self.pending
+            .retain(|pending_trigger| fired.iter().all(|(fault, _)| *fault != pending_trigger.fault));
         fired
     }
 
     /// Matches the events of the last step against the pending triggers.
     fn scan_events(&mut self, sim_state: &SimState, hosts: &[Host], now: Duration) {
-        let TriggerWatcher { topology, pending, examined_events, last_heard_ns, stream_closes, write_acks, .. } = self;
+        let TriggerWatcher {
+            topology,
+            pending,
+            examined_events,
+            last_heard_ns,
+            stream_closes,
+            write_acks,
+            ..
+        } = self;
         let nodes = 1..=topology.node_count;
         let is_node = |host: HostId| nodes.contains(&host.index());
         // A message can fire a trigger at its receiver only if the link is open and the receiver is running.
@@ -154,19 +170,24 @@ impl TriggerWatcher {
         let (count, writer) = sim_state.recorder().write_acks();
         let writer = writer.filter(|_| write_acks.is_some_and(|before| before < count));
         *write_acks = write_acks.and(Some(count));
-        for pending in
-            pending.iter_mut().filter(|pending| pending.due.is_none() && pending.spec.at_ms * 1_000_000 <= now_ns)
+        for pending in pending
+            .iter_mut()
+            .filter(|pending| pending.due.is_none() && pending.spec.at_ms * 1_000_000 <= now_ns)
         {
             let delay = Duration::from_millis(pending.trigger.delay_ms);
             match pending.trigger.event {
                 TriggerEvent::WriteUnsynced => {
-                    let target = topology.node_ids().find(|node| hosts[node.index()].has_unsynced_writes());
+                    let target = topology
+                        .node_ids()
+                        .find(|node| hosts[node.index()].has_unsynced_writes());
                     pending.due = target.map(|target| (target, now + delay));
                 }
                 TriggerEvent::CommandAcknowledged => pending.due = writer.map(|target| (target, now + delay)),
                 TriggerEvent::LeaderSilence => {
                     let silent = |node: &HostId| {
-                        last_heard_ns.get(node).is_some_and(|ns| now >= Duration::from_nanos(*ns) + delay)
+                        last_heard_ns
+                            .get(node)
+                            .is_some_and(|ns| now >= Duration::from_nanos(*ns) + delay)
                     };
                     pending.due = leader.filter(silent).map(|target| (target, now));
                 }

@@ -50,7 +50,10 @@ pub(crate) fn run<W: SimWorkload>(
         }
         check_continue()?;
         cluster.update_partitions();
-        cluster.sim.step().map_err(|error| SimulationError::Host(error.to_string()))?;
+        cluster
+            .sim
+            .step()
+            .map_err(|error| SimulationError::Host(error.to_string()))?;
         controller.sim_state.network().end_tick(cluster.sim.elapsed());
     }
 }
@@ -84,7 +87,11 @@ impl<'a> TurmoilCluster<'a> {
             .rng_seed(spec.seed)
             .build();
         let addresses = hosts.iter().map(|host| sim.lookup(host.name())).collect();
-        let network = Rc::new(UdpNetwork { addresses, tick, max_datagram: Cell::new(0) });
+        let network = Rc::new(UdpNetwork {
+            addresses,
+            tick,
+            max_datagram: Cell::new(0),
+        });
         let mut partitions = BTreeMap::new();
         for (index, host) in hosts.iter().enumerate().skip(1) {
             let network = network.clone();
@@ -102,13 +109,23 @@ impl<'a> TurmoilCluster<'a> {
                 partitions.insert((peer.id(), host.id()), (false, false));
             }
         }
-        TurmoilCluster { sim, hosts, network, partitions }
+        TurmoilCluster {
+            sim,
+            hosts,
+            network,
+            partitions,
+        }
     }
 
     /// Updates turmoil's links to match the active faults. Faults may overlap, so the end of one fault does not
     /// necessarily repair a link.
     fn update_partitions(&mut self) {
-        let TurmoilCluster { sim, hosts, network, partitions } = self;
+        let TurmoilCluster {
+            sim,
+            hosts,
+            network,
+            partitions,
+        } = self;
         hosts[0].sim_state().with_active_faults(|active| {
             for (&(a, b), current) in partitions {
                 let wanted = (active.link_state(a, b).partitioned, active.link_state(b, a).partitioned);
@@ -146,8 +163,10 @@ impl UdpNetwork {
     /// [`Host::spawn`].
     async fn serve(self: Rc<Self>, host: Host) -> turmoil::Result {
         let socket = Rc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?);
-        let sender =
-            tokio::task::spawn_local(with_host_clock(host.clone(), self.clone().send(host.clone(), socket.clone())));
+        let sender = tokio::task::spawn_local(with_host_clock(
+            host.clone(),
+            self.clone().send(host.clone(), socket.clone()),
+        ));
         let receiver = tokio::task::spawn_local(with_host_clock(host.clone(), self.receive(host, socket)));
         let Err(error) = tokio::select! {
             biased;
@@ -161,7 +180,9 @@ impl UdpNetwork {
         loop {
             let (to, datagram) = host.network().next_datagram(host.id(), self.tick).await;
             self.max_datagram.set(self.max_datagram.get().max(datagram.len()));
-            socket.send_to(&datagram, SocketAddr::new(self.addresses[to.index()], PORT)).await?;
+            socket
+                .send_to(&datagram, SocketAddr::new(self.addresses[to.index()], PORT))
+                .await?;
         }
     }
 
@@ -176,7 +197,8 @@ impl UdpNetwork {
                 .iter()
                 .position(|address| *address == source.ip())
                 .expect("the source should be a known host");
-            host.network().receive_datagram(HostId(from as u16), host.id(), &buffer[..length]);
+            host.network()
+                .receive_datagram(HostId(from as u16), host.id(), &buffer[..length]);
         }
     }
 }

@@ -86,7 +86,12 @@ pub(crate) struct EtcdClient {
 impl EtcdClient {
     /// Creates a client without any connections.
     pub(crate) fn new(hosts: Rc<dyn ClientHosts>, port: u16, local_reads: bool) -> EtcdClient {
-        EtcdClient { hosts, port, local_reads, idle_connections: RefCell::default() }
+        EtcdClient {
+            hosts,
+            port,
+            local_reads,
+            idle_connections: RefCell::default(),
+        }
     }
 
     async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
@@ -116,38 +121,80 @@ impl EtcdClient {
         let parse = |KeyValue { value }: &KeyValue| {
             parse_written_value(value).ok_or_else(|| invalid_value(node, invocation.op, value))
         };
-        let outcome = match (invocation.op, range.map(|kvs| kvs.first().map(parse).transpose()).transpose()?) {
+        let outcome = match (
+            invocation.op,
+            range.map(|kvs| kvs.first().map(parse).transpose()).transpose()?,
+        ) {
             (Op::Cas { .. }, Some(found)) => Response::Mismatch { found },
             (Op::Cas { .. }, None) => Response::Swapped,
             (_, Some(value)) => Response::Value(value),
             (_, None) => Response::Done,
         };
-        Ok(StoreResponse { outcome, responder: node, term: header.raft_term })
+        Ok(StoreResponse {
+            outcome,
+            responder: node,
+            term: header.raft_term,
+        })
     }
 
     /// Sends an operation. Returns the header of the response, and what it has read unless it has written.
     async fn send(&self, connection: &Connection, op: Op) -> io::Result<(ResponseHeader, Option<Vec<KeyValue>>)> {
         let key = || op.key().to_string();
-        let put = |value: u64| PutRequest { key: key(), value: value.to_string(), lease: 0 };
+        let put = |value: u64| PutRequest {
+            key: key(),
+            value: value.to_string(),
+            lease: 0,
+        };
         let WriteResponse { header } = match op {
             Op::Put { value, .. } => call(connection, "etcdserverpb.KV/Put", put(value)).await?,
             Op::Delete { .. } => {
-                call(connection, "etcdserverpb.KV/DeleteRange", DeleteRangeRequest { key: key() }).await?
+                call(
+                    connection,
+                    "etcdserverpb.KV/DeleteRange",
+                    DeleteRangeRequest { key: key() },
+                )
+                .await?
             }
             Op::Get { .. } => {
-                let request = RangeRequest { key: key(), serializable: self.local_reads };
+                let request = RangeRequest {
+                    key: key(),
+                    serializable: self.local_reads,
+                };
                 let RangeResponse { header, kvs } = call(connection, "etcdserverpb.KV/Range", request).await?;
                 return Ok((header, Some(kvs)));
             }
             Op::Cas { expected, new, .. } => {
                 let compare = match expected.map(|value| value.to_string()) {
                     None => is_absent(key()),
-                    value => Compare { target: TARGET_VALUE, key: key(), value, ..Compare::default() },
+                    value => Compare {
+                        target: TARGET_VALUE,
+                        key: key(),
+                        value,
+                        ..Compare::default()
+                    },
                 };
-                let success = RequestOp { put: Some(put(new)), ..RequestOp::default() };
-                let range = Some(RangeRequest { key: key(), serializable: false });
-                let failure = Some(RequestOp { range, ..RequestOp::default() });
-                let txn: TxnResponse = call(connection, TXN, TxnRequest { compare, success, failure }).await?;
+                let success = RequestOp {
+                    put: Some(put(new)),
+                    ..RequestOp::default()
+                };
+                let range = Some(RangeRequest {
+                    key: key(),
+                    serializable: false,
+                });
+                let failure = Some(RequestOp {
+                    range,
+                    ..RequestOp::default()
+                });
+                let txn: TxnResponse = call(
+                    connection,
+                    TXN,
+                    TxnRequest {
+                        compare,
+                        success,
+                        failure,
+                    },
+                )
+                .await?;
                 return Ok((txn.header, (!txn.succeeded).then_some(txn.response.range.kvs)));
             }
         };
@@ -158,8 +205,17 @@ impl EtcdClient {
         let connection = self.take_connection(None, node, node).await?;
         let status: StatusResponse = call(&connection, "etcdserverpb.Maintenance/Status", ()).await?;
         self.idle_connections.borrow_mut().insert((None, node), connection);
-        let role = Some(if status.header.member_id == status.leader { Role::Leader } else { Role::Follower });
-        Ok(NodeStatus { role, term: status.raft_term, is_ready: status.leader != 0, ..NodeStatus::READY })
+        let role = Some(if status.header.member_id == status.leader {
+            Role::Leader
+        } else {
+            Role::Follower
+        });
+        Ok(NodeStatus {
+            role,
+            term: status.raft_term,
+            is_ready: status.leader != 0,
+            ..NodeStatus::READY
+        })
     }
 }
 
@@ -187,7 +243,12 @@ impl StoreClient for EtcdClient {
 
 /// Returns the condition that `key` is absent, in which case it has no revision of creation.
 fn is_absent(key: String) -> Compare {
-    Compare { target: TARGET_CREATE, key, create_revision: Some(0), ..Compare::default() }
+    Compare {
+        target: TARGET_CREATE,
+        key,
+        create_revision: Some(0),
+        ..Compare::default()
+    }
 }
 
 /// A lock session, implemented as an etcd lease. The lock is a key attached to its holder's lease.
@@ -201,7 +262,9 @@ impl EtcdSession {
     /// Requests a lease. Returns the session and its expiry time, measured from before the request.
     async fn open(connection: Connection, ttl: Duration) -> io::Result<(EtcdSession, Instant)> {
         let requested_at = Instant::now();
-        let request = LeaseGrantRequest { ttl_s: ttl.as_secs() as i64 };
+        let request = LeaseGrantRequest {
+            ttl_s: ttl.as_secs() as i64,
+        };
         let LeaseResponse { id, ttl_s } = call(&connection, "etcdserverpb.Lease/LeaseGrant", request).await?;
         let ttl = Duration::from_secs(ttl_s.try_into().map_err(io::Error::other)?);
         Ok((EtcdSession { connection, id, ttl }, requested_at + ttl))
@@ -210,7 +273,13 @@ impl EtcdSession {
     /// Renews the lease and returns its expiry time, measured from before the request.
     async fn renew(&mut self) -> io::Result<Instant> {
         let requested_at = Instant::now();
-        match call(&self.connection, "etcdserverpb.Lease/LeaseKeepAlive", LeaseRequest { id: self.id }).await? {
+        match call(
+            &self.connection,
+            "etcdserverpb.Lease/LeaseKeepAlive",
+            LeaseRequest { id: self.id },
+        )
+        .await?
+        {
             LeaseResponse { ttl_s: 1.., .. } => Ok(requested_at + self.ttl),
             _ => Err(io::Error::other("the lease has expired")),
         }
@@ -223,20 +292,44 @@ impl LockSession for EtcdSession {
             let (key, mut success) = (|| LOCK_KEY.to_owned(), RequestOp::default());
             let compare = match request {
                 LockRequest::Renew => {
-                    return Ok(LockResponse { is_granted: true, valid_until: Some(self.renew().await?) });
+                    return Ok(LockResponse {
+                        is_granted: true,
+                        valid_until: Some(self.renew().await?),
+                    });
                 }
                 LockRequest::Acquire => {
-                    success.put = Some(PutRequest { key: key(), value: String::new(), lease: self.id });
+                    success.put = Some(PutRequest {
+                        key: key(),
+                        value: String::new(),
+                        lease: self.id,
+                    });
                     is_absent(key())
                 }
                 // A release can arrive after the lease has expired and another contender has acquired the lock.
                 LockRequest::Release => {
                     success.delete_range = Some(DeleteRangeRequest { key: key() });
-                    Compare { target: TARGET_LEASE, key: key(), lease: Some(self.id), ..Compare::default() }
+                    Compare {
+                        target: TARGET_LEASE,
+                        key: key(),
+                        lease: Some(self.id),
+                        ..Compare::default()
+                    }
                 }
             };
-            let txn: TxnResponse = call(&self.connection, TXN, TxnRequest { compare, success, failure: None }).await?;
-            Ok(LockResponse { is_granted: txn.succeeded || request == LockRequest::Release, valid_until: None })
+            let txn: TxnResponse = call(
+                &self.connection,
+                TXN,
+                TxnRequest {
+                    compare,
+                    success,
+                    failure: None,
+                },
+            )
+            .await?;
+            Ok(LockResponse {
+                is_granted: txn.succeeded || request == LockRequest::Release,
+                valid_until: None,
+            })
         })
     }
 }
@@ -265,10 +358,20 @@ mod tests {
     #[tokio::test]
     #[ignore = "needs etcd"]
     async fn late_release_does_not_delete_the_lock_of_another_session() {
-        let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let address = std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .to_string();
         let (dir, url) = (tempfile::tempdir().unwrap(), format!("http://{address}"));
         let mut server = std::process::Command::new("setpriv")
-            .args(["--pdeathsig", "KILL", "etcd", "--listen-peer-urls", "http://127.0.0.1:0"])
+            .args([
+                "--pdeathsig",
+                "KILL",
+                "etcd",
+                "--listen-peer-urls",
+                "http://127.0.0.1:0",
+            ])
             .args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
             .current_dir(&dir)
             .stderr(std::process::Stdio::null())
@@ -279,9 +382,13 @@ mod tests {
             let (expired, holder) = (&mut open_session(&address).await, &mut open_session(&address).await);
             let waiter = &mut open_session(&address).await;
             assert!(send(expired, LockRequest::Acquire).await);
-            call::<()>(&expired.connection, "etcdserverpb.Lease/LeaseRevoke", LeaseRequest { id: expired.id })
-                .await
-                .unwrap();
+            call::<()>(
+                &expired.connection,
+                "etcdserverpb.Lease/LeaseRevoke",
+                LeaseRequest { id: expired.id },
+            )
+            .await
+            .unwrap();
             assert!(send(holder, LockRequest::Acquire).await);
             send(expired, LockRequest::Release).await;
             assert!(!send(waiter, LockRequest::Acquire).await, "the lock was granted twice");

@@ -19,7 +19,9 @@ pub(super) type Connection = h2::client::SendRequest<Bytes>;
 /// Returns a connection over `stream`, and the task that drives it until it closes.
 pub(super) async fn start(stream: impl ByteStream + 'static) -> io::Result<(Connection, LocalBoxFuture<'static, ()>)> {
     // By default, h2 forgets a cancelled call after a second of real time, which would make runs differ.
-    let handshake = h2::client::Builder::new().reset_stream_duration(Duration::MAX).handshake(stream);
+    let handshake = h2::client::Builder::new()
+        .reset_stream_duration(Duration::MAX)
+        .handshake(stream);
     let (connection, driver) = handshake.await.map_err(io::Error::other)?;
     // The driver's errors can be ignored, because calls report them too.
     Ok((connection, Box::pin(async { drop(driver.await) })))
@@ -31,15 +33,24 @@ pub(super) async fn call<R: Message + Default>(
     path: &str,
     request: impl Message,
 ) -> io::Result<R> {
-    let body = exchange(connection.clone(), path, &request.encode_to_vec()).await.map_err(io::Error::other)?;
-    Ok(R::decode(body.get(PREFIX_BYTES..).ok_or(io::ErrorKind::UnexpectedEof)?)?)
+    let body = exchange(connection.clone(), path, &request.encode_to_vec())
+        .await
+        .map_err(io::Error::other)?;
+    Ok(R::decode(
+        body.get(PREFIX_BYTES..).ok_or(io::ErrorKind::UnexpectedEof)?,
+    )?)
 }
 
 async fn exchange(connection: Connection, path: &str, message: &[u8]) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>> {
     let request = Request::post(format!("http://store/{path}")).header("content-type", "application/grpc");
     let request = request.header("te", "trailers").body(())?;
     let (response, mut request_body) = connection.ready().await?.send_request(request, false)?;
-    request_body.send_data([&[0][..], &(message.len() as u32).to_be_bytes(), message].concat().into(), true)?;
+    request_body.send_data(
+        [&[0][..], &(message.len() as u32).to_be_bytes(), message]
+            .concat()
+            .into(),
+        true,
+    )?;
     let ((head, mut response_body), mut body) = (response.await?.into_parts(), Vec::new());
     while let Some(chunk) = response_body.data().await.transpose()? {
         response_body.flow_control().release_capacity(chunk.len())?;
@@ -47,7 +58,12 @@ async fn exchange(connection: Connection, path: &str, message: &[u8]) -> Result<
     }
     // A response without a message has its status in the headers.
     let status: HeaderMap = response_body.trailers().await?.unwrap_or(head.headers);
-    let field = |name| status.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let field = |name| {
+        status
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
+    };
     match field("grpc-status") {
         "0" => Ok(body),
         code => Err(format!("gRPC status {code}: {}", field("grpc-message")).into()),

@@ -73,11 +73,21 @@ impl HttpClient {
         definitions: &PlaceholderDefinitions,
         layout: &ClusterLayout,
     ) -> HttpClient {
-        let for_node =
-            |node| definitions.placeholders(node, layout, |_| DATA_DIR.to_owned()).expect("lists were validated");
+        let for_node = |node| {
+            definitions
+                .placeholders(node, layout, |_| DATA_DIR.to_owned())
+                .expect("lists were validated")
+        };
         let placeholders = layout.nodes().into_iter().map(|node| (node, for_node(node))).collect();
         let (progress, failure, writes) = Default::default();
-        HttpClient { hosts, spec: spec.clone(), placeholders, progress, failure, writes }
+        HttpClient {
+            hosts,
+            spec: spec.clone(),
+            placeholders,
+            progress,
+            failure,
+            writes,
+        }
     }
 
     fn find_node(&self, url: &Uri) -> Option<HostId> {
@@ -133,7 +143,10 @@ impl HttpClient {
         };
         // The checkers would report only the consequences, and not that `refused` may be wrong.
         let writes = self.writes.borrow();
-        match value.and_then(|value| writes.get(&value)).filter(|write| write.unrefused == 0) {
+        match value
+            .and_then(|value| writes.get(&value))
+            .filter(|write| write.unrefused == 0)
+        {
             Some(write) => Err(StoreError::Invalid(format!(
                 "{}, although the write of that value was refused: {}. If such a write can take effect, remove \
                  its response from `refused`",
@@ -146,23 +159,34 @@ impl HttpClient {
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
         let op = invocation.op;
-        let template = self.spec.template(op).ok_or_else(|| self.fail(format!("no request describes `{op}`")))?;
+        let template = self
+            .spec
+            .template(op)
+            .ok_or_else(|| self.fail(format!("no request describes `{op}`")))?;
         let placeholders = with_operation(self.placeholders[&invocation.node].clone(), op);
         let built = self.spec.request(template, op).build(&placeholders);
         let (request, url) = built.map_err(|(_, problem)| self.fail(problem))?;
-        let node = self.find_node(&url).ok_or_else(|| self.fail(format!("the host of {url} is not a node")))?;
+        let node = self
+            .find_node(&url)
+            .ok_or_else(|| self.fail(format!("the host of {url} is not a node")))?;
         let sent = format!("{} {url}", request.method());
-        let body = Some(request.body()).filter(|body| !body.is_empty()).map(|body| format!(" with the body `{body}`"));
+        let body = Some(request.body())
+            .filter(|body| !body.is_empty())
+            .map(|body| format!(" with the body `{body}`"));
         let failed = |stage, error: io::Error, result| {
             self.record_progress(op, stage, || format!("{sent} failed: {error}"));
             invocation.fail(result, error)
         };
         let connected =
             http_connection::connect(&*self.hosts, invocation.client_host, node, url.port_u16().unwrap_or(80));
-        let mut connection = connected.await.map_err(|error| failed(Stage::Connecting, error, StoreError::Refused))?;
+        let mut connection = connected
+            .await
+            .map_err(|error| failed(Stage::Connecting, error, StoreError::Refused))?;
         invocation.is_sent.set(true);
         self.record_write(op, |write| write.unrefused += 1);
-        self.record_progress(op, Stage::Sent, || format!("{sent} got no response within {:?}", invocation.timeout));
+        self.record_progress(op, Stage::Sent, || {
+            format!("{sent} got no response within {:?}", invocation.timeout)
+        });
         let response = http_connection::send(&mut connection, request).await;
         let response = response.map_err(|error| {
             let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<hyper::Error>());
@@ -171,10 +195,16 @@ impl HttpClient {
                 None => failed(Stage::Sent, error, StoreError::Indeterminate),
             }
         })?;
-        let returned = format!("returned {} with the body `{:.200}`", response.status(), response.body().trim());
+        let returned = format!(
+            "returned {} with the body `{:.200}`",
+            response.status(),
+            response.body().trim()
+        );
         let describe = || format!("{sent} {returned}");
         self.record_progress(op, Stage::Responded, describe);
-        invocation.exchange.set(Some(format!("{sent}{} {returned}", body.unwrap_or_default())));
+        invocation
+            .exchange
+            .set(Some(format!("{sent}{} {returned}", body.unwrap_or_default())));
         let status = || format!("{} {:.200}", response.status(), response.body());
         let outcome = match (self.spec.classify(template, op, &response, &placeholders), op) {
             (ResponseMeaning::Unknown, _) => return Err(invocation.fail(StoreError::Indeterminate, status())),
@@ -183,13 +213,18 @@ impl HttpClient {
                     write.unrefused -= 1;
                     write.refusals.entry(status()).or_insert_with(describe);
                 });
-                let location = response.headers().get(LOCATION).and_then(|url| Uri::try_from(url.as_bytes()).ok());
+                let location = response
+                    .headers()
+                    .get(LOCATION)
+                    .and_then(|url| Uri::try_from(url.as_bytes()).ok());
                 let leader = location.and_then(|url| self.find_node(&url));
                 return Err(invocation.fail(leader.map_or(StoreError::Refused, StoreError::Redirected), status()));
             }
             (ResponseMeaning::Success, Op::Get { .. }) => {
-                let pointer =
-                    template.value.as_ref().map(|pointer| placeholders.expand(pointer).expect("it was validated"));
+                let pointer = template
+                    .value
+                    .as_ref()
+                    .map(|pointer| placeholders.expand(pointer).expect("it was validated"));
                 Response::Value(self.read_value(response.body(), pointer.as_deref(), describe)?)
             }
             (_, Op::Get { .. }) => Response::Value(None),
@@ -198,7 +233,11 @@ impl HttpClient {
             (_, Op::Put { .. } | Op::Delete { .. }) => Response::Done,
         };
         self.record_progress(op, Stage::Succeeded, String::new);
-        Ok(StoreResponse { outcome, responder: node, term: 0 })
+        Ok(StoreResponse {
+            outcome,
+            responder: node,
+            term: 0,
+        })
     }
 }
 
@@ -216,7 +255,9 @@ fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, Value
         None if !json.is_null() => Err(ValueError::MissingField),
         None | Some(Json::Null) => Ok(None),
         Some(Json::String(text)) if text.is_empty() => Ok(None),
-        Some(Json::String(text)) => parse_written_value(text.as_bytes()).map(Some).ok_or(ValueError::Invalid),
+        Some(Json::String(text)) => parse_written_value(text.as_bytes())
+            .map(Some)
+            .ok_or(ValueError::Invalid),
         Some(value) => value.as_u64().map(Some).ok_or(ValueError::Invalid),
     }
 }
@@ -232,7 +273,10 @@ impl StoreClient for HttpClient {
             let read = StoreInvocation::new(0, node, node, Op::Get { key: Key(0) }, Duration::ZERO);
             let _ = self.execute(&read).await;
             let status = NodeStatus::READY;
-            read.is_sent.get().then_some(status).ok_or_else(|| io::ErrorKind::ConnectionRefused.into())
+            read.is_sent
+                .get()
+                .then_some(status)
+                .ok_or_else(|| io::ErrorKind::ConnectionRefused.into())
         })
     }
 
@@ -241,17 +285,24 @@ impl StoreClient for HttpClient {
     }
 
     fn check_health(&self) -> Result<(), ClientFailure> {
-        self.failure.get().cloned().map(ClientFailure::Protocol).map_or(Ok(()), Err)
+        self.failure
+            .get()
+            .cloned()
+            .map(ClientFailure::Protocol)
+            .map_or(Ok(()), Err)
     }
 
     fn describe_unserved(&self) -> Option<String> {
-        ["get", "put"].iter().zip(&self.progress).find_map(|(kind, progress)| match &*progress.borrow() {
-            Progress(Stage::Unsent | Stage::Succeeded, _) => None,
-            Progress(Stage::Connecting, last) => {
-                Some(format!("no {kind} succeeded: {last}; a node must listen on that port of {{address}} or 0.0.0.0"))
-            }
-            Progress(_, last) => Some(format!("no {kind} succeeded: {last}")),
-        })
+        ["get", "put"]
+            .iter()
+            .zip(&self.progress)
+            .find_map(|(kind, progress)| match &*progress.borrow() {
+                Progress(Stage::Unsent | Stage::Succeeded, _) => None,
+                Progress(Stage::Connecting, last) => Some(format!(
+                    "no {kind} succeeded: {last}; a node must listen on that port of {{address}} or 0.0.0.0"
+                )),
+                Progress(_, last) => Some(format!("no {kind} succeeded: {last}")),
+            })
     }
 }
 

@@ -23,7 +23,11 @@ pub(crate) async fn connect(hosts: &dyn ClientHosts, from: HostId, to: HostId, p
 /// Sends a request and returns the complete response. Invalid UTF-8 in its body is replaced.
 pub(crate) async fn send(connection: &mut Connection, request: Request<String>) -> io::Result<Response<String>> {
     connection.ready().await.map_err(io::Error::other)?;
-    let (head, body) = connection.send_request(request.map(Full::from)).await.map_err(io::Error::other)?.into_parts();
+    let (head, body) = connection
+        .send_request(request.map(Full::from))
+        .await
+        .map_err(io::Error::other)?
+        .into_parts();
     let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
     Ok(Response::from_parts(head, String::from_utf8_lossy(&body).into_owned()))
 }

@@ -56,7 +56,10 @@ pub(crate) struct LockChecker;
 
 impl ModelChecker for LockChecker {
     fn check(&self, _: &History, _: SearchBudget) -> Result<ModelCheckResult, String> {
-        Ok(ModelCheckResult { linearizable: Some(true), violations: Vec::new() })
+        Ok(ModelCheckResult {
+            linearizable: Some(true),
+            violations: Vec::new(),
+        })
     }
 
     fn property(&self) -> CheckName {
@@ -95,7 +98,12 @@ impl LockWorkload {
         hosts: Rc<dyn ClientHosts>,
         session_timeout: Duration,
     ) -> LockWorkload {
-        LockWorkload { store, hosts, session_timeout, sessions: RefCell::default() }
+        LockWorkload {
+            store,
+            hosts,
+            session_timeout,
+            sessions: RefCell::default(),
+        }
     }
 
     /// Acquires the lock for a write, and releases it for a read.
@@ -104,24 +112,49 @@ impl LockWorkload {
         client: &Host,
         invocation: &StoreInvocation,
     ) -> Result<StoreResponse, StoreError> {
-        let request = if invocation.op.is_write() { LockRequest::Acquire } else { LockRequest::Release };
+        let request = if invocation.op.is_write() {
+            LockRequest::Acquire
+        } else {
+            LockRequest::Release
+        };
         // A contender that does not hold the lock follows its client to another node, so that every node is tested.
         let is_usable = |session: &&SessionHandle| {
             !session.requests.is_closed() && (session.node == invocation.node || session.holds_lock.get())
         };
-        let existing = self.sessions.borrow().get(&invocation.client_index).filter(is_usable).cloned();
+        let existing = self
+            .sessions
+            .borrow()
+            .get(&invocation.client_index)
+            .filter(is_usable)
+            .cloned();
         let session = existing.unwrap_or_else(|| {
             let ((sender, requests), holds_lock) = (mpsc::unbounded_channel(), Rc::<Cell<bool>>::default());
-            let session = SessionHandle { node: invocation.node, requests: sender, holds_lock: holds_lock.clone() };
+            let session = SessionHandle {
+                node: invocation.node,
+                requests: sender,
+                holds_lock: holds_lock.clone(),
+            };
             let (store, sim_state, client) = (self.store.clone(), client.sim_state().clone(), invocation.client_index);
-            let context =
-                SessionContext { client, holds_lock, store, sim_state, session_timeout: self.session_timeout };
-            self.hosts.spawn(Box::pin(context.run_session(invocation.client_host, invocation.node, requests)));
+            let context = SessionContext {
+                client,
+                holds_lock,
+                store,
+                sim_state,
+                session_timeout: self.session_timeout,
+            };
+            self.hosts.spawn(Box::pin(context.run_session(
+                invocation.client_host,
+                invocation.node,
+                requests,
+            )));
             self.sessions.borrow_mut().insert(client, session.clone());
             session
         });
         let (result_tx, result_rx) = oneshot::channel();
-        session.requests.send((request, result_tx)).map_err(|_| StoreError::Refused)?;
+        session
+            .requests
+            .send((request, result_tx))
+            .map_err(|_| StoreError::Refused)?;
         // If the lock is acquired after the caller has timed out, the contender still holds it, and its next acquire
         // succeeds.
         let outcome = match result_rx.await {
@@ -131,7 +164,11 @@ impl LockWorkload {
             Ok(false) => Response::Unmatched,
             Err(_) => return Err(StoreError::Refused),
         };
-        Ok(StoreResponse { outcome, responder: session.node, term: 0 })
+        Ok(StoreResponse {
+            outcome,
+            responder: session.node,
+            term: 0,
+        })
     }
 }
 
@@ -159,8 +196,10 @@ impl SessionContext {
                 holds_lock.set(false);
                 self.record_hold(host, Duration::ZERO);
             }
-            let Ok(Ok(LockResponse { is_granted, valid_until: renewed_until })) =
-                tokio::time::timeout_at(expires_at, session.request(request)).await
+            let Ok(Ok(LockResponse {
+                is_granted,
+                valid_until: renewed_until,
+            })) = tokio::time::timeout_at(expires_at, session.request(request)).await
             else {
                 break;
             };
@@ -180,6 +219,12 @@ impl SessionContext {
 
     fn record_hold(&self, host: HostId, remaining: Duration) {
         let remaining_ns = remaining.as_nanos() as u64;
-        self.sim_state.recorder().record(host, EventKind::Lock { client: self.client, remaining_ns });
+        self.sim_state.recorder().record(
+            host,
+            EventKind::Lock {
+                client: self.client,
+                remaining_ns,
+            },
+        );
     }
 }

@@ -91,12 +91,22 @@ pub struct StoreInvocation {
 impl StoreInvocation {
     fn new(client_index: u32, client_host: HostId, node: HostId, op: Op, timeout: Duration) -> StoreInvocation {
         let (is_sent, error, exchange) = Default::default();
-        StoreInvocation { client_index, client_host, node, op, timeout, is_sent, error, exchange }
+        StoreInvocation {
+            client_index,
+            client_host,
+            node,
+            op,
+            timeout,
+            is_sent,
+            error,
+            exchange,
+        }
     }
 
     /// Records the `cause` of `error`, and returns `error`.
     fn fail(&self, error: StoreError, cause: impl std::fmt::Display) -> StoreError {
-        self.error.set(Some(Vec::from_iter(cause.to_string().split_whitespace()).join(" ")));
+        self.error
+            .set(Some(Vec::from_iter(cause.to_string().split_whitespace()).join(" ")));
         error
     }
 }
@@ -161,7 +171,12 @@ pub struct NodeStatus {
 
 impl NodeStatus {
     /// The status of a node that is ready and has no role.
-    const READY: NodeStatus = NodeStatus { role: None, term: 0, scope: KeyScope::All, is_ready: true };
+    const READY: NodeStatus = NodeStatus {
+        role: None,
+        term: 0,
+        scope: KeyScope::All,
+        is_ready: true,
+    };
 }
 
 /// A client for the protocol of a third-party store.
@@ -235,7 +250,11 @@ pub fn adapt_operation(protocol: &ClientProtocol, store: Option<&dyn StoreClient
     match op.written_value() {
         _ if is_key_value && store.is_none_or(|store| store.supports(op)) => op,
         // Like a compare-and-set, an attempt to acquire a lock can complete without an effect.
-        value if is_lock && op.is_write() => Op::Cas { key, expected: None, new: value.unwrap_or(0) },
+        value if is_lock && op.is_write() => Op::Cas {
+            key,
+            expected: None,
+            new: value.unwrap_or(0),
+        },
         Some(value) => Op::Put { key, value },
         None => Op::Get { key },
     }
@@ -244,7 +263,9 @@ pub fn adapt_operation(protocol: &ClientProtocol, store: Option<&dyn StoreClient
 /// Returns the one of `nodes` that is the host of `url`.
 pub(crate) fn find_node(nodes: impl IntoIterator<Item = HostId>, url: &hyper::Uri) -> Option<HostId> {
     let is_host = |name: String| Some(name.as_str()) == url.host();
-    nodes.into_iter().find(|node| is_host(node.to_string()) || is_host(host_address(*node).to_string()))
+    nodes
+        .into_iter()
+        .find(|node| is_host(node.to_string()) || is_host(host_address(*node).to_string()))
 }
 
 /// Describes the operation on a lock or queue that `op` encodes. Returns `None` for a key-value store.
@@ -259,12 +280,20 @@ pub fn describe_operation(protocol: &ClientProtocol, op: Op, outcome: Option<Res
         // A client also releases a lock that it does not hold, which has no effect.
         _ => ("release".into(), "done".into()),
     };
-    Some(OperationText { key: 0, request, response: outcome.and(Some(response)) })
+    Some(OperationText {
+        key: 0,
+        request,
+        response: outcome.and(Some(response)),
+    })
 }
 
 /// Parses a value that a store has returned. Clients write only numbers in their shortest decimal form.
 fn parse_written_value(bytes: &[u8]) -> Option<Value> {
-    str::from_utf8(bytes).ok()?.parse().ok().filter(|value: &Value| value.to_string().as_bytes() == bytes)
+    str::from_utf8(bytes)
+        .ok()?
+        .parse()
+        .ok()
+        .filter(|value: &Value| value.to_string().as_bytes() == bytes)
 }
 
 /// Returns the error for a response of `node` to `op` that holds something that no client writes.
@@ -301,14 +330,25 @@ impl StoreClients {
                 Rc::new(http::HttpClient::new(hosts.clone(), http, &spec.definitions, layout))
             }
             ClientProtocol::Etcd(etcd) => Rc::new(etcd::EtcdClient::new(hosts.clone(), etcd.port, etcd.local_reads)),
-            ClientProtocol::Redis(redis) => {
-                Rc::new(redis_client::RedisClient::new(hosts.clone(), redis.port, redis.sentinel, serving_nodes.len()))
-            }
+            ClientProtocol::Redis(redis) => Rc::new(redis_client::RedisClient::new(
+                hosts.clone(),
+                redis.port,
+                redis.sentinel,
+                serving_nodes.len(),
+            )),
             ClientProtocol::Nats(config) => Rc::new(nats::NatsClient::new(hosts.clone(), *config, serving_nodes.len())),
             ClientProtocol::Adapter(config) => Rc::new(adapter::AdapterClient::new(hosts.clone(), config, layout)),
         };
-        let locks = spec.protocol.lock_session().map(|session| LockWorkload::new(store.clone(), hosts, session));
-        StoreClients { store, locks, serving_nodes, warm_up_exchanges: RefCell::default() }
+        let locks = spec
+            .protocol
+            .lock_session()
+            .map(|session| LockWorkload::new(store.clone(), hosts, session));
+        StoreClients {
+            store,
+            locks,
+            serving_nodes,
+            warm_up_exchanges: RefCell::default(),
+        }
     }
 
     /// Implements [`Service::call`](schism::harness::Service::call).
@@ -343,12 +383,20 @@ impl StoreClients {
             .into_iter()
             .for_each(|text| sim_state.record_output(client.id(), Some(call.client_id), text));
         match result {
-            Ok(Ok(StoreResponse { outcome, responder, term })) => {
-                CallResult::OkFrom { ret: outcome, node: name(responder), term }
-            }
+            Ok(Ok(StoreResponse {
+                outcome,
+                responder,
+                term,
+            })) => CallResult::OkFrom {
+                ret: outcome,
+                node: name(responder),
+                term,
+            },
             Ok(Err(StoreError::Indeterminate)) => CallResult::Unknown,
             Ok(Err(StoreError::Refused)) => CallResult::refused(),
-            Ok(Err(StoreError::Redirected(node))) => CallResult::Refused { leader_hint: Some(name(node)) },
+            Ok(Err(StoreError::Redirected(node))) => CallResult::Refused {
+                leader_hint: Some(name(node)),
+            },
             Ok(Err(StoreError::Invalid(message))) => CallResult::Invalid(message),
             Err(_) if invocation.is_sent.get() => CallResult::Unknown,
             Err(_) => CallResult::refused(),

@@ -47,7 +47,15 @@ impl NatsClient {
     /// Creates a client without any connections.
     pub(crate) fn new(hosts: Rc<dyn ClientHosts>, config: NatsConfig, nodes: usize) -> NatsClient {
         let (next_inbox, idle_connections, monitoring_connections, replicas) = Default::default();
-        NatsClient { hosts, config, nodes, next_inbox, idle_connections, monitoring_connections, replicas }
+        NatsClient {
+            hosts,
+            config,
+            nodes,
+            next_inbox,
+            idle_connections,
+            monitoring_connections,
+            replicas,
+        }
     }
 
     async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
@@ -65,7 +73,11 @@ impl NatsClient {
         };
         let outcome = connection.perform(invocation).await;
         self.idle_connections.borrow_mut().insert(slot, connection);
-        Ok(StoreResponse { outcome: outcome?, responder: invocation.node, term: 0 })
+        Ok(StoreResponse {
+            outcome: outcome?,
+            responder: invocation.node,
+            term: 0,
+        })
     }
 
     /// Returns the node's own view of JetStream from its monitoring port. The JetStream API would return the leader's.
@@ -91,14 +103,22 @@ impl NatsClient {
         };
         // A node without a replica forwards requests once it knows the leader of the cluster's metadata.
         let group = stream.map_or(&report["meta_cluster"], |stream| &stream["cluster"]);
-        let leader = if self.nodes == 1 { Some(name.as_str()) } else { group["leader"].as_str() };
+        let leader = if self.nodes == 1 {
+            Some(name.as_str())
+        } else {
+            group["leader"].as_str()
+        };
         // A power loss can delete the stream, even while a node still lists its replica.
         let has_stream = stream.is_some()
             || self.replicas.borrow().len() >= self.nodes.min(MAX_REPLICAS)
             || leader.is_some() && self.find_or_create_stream(node).await?;
         let is_leader = stream.is_some() && leader == Some(&name);
         // Only the leader knows whether the replicas are current.
-        let is_current = group["replicas"].as_array().into_iter().flatten().all(|replica| replica["current"] == true);
+        let is_current = group["replicas"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .all(|replica| replica["current"] == true);
         let is_ready = has_stream && report["disabled"] != true && leader.is_some() && (!is_leader || is_current);
         Ok(NodeStatus {
             role: Some(if is_leader { Role::Leader } else { Role::Follower }),
@@ -110,12 +130,16 @@ impl NatsClient {
     /// Returns whether the stream is available. If it does not exist, requests its creation.
     async fn find_or_create_stream(&self, node: HostId) -> io::Result<bool> {
         let mut connection = self.connect(node, node).await?;
-        let info = connection.request(&format!("$JS.API.STREAM.INFO.{STREAM}"), "", "").await?;
+        let info = connection
+            .request(&format!("$JS.API.STREAM.INFO.{STREAM}"), "", "")
+            .await?;
         if info["error"]["err_code"] == NO_STREAM {
             let (subjects, replicas) = ([format!("{STREAM}.>")], self.nodes.min(MAX_REPLICAS));
             let config =
                 json!({ "name": STREAM, "subjects": subjects, "num_replicas": replicas, "max_msgs_per_subject": 1 });
-            connection.request(&format!("$JS.API.STREAM.CREATE.{STREAM}"), "", &config.to_string()).await?;
+            connection
+                .request(&format!("$JS.API.STREAM.CREATE.{STREAM}"), "", &config.to_string())
+                .await?;
         }
         Ok(info["error"].is_null())
     }
@@ -147,8 +171,13 @@ impl Connection {
     async fn open(stream: Box<dyn ByteStream>, inbox: u64) -> io::Result<Connection> {
         let options = json!({ "verbose": false, "headers": true, "no_responders": true });
         let unsent = format!("CONNECT {options}\r\nSUB _INBOX.{inbox}.* 1\r\n");
-        let mut connection =
-            Connection { stream: BufReader::new(stream), inbox, requests: 0, unsent, has_failed: false };
+        let mut connection = Connection {
+            stream: BufReader::new(stream),
+            inbox,
+            requests: 0,
+            unsent,
+            has_failed: false,
+        };
         connection.receive().await?;
         Ok(connection)
     }
@@ -183,8 +212,15 @@ impl Connection {
     /// Publishes a message and returns the first reply. Each line of `headers` must end in CRLF.
     async fn request(&mut self, subject: &str, headers: &str, body: &str) -> io::Result<Json> {
         self.requests += 1;
-        let (reply_to, unsent) = (format!("_INBOX.{}.{}", self.inbox, self.requests), std::mem::take(&mut self.unsent));
-        let block = if headers.is_empty() { String::new() } else { format!("NATS/1.0\r\n{headers}\r\n") };
+        let (reply_to, unsent) = (
+            format!("_INBOX.{}.{}", self.inbox, self.requests),
+            std::mem::take(&mut self.unsent),
+        );
+        let block = if headers.is_empty() {
+            String::new()
+        } else {
+            format!("NATS/1.0\r\n{headers}\r\n")
+        };
         let (command, sizes) = match block.len() {
             0 => ("PUB", body.len().to_string()),
             size => ("HPUB", format!("{size} {}", size + body.len())),
@@ -219,7 +255,13 @@ impl Connection {
                 return Ok(Response::Mismatch { found });
             }
             invocation.is_sent.set(true);
-            if self.write(invocation, &format!("Nats-Expected-Last-Subject-Sequence: {sequence}\r\n")).await? {
+            if self
+                .write(
+                    invocation,
+                    &format!("Nats-Expected-Last-Subject-Sequence: {sequence}\r\n"),
+                )
+                .await?
+            {
                 return Ok(Response::Swapped);
             }
         }
@@ -228,7 +270,9 @@ impl Connection {
     /// Returns the sequence number of the key's last message, or 0 if there is none, and the key's value.
     async fn read(&mut self, invocation: &StoreInvocation) -> Result<(u64, Option<Value>), StoreError> {
         let query = json!({ "last_by_subj": format!("{STREAM}.{}", invocation.op.key()) }).to_string();
-        let reply = self.request(&format!("$JS.API.STREAM.MSG.GET.{STREAM}"), "", &query).await;
+        let reply = self
+            .request(&format!("$JS.API.STREAM.MSG.GET.{STREAM}"), "", &query)
+            .await;
         let reply = reply.map_err(|error| invocation.fail(StoreError::Refused, error))?;
         let (sequence, data) = match reply["message"]["seq"].as_u64() {
             Some(sequence) => (sequence, reply["message"]["data"].as_str().unwrap_or_default()),
@@ -244,10 +288,17 @@ impl Connection {
 
     /// Publishes the value of the operation. Returns `false` if the `condition`, a header, did not hold.
     async fn write(&mut self, invocation: &StoreInvocation, condition: &str) -> Result<bool, StoreError> {
-        let value = invocation.op.written_value().map_or(String::new(), |value| value.to_string());
-        let reply = self.request(&format!("{STREAM}.{}", invocation.op.key()), condition, &value).await;
+        let value = invocation
+            .op
+            .written_value()
+            .map_or(String::new(), |value| value.to_string());
+        let reply = self
+            .request(&format!("{STREAM}.{}", invocation.op.key()), condition, &value)
+            .await;
         let reply = reply.map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
-        let is_mismatch = WRONG_LAST_SEQUENCE.iter().any(|code| reply["error"]["err_code"] == *code);
+        let is_mismatch = WRONG_LAST_SEQUENCE
+            .iter()
+            .any(|code| reply["error"]["err_code"] == *code);
         match reply.get("error") {
             None if reply["seq"].is_u64() => Ok(true),
             Some(_) if is_mismatch && !condition.is_empty() => Ok(false),
@@ -270,9 +321,17 @@ mod tests {
         let output = format!("INFO {{}}\r\n{}", String::from_iter(replies.iter().map(frame)));
         server.write_all(output.as_bytes()).await.unwrap();
         server.shutdown().await.unwrap();
-        let op = Op::Cas { key: Key(0), expected: Some(1), new: 2 };
+        let op = Op::Cas {
+            key: Key(0),
+            expected: Some(1),
+            new: 2,
+        };
         let invocation = StoreInvocation::new(0, HostId(1), HostId(1), op, Duration::ZERO);
-        Connection::open(Box::new(client), 0).await.unwrap().perform(&invocation).await
+        Connection::open(Box::new(client), 0)
+            .await
+            .unwrap()
+            .perform(&invocation)
+            .await
     }
 
     #[tokio::test]
@@ -285,11 +344,18 @@ mod tests {
             (error(10077), Err(StoreError::Indeterminate)),
             ("NATS/1.0 503\r\n\r\n".to_owned(), Err(StoreError::Indeterminate)),
         ] {
-            assert_eq!(compare_and_set(&[(1, one), (2, &reply), (3, one), (4, stored)]).await, expected, "{reply}");
+            assert_eq!(
+                compare_and_set(&[(1, one), (2, &reply), (3, one), (4, stored)]).await,
+                expected,
+                "{reply}"
+            );
         }
         assert_eq!(compare_and_set(&[(1, &error(10008))]).await, Err(StoreError::Refused));
         assert_eq!(compare_and_set(&[(1, one)]).await, Err(StoreError::Indeterminate));
         // The second reply to the first request is not one to the second.
-        assert_eq!(compare_and_set(&[(1, one), (1, &error(10008)), (2, stored)]).await, Ok(Response::Swapped));
+        assert_eq!(
+            compare_and_set(&[(1, one), (1, &error(10008)), (2, stored)]).await,
+            Ok(Response::Swapped)
+        );
     }
 }

@@ -54,14 +54,25 @@ impl RedisClient {
     /// Creates a client without any connections.
     pub(crate) fn new(hosts: Rc<dyn ClientHosts>, port: u16, sentinel_port: Option<u16>, nodes: usize) -> RedisClient {
         let (connections, is_cluster, shards, status_connections) = Default::default();
-        RedisClient { hosts, port, sentinel_port, nodes, connections, is_cluster, shards, status_connections }
+        RedisClient {
+            hosts,
+            port,
+            sentinel_port,
+            nodes,
+            connections,
+            is_cluster,
+            shards,
+            status_connections,
+        }
     }
 
     async fn connect(&self, from: HostId, to: HostId, port: u16) -> RedisResult<MultiplexedConnection> {
         let stream = self.hosts.connect(from, to, port).await?;
         let connection_info = RedisConnectionInfo::default().set_skip_set_lib_name();
         // The caller enforces the deadline. By default, the library would give up on a response after 500 ms.
-        let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+        let config = AsyncConnectionConfig::new()
+            .set_connection_timeout(None)
+            .set_response_timeout(None);
         let (connection, driver) = MultiplexedConnection::new_with_config(&connection_info, stream, config).await?;
         // The task ends with the connection, and its errors surface in requests.
         self.hosts.spawn(Box::pin(driver));
@@ -71,34 +82,55 @@ impl RedisClient {
     /// Returns the leader to which the client is connected, or else the one that the sentinel on its preferred node names.
     /// Without Sentinel, returns the preferred node itself.
     async fn find_leader(&self, invocation: &StoreInvocation) -> RedisResult<HostId> {
-        let Some(port) = self.sentinel_port else { return Ok(invocation.node) };
-        if let Some((_, leader)) =
-            self.connections.borrow().keys().find(|(client, _)| *client == invocation.client_index)
+        let Some(port) = self.sentinel_port else {
+            return Ok(invocation.node);
+        };
+        if let Some((_, leader)) = self
+            .connections
+            .borrow()
+            .keys()
+            .find(|(client, _)| *client == invocation.client_index)
         {
             return Ok(*leader);
         }
         let mut sentinel = self.connect(invocation.client_host, invocation.node, port).await?;
-        let found: Option<(String, u16)> =
-            cmd("SENTINEL").arg("GET-MASTER-ADDR-BY-NAME").arg(MASTER_NAME).query_async(&mut sentinel).await?;
+        let found: Option<(String, u16)> = cmd("SENTINEL")
+            .arg("GET-MASTER-ADDR-BY-NAME")
+            .arg(MASTER_NAME)
+            .query_async(&mut sentinel)
+            .await?;
         let address = found.and_then(|(address, _)| address.parse::<Ipv4Addr>().ok());
-        Ok(host_at_address(address.ok_or((ErrorKind::UnexpectedReturnType, "the sentinel did not report a leader"))?))
+        Ok(host_at_address(address.ok_or((
+            ErrorKind::UnexpectedReturnType,
+            "the sentinel did not report a leader",
+        ))?))
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
-        let mut node =
-            self.find_leader(invocation).await.map_err(|error| invocation.fail(StoreError::Refused, error))?;
+        let mut node = self
+            .find_leader(invocation)
+            .await
+            .map_err(|error| invocation.fail(StoreError::Refused, error))?;
         let mut is_asked = false;
         for _ in 0..=MAX_REDIRECTIONS {
             let error = match self.send(invocation, node, is_asked).await? {
                 Ok(reply) => {
-                    invocation.exchange.set(Some(format!("{node} returned {reply:?} for `{}`", invocation.op)));
+                    invocation
+                        .exchange
+                        .set(Some(format!("{node} returned {reply:?} for `{}`", invocation.op)));
                     let outcome = parse_reply(invocation.op, reply)
                         .map_err(|value| invalid_value(node, invocation.op, &value))?;
-                    return Ok(StoreResponse { outcome, responder: node, term: 0 });
+                    return Ok(StoreResponse {
+                        outcome,
+                        responder: node,
+                        term: 0,
+                    });
                 }
                 Err(error) => error,
             };
-            let address = error.redirect_node().and_then(|(address, _)| address.rsplit_once(':')?.0.parse().ok());
+            let address = error
+                .redirect_node()
+                .and_then(|(address, _)| address.rsplit_once(':')?.0.parse().ok());
             match address {
                 Some(address) => (node, is_asked) = (host_at_address(address), error.code() == Some("ASK")),
                 None if is_refusal(&error) => return Err(invocation.fail(StoreError::Refused, error)),
@@ -120,18 +152,27 @@ impl RedisClient {
         node: HostId,
         is_asked: bool,
     ) -> Result<RedisResult<redis::Value>, StoreError> {
-        let (slot, unsent) = ((invocation.client_index, node), |error| invocation.fail(StoreError::Refused, error));
+        let (slot, unsent) = ((invocation.client_index, node), |error| {
+            invocation.fail(StoreError::Refused, error)
+        });
         let idle = self.connections.borrow_mut().remove(&slot);
         let mut connection = match idle {
             Some(connection) => connection,
-            None => self.connect(invocation.client_host, node, self.port).await.map_err(unsent)?,
+            None => self
+                .connect(invocation.client_host, node, self.port)
+                .await
+                .map_err(unsent)?,
         };
         if is_asked {
             cmd("ASKING").exec_async(&mut connection).await.map_err(unsent)?;
         }
         invocation.is_sent.set(true);
         let result = build_command(&invocation.op).query_async(&mut connection).await;
-        if result.as_ref().err().is_none_or(|error| error.redirect_node().is_some()) {
+        if result
+            .as_ref()
+            .err()
+            .is_none_or(|error| error.redirect_node().is_some())
+        {
             self.connections.borrow_mut().insert(slot, connection);
         }
         Ok(result)
@@ -152,26 +193,48 @@ impl RedisClient {
     async fn query_status(&self, node: HostId) -> RedisResult<NodeStatus> {
         // The role is followed by the address of a replica's primary, its port, and the state of the link.
         let parts: Vec<redis::Value> = self.query_locally(node, self.port, &cmd("ROLE")).await?;
-        let part = |index: usize| parts.get(index).and_then(|part| String::from_redis_value_ref(part).ok());
+        let part = |index: usize| {
+            parts
+                .get(index)
+                .and_then(|part| String::from_redis_value_ref(part).ok())
+        };
         let is_primary = part(0).as_deref() == Some("master");
-        let status =
-            NodeStatus { role: Some(if is_primary { Role::Leader } else { Role::Follower }), ..NodeStatus::READY };
+        let status = NodeStatus {
+            role: Some(if is_primary { Role::Leader } else { Role::Follower }),
+            ..NodeStatus::READY
+        };
         let Some(port) = self.sentinel_port else {
-            let primary = part(1).filter(|_| !is_primary).and_then(|address| address.parse().ok()).map(host_at_address);
+            let primary = part(1)
+                .filter(|_| !is_primary)
+                .and_then(|address| address.parse().ok())
+                .map(host_at_address);
             return self
                 .add_cluster_status(
                     node,
                     primary,
-                    NodeStatus { is_ready: is_primary || part(3).as_deref() == Some("connected"), ..status },
+                    NodeStatus {
+                        is_ready: is_primary || part(3).as_deref() == Some("connected"),
+                        ..status
+                    },
                 )
                 .await;
         };
-        let master_info: BTreeMap<String, String> =
-            self.query_locally(node, port, cmd("SENTINEL").arg("MASTER").arg(MASTER_NAME)).await?;
-        let number = |field: &str| master_info.get(field).and_then(|value| value.parse::<u64>().ok()).unwrap_or(0);
+        let master_info: BTreeMap<String, String> = self
+            .query_locally(node, port, cmd("SENTINEL").arg("MASTER").arg(MASTER_NAME))
+            .await?;
+        let number = |field: &str| {
+            master_info
+                .get(field)
+                .and_then(|value| value.parse::<u64>().ok())
+                .unwrap_or(0)
+        };
         let others = self.nodes as u64 - 1;
         let is_ready = number("num-slaves") == others && number("num-other-sentinels") == others;
-        Ok(NodeStatus { term: number("config-epoch"), is_ready, ..status })
+        Ok(NodeStatus {
+            term: number("config-epoch"),
+            is_ready,
+            ..status
+        })
     }
 
     /// Completes the `status` of a node that may be part of a cluster. `primary` is the node that it replicates.
@@ -182,13 +245,24 @@ impl RedisClient {
         status: NodeStatus,
     ) -> RedisResult<NodeStatus> {
         if self.is_cluster.get().is_none() {
-            let info = self.query_locally::<String>(node, self.port, cmd("INFO").arg("cluster")).await;
+            let info = self
+                .query_locally::<String>(node, self.port, cmd("INFO").arg("cluster"))
+                .await;
             // A server that only speaks the protocol may lack the command.
-            let info = info.or_else(|error| if error.code().is_some() { Ok(String::new()) } else { Err(error) })?;
+            let info = info.or_else(|error| {
+                if error.code().is_some() {
+                    Ok(String::new())
+                } else {
+                    Err(error)
+                }
+            })?;
             self.is_cluster.set(Some(info.contains("cluster_enabled:1")));
         }
         if self.is_cluster.get() == Some(false) {
-            return Ok(NodeStatus { is_ready: true, ..status });
+            return Ok(NodeStatus {
+                is_ready: true,
+                ..status
+            });
         }
         let info: String = self.query_locally(node, self.port, cmd("CLUSTER").arg("INFO")).await?;
         let mut shards = self.shards.borrow_mut();
@@ -218,13 +292,17 @@ fn parse_reply(op: Op, reply: redis::Value) -> Result<Response, Vec<u8>> {
     let parse_value = |value: &redis::Value| match value {
         redis::Value::Nil => Ok(None),
         redis::Value::BulkString(bytes) => parse_written_value(bytes).map(Some).ok_or_else(|| bytes.clone()),
-        other => Value::from_redis_value_ref(other).map(Some).map_err(|_| format!("{other:?}").into_bytes()),
+        other => Value::from_redis_value_ref(other)
+            .map(Some)
+            .map_err(|_| format!("{other:?}").into_bytes()),
     };
     match (op, reply.as_sequence()) {
         (Op::Get { .. }, _) => Ok(Response::Value(parse_value(&reply)?)),
         (Op::Put { .. }, _) if reply == redis::Value::Okay => Ok(Response::Done),
         (Op::Delete { .. }, _) if matches!(reply, redis::Value::Int(0 | 1) | redis::Value::Okay) => Ok(Response::Done),
-        (Op::Cas { .. }, Some([redis::Value::Int(0), found])) => Ok(Response::Mismatch { found: parse_value(found)? }),
+        (Op::Cas { .. }, Some([redis::Value::Int(0), found])) => Ok(Response::Mismatch {
+            found: parse_value(found)?,
+        }),
         (Op::Cas { .. }, Some([redis::Value::Int(1), _])) => Ok(Response::Swapped),
         _ => Err(format!("{reply:?}").into_bytes()),
     }
@@ -245,7 +323,9 @@ fn build_command(op: &Op) -> Cmd {
     match *op {
         Op::Put { value, .. } => drop(command.arg(value)),
         Op::Cas { expected, new, .. } => {
-            command.arg(expected.map_or_else(String::new, |value| value.to_string())).arg(new);
+            command
+                .arg(expected.map_or_else(String::new, |value| value.to_string()))
+                .arg(new);
         }
         Op::Get { .. } | Op::Delete { .. } => {}
     }
@@ -273,11 +353,23 @@ mod tests {
             is_refusal(&value.extract_error().expect_err("an error reply"))
         };
         assert_eq!(
-            ["READONLY replica", "NOREPLICAS too few", "LOADING wait", "MASTERDOWN no link"].map(is_definite),
+            [
+                "READONLY replica",
+                "NOREPLICAS too few",
+                "LOADING wait",
+                "MASTERDOWN no link"
+            ]
+            .map(is_definite),
             [true; 4]
         );
         assert_eq!(
-            ["ERR script failed", "MISCONF cannot persist", "OOM no memory", "NEW error"].map(is_definite),
+            [
+                "ERR script failed",
+                "MISCONF cannot persist",
+                "OOM no memory",
+                "NEW error"
+            ]
+            .map(is_definite),
             [false; 4]
         );
         assert!(!is_refusal(&io::Error::from(io::ErrorKind::ConnectionReset).into()));
@@ -296,7 +388,21 @@ mod tests {
         assert_eq!(args(Op::Get { key }), ["GET", "k3"]);
         assert_eq!(args(Op::Put { key, value: 8 }), ["SET", "k3", "8"]);
         assert_eq!(args(Op::Delete { key }), ["DEL", "k3"]);
-        assert_eq!(args(Op::Cas { key, expected: None, new: 8 })[2..], ["1", "k3", "", "8"]);
-        assert_eq!(args(Op::Cas { key, expected: Some(7), new: 8 })[2..], ["1", "k3", "7", "8"]);
+        assert_eq!(
+            args(Op::Cas {
+                key,
+                expected: None,
+                new: 8
+            })[2..],
+            ["1", "k3", "", "8"]
+        );
+        assert_eq!(
+            args(Op::Cas {
+                key,
+                expected: Some(7),
+                new: 8
+            })[2..],
+            ["1", "k3", "7", "8"]
+        );
     }
 }

@@ -68,7 +68,10 @@ mod tests {
     #[test]
     fn bernoulli_matches_its_probability() {
         let hits = (0..100_000u64).filter(|n| bernoulli(hash(1, &[*n]), 10_000)).count();
-        assert!((800..1200).contains(&hits), "expected about 1% of 100,000 samples, got {hits}");
+        assert!(
+            (800..1200).contains(&hits),
+            "expected about 1% of 100,000 samples, got {hits}"
+        );
         assert!((0..1000u64).all(|n| !bernoulli(hash(1, &[n]), 0)));
         assert!((0..1000u64).all(|n| bernoulli(hash(1, &[n]), 1_000_000)));
     }

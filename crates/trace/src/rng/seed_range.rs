@@ -70,7 +70,10 @@ impl SeedRange {
 
     /// Creates the range `0..count`. A count of 0 is treated as 1.
     pub fn with_count(count: u64) -> SeedRange {
-        SeedRange { start: 0, end: count.max(1) }
+        SeedRange {
+            start: 0,
+            end: count.max(1),
+        }
     }
 
     /// Returns the number of seeds.
@@ -155,7 +158,10 @@ impl FromStr for SeedShard {
         let invalid = || ShardError(text.to_string());
         let (index, of) = text.split_once('/').ok_or_else(invalid)?;
         let number = |text: &str| text.trim().parse::<u64>().map_err(|_| invalid());
-        let shard = SeedShard { index: number(index)?, of: number(of)? };
+        let shard = SeedShard {
+            index: number(index)?,
+            of: number(of)?,
+        };
         if shard.is_valid() { Ok(shard) } else { Err(invalid()) }
     }
 }
@@ -183,14 +189,18 @@ impl FromStr for SeedRange {
         let empty = || SeedError::Empty(text.to_string());
         if let Some((start, count)) = text.split_once('+') {
             let (start, count) = (seed(start)?, seed(count)?);
-            let end = start.checked_add(count).ok_or_else(|| SeedError::Range(text.to_string()))?;
+            let end = start
+                .checked_add(count)
+                .ok_or_else(|| SeedError::Range(text.to_string()))?;
             return SeedRange::new(start, end).ok_or_else(empty);
         }
         match text.split_once("..") {
             Some((start, end)) => {
                 let start = seed(start)?;
                 let end = match end.strip_prefix('=') {
-                    Some(last) => seed(last)?.checked_add(1).ok_or_else(|| SeedError::Range(text.to_string()))?,
+                    Some(last) => seed(last)?
+                        .checked_add(1)
+                        .ok_or_else(|| SeedError::Range(text.to_string()))?,
                     None => seed(end)?,
                 };
                 SeedRange::new(start, end).ok_or_else(empty)
@@ -221,12 +231,26 @@ mod tests {
         assert_eq!(parse_seed("18446744073709551615"), Ok(u64::MAX));
         assert_eq!(parse_seed("0xffffffffffffffff"), Ok(u64::MAX));
         assert_eq!(parse_seed("00000000000000ff0123456789abcdef01234567"), Ok(255));
-        assert_eq!(parse_seed("1234567890123456789012345678901234567890"), Ok(0x1234_5678_9012_3456));
+        assert_eq!(
+            parse_seed("1234567890123456789012345678901234567890"),
+            Ok(0x1234_5678_9012_3456)
+        );
     }
 
     #[test]
     fn invalid_seed_is_rejected_and_quoted() {
-        for text in ["", "x", "-1", "+1", "0x", "0x_1", "1.5", "18446744073709551616", "deadbeef", "é"] {
+        for text in [
+            "",
+            "x",
+            "-1",
+            "+1",
+            "0x",
+            "0x_1",
+            "1.5",
+            "18446744073709551616",
+            "deadbeef",
+            "é",
+        ] {
             assert_eq!(parse_seed(text), Err(SeedError::Seed(text.to_string())), "{text}");
         }
         let forty_multibyte = "é".repeat(20);
@@ -242,13 +266,20 @@ mod tests {
         assert_eq!(seeds("500"), Ok(0..500));
         assert_eq!(seeds("17+500"), Ok(17..517));
         assert_eq!(seeds("00000000000000ff0123456789abcdef01234567+5"), Ok(255..260));
-        assert_eq!(SeedRange::new(3, 5).unwrap().to_string().parse(), Ok(SeedRange::new(3, 5).unwrap()));
+        assert_eq!(
+            SeedRange::new(3, 5).unwrap().to_string().parse(),
+            Ok(SeedRange::new(3, 5).unwrap())
+        );
     }
 
     #[test]
     fn empty_and_malformed_ranges_are_rejected() {
         for text in ["0", "5..5", "9..3", "5+0"] {
-            assert_eq!(text.parse::<SeedRange>(), Err(SeedError::Empty(text.to_string())), "{text}");
+            assert_eq!(
+                text.parse::<SeedRange>(),
+                Err(SeedError::Empty(text.to_string())),
+                "{text}"
+            );
         }
         for text in [
             "..",
@@ -261,13 +292,20 @@ mod tests {
             "0xffffffffffffffff+1",
             "00000000000000ff0123456789abcdef01234567",
         ] {
-            assert_eq!(text.parse::<SeedRange>(), Err(SeedError::Range(text.to_string())), "{text}");
+            assert_eq!(
+                text.parse::<SeedRange>(),
+                Err(SeedError::Range(text.to_string())),
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn single_seed_takes_precedence_and_typos_are_errors() {
-        assert_eq!(SeedRange::from_env_values(Some("7"), Some("0..9"), 3).unwrap().iter(), 7..8);
+        assert_eq!(
+            SeedRange::from_env_values(Some("7"), Some("0..9"), 3).unwrap().iter(),
+            7..8
+        );
         assert_eq!(SeedRange::from_env_values(None, Some("0..9"), 3).unwrap().iter(), 0..9);
         assert_eq!(SeedRange::from_env_values(None, None, 3).unwrap().iter(), 0..3);
         assert!(SeedRange::from_env_values(Some("seven"), None, 3).is_err());
@@ -278,12 +316,19 @@ mod tests {
     fn shards_partition_the_range() {
         for (all_seeds, of) in [("0..10", 3), ("5..12", 7), ("0..18446744073709551615", 8), ("3..5", 4)] {
             let all_seeds: SeedRange = all_seeds.parse().unwrap();
-            let parts: Vec<SeedRange> =
-                (1..=of).filter_map(|index| SeedShard { index, of }.select_seeds(all_seeds)).collect();
-            assert_eq!((parts[0].start, parts.last().unwrap().end), (all_seeds.start, all_seeds.end));
+            let parts: Vec<SeedRange> = (1..=of)
+                .filter_map(|index| SeedShard { index, of }.select_seeds(all_seeds))
+                .collect();
+            assert_eq!(
+                (parts[0].start, parts.last().unwrap().end),
+                (all_seeds.start, all_seeds.end)
+            );
             assert!(parts.windows(2).all(|pair| pair[0].end == pair[1].start), "{parts:?}");
             let sizes: Vec<u64> = parts.iter().map(SeedRange::count).collect();
-            assert!(sizes.iter().max().unwrap() - sizes.iter().min().unwrap() <= 1, "{sizes:?}");
+            assert!(
+                sizes.iter().max().unwrap() - sizes.iter().min().unwrap() <= 1,
+                "{sizes:?}"
+            );
         }
         assert_eq!("3/8".parse(), Ok(SeedShard { index: 3, of: 8 }));
         for text in ["0/8", "9/8", "3", "/8", "3/", "a/b", "-1/2"] {

@@ -43,7 +43,10 @@ fn resolve_system(name: &str) -> Result<NamedStore, CliError> {
             "`{name}` runs only in the simulator, because it has no sockets of its own; use `run` or `compare`"
         )));
     }
-    Ok(NamedStore { argument: name.to_owned(), spec: SystemSpec::load(name)? })
+    Ok(NamedStore {
+        argument: name.to_owned(),
+        spec: SystemSpec::load(name)?,
+    })
 }
 
 /// Returns the run of `seed` for each of `stores`. It is the one that the simulator would execute.
@@ -56,8 +59,14 @@ fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result<Vec
 
     let mut specs = Vec::new();
     for store in stores {
-        let assumptions = FaultAssumptions { excluded_faults: excluded.clone(), ..store.spec.assumptions.clone() };
-        let declared = DeclaredSystem { assumptions, ..DeclaredSystem::default() };
+        let assumptions = FaultAssumptions {
+            excluded_faults: excluded.clone(),
+            ..store.spec.assumptions.clone()
+        };
+        let declared = DeclaredSystem {
+            assumptions,
+            ..DeclaredSystem::default()
+        };
         let spec = Generator::without_measurement(input.clone(), declared)?.generate(seed)?;
 
         ensure_supported(&spec)?;
@@ -70,10 +79,14 @@ fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result<Vec
 fn ensure_supported(spec: &RunSpec) -> Result<(), CliError> {
     let name = &spec.settings.name;
     if !spec.reactions.phases.is_empty() {
-        return Err(CliError::Usage(format!("only the simulator can enumerate the schedules of {name}; use `sweep`")));
+        return Err(CliError::Usage(format!(
+            "only the simulator can enumerate the schedules of {name}; use `sweep`"
+        )));
     }
 
-    let Some(fault) = spec.faults.iter().find(|fault| fault.kind.is_disk_fault()) else { return Ok(()) };
+    let Some(fault) = spec.faults.iter().find(|fault| fault.kind.is_disk_fault()) else {
+        return Ok(());
+    };
     Err(CliError::Usage(format!(
         "seed {} of {name} has the disk fault `{}`, which only the simulator can inject; use `run` or `compare`, or \
          remove the disk faults from the scenario and its nemesis",
@@ -128,6 +141,9 @@ mod tests {
         let stores = [resolve_system("etcd").unwrap()];
         let error = generate(load("service").unwrap().into(), &stores, 0).unwrap_err();
 
-        assert!(matches!(&error, CliError::Input(message) if message.contains("must first measure")), "{error:?}");
+        assert!(
+            matches!(&error, CliError::Input(message) if message.contains("must first measure")),
+            "{error:?}"
+        );
     }
 }

@@ -51,7 +51,12 @@ pub struct RealCompareArgs {
     #[command(flatten)]
     scenario: ScenarioArgs,
     /// Comma-separated system names or paths, as for `real --system`
-    #[arg(long, value_delimiter = ',', value_name = "NAME|FILE,...", default_value = "etcd,redis-sentinel")]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        value_name = "NAME|FILE,...",
+        default_value = "etcd,redis-sentinel"
+    )]
     systems: Vec<String>,
     #[command(flatten)]
     parameters: ParameterArgs,
@@ -67,7 +72,11 @@ pub struct RealCompareArgs {
 
 /// Prints the router's delivery lag, the scheduling delay and the skipped faults.
 fn print_run_notes(real: &RealRun, terminal: &mut Terminal) {
-    let DeliveryLag { packets, median_ns, p99_ns } = real.delivery_lag;
+    let DeliveryLag {
+        packets,
+        median_ns,
+        p99_ns,
+    } = real.delivery_lag;
     let ms = |ns: u64| ns as f64 / 1e6;
     terminal.print_note(&format!(
         "routed: {packets} packets, delivered late by {:.3} ms (median) and {:.3} ms (99th percentile)",
@@ -82,7 +91,9 @@ fn print_run_notes(real: &RealRun, terminal: &mut Terminal) {
 
 /// Prints the faults of the nemesis that were skipped.
 fn print_skipped_faults(real: &RealRun, terminal: &mut Terminal) {
-    real.skipped_faults.iter().for_each(|message| terminal.print_note(&format!("skipped: {message}")));
+    real.skipped_faults
+        .iter()
+        .for_each(|message| terminal.print_note(&format!("skipped: {message}")));
 }
 
 impl RealRunArgs {
@@ -90,7 +101,12 @@ impl RealRunArgs {
         let name = self.parameters.apply_to_names(&[&self.system_arg])?.remove(0);
         let (scenario, system) = (self.scenario.load()?, resolve_system(&name)?);
         ensure_no_overwrite(
-            system.spec.path.clone().into_iter().chain([self.scenario.scenario.clone().into()]),
+            system
+                .spec
+                .path
+                .clone()
+                .into_iter()
+                .chain([self.scenario.scenario.clone().into()]),
             &[("--html", &self.html)],
         )?;
         let seed = self.seed.resolve(&scenario);
@@ -100,7 +116,10 @@ impl RealRunArgs {
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&RunReport(run));
         if self.timeline && !terminal.json {
-            terminal.print(&format!("\n{}", text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)));
+            terminal.print(&format!(
+                "\n{}",
+                text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)
+            ));
         }
         print_run_notes(&real, terminal);
         if let Some(path) = &self.html {
@@ -117,10 +136,18 @@ impl RealRunArgs {
 impl RealCompareArgs {
     pub(super) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let scenario = self.scenario.load()?;
-        let names = self.parameters.apply_to_names(&self.systems.iter().map(String::as_str).collect::<Vec<_>>())?;
-        let systems = names.iter().map(|name| resolve_system(name)).collect::<Result<Vec<_>, _>>()?;
+        let names = self
+            .parameters
+            .apply_to_names(&self.systems.iter().map(String::as_str).collect::<Vec<_>>())?;
+        let systems = names
+            .iter()
+            .map(|name| resolve_system(name))
+            .collect::<Result<Vec<_>, _>>()?;
         let files = systems.iter().filter_map(|system| system.spec.path.clone());
-        ensure_no_overwrite(files.chain([self.scenario.scenario.clone().into()]), &[("--html", &self.html)])?;
+        ensure_no_overwrite(
+            files.chain([self.scenario.scenario.clone().into()]),
+            &[("--html", &self.html)],
+        )?;
         let (mut runs, seed) = (Vec::new(), self.seed.resolve(&scenario));
         for (system, spec) in systems.iter().zip(generate(scenario, &systems, seed)?) {
             let real = run_with_progress(&self.scenario.run_options(), &spec, system, terminal)?;
@@ -131,12 +158,21 @@ impl RealCompareArgs {
         }
         let comparison = compare_runs(runs);
         let mut write_errors = DeferredWriteErrors::default();
-        terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose });
+        terminal.print_report(&ComparisonReport {
+            comparison: &comparison,
+            verbose: self.verbose,
+        });
         if let Some(path) = &self.html {
-            let names: Vec<String> = names.iter().map(|name| recording_files::portable_scenario_arg(name)).collect();
+            let names: Vec<String> = names
+                .iter()
+                .map(|name| recording_files::portable_scenario_arg(name))
+                .collect();
             let scenario_arg = recording_files::portable_scenario_arg(&self.scenario.scenario);
-            let command =
-                format!("{} real compare {scenario_arg} --systems {} --seed {seed}", command_name(), names.join(","));
+            let command = format!(
+                "{} real compare {scenario_arg} --systems {} --seed {seed}",
+                command_name(),
+                names.join(",")
+            );
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.write_html(&page, path, terminal)?;
         }

@@ -29,7 +29,10 @@ impl<const WAL: bool> Database for Sqlite<WAL> {
         let database = rusqlite::Connection::open(dir.join("log.db"))?;
         database.pragma_update(None, "journal_mode", if WAL { "WAL" } else { "DELETE" })?;
         database.pragma_update(None, "synchronous", "EXTRA")?;
-        database.execute("create table if not exists log (place integer primary key, record integer)", ())?;
+        database.execute(
+            "create table if not exists log (place integer primary key, record integer)",
+            (),
+        )?;
         Ok(Sqlite(database))
     }
 
@@ -119,7 +122,12 @@ async fn fifty_power_losses<D: Database>(cluster: Cluster<DatabaseLog<D>>) -> Re
     let mut record = 0;
     for _ in 0..50 {
         let nth = 1 + cluster.client_host().random_below(80);
-        cluster.inject(PowerLoss { target: "n1".into(), torn: true, at_operation: Some(nth), from_seek: false });
+        cluster.inject(PowerLoss {
+            target: "n1".into(),
+            torn: true,
+            at_operation: Some(nth),
+            from_seek: false,
+        });
         while cluster.call("n1", LogOp::Append(record)).await.is_ok() {
             record += 1;
         }

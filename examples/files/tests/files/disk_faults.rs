@@ -12,8 +12,14 @@ const KEY: u64 = 0;
 async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(), ClientError> {
     let n1 = || "n1".into();
     cluster.call("n1", (KEY, LogOp::Append(1))).await?;
-    let error_faults: [FaultKind; 2] =
-        [FullDisk { target: n1() }.into(), DiskErrors { target: n1(), at_operation: None }.into()];
+    let error_faults: [FaultKind; 2] = [
+        FullDisk { target: n1() }.into(),
+        DiskErrors {
+            target: n1(),
+            at_operation: None,
+        }
+        .into(),
+    ];
     for fault in error_faults {
         let handle = cluster.inject(fault);
         assert!(cluster.call("n1", (KEY, LogOp::Append(2))).await.is_err());
@@ -24,10 +30,16 @@ async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(
     }
     cluster.call("n1", (KEY, LogOp::Append(3))).await?;
 
-    cluster.inject(SlowDisk { target: n1(), extra_ms: 200 });
+    cluster.inject(SlowDisk {
+        target: n1(),
+        extra_ms: 200,
+    });
     cluster.call("n1", (KEY, LogOp::Append(4))).await?;
     let before = cluster.now();
     cluster.call("n1", (KEY, LogOp::Read { from: 0 })).await?;
-    assert!(cluster.now() - before > Duration::from_millis(150), "a slow sync stalls the node");
+    assert!(
+        cluster.now() - before > Duration::from_millis(150),
+        "a slow sync stalls the node"
+    );
     Ok(())
 }

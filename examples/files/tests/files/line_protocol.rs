@@ -14,7 +14,10 @@ where
     Op: DeserializeOwned,
     Ret: Serialize,
 {
-    let (listener, handler) = (TcpListener::bind("0.0.0.0:80").await.unwrap(), Arc::new(Mutex::new(handler)));
+    let (listener, handler) = (
+        TcpListener::bind("0.0.0.0:80").await.unwrap(),
+        Arc::new(Mutex::new(handler)),
+    );
     while let Ok((stream, _)) = listener.accept().await {
         let handler = handler.clone();
         tokio::spawn(async move {
@@ -22,7 +25,9 @@ where
             let mut requests = BufReader::new(requests).lines();
             while let Ok(Some(line)) = requests.next_line().await {
                 let response = handler.lock().unwrap()(serde_json::from_str(&line).unwrap());
-                let Ok(response) = response.map(|ret| serde_json::to_string(&ret).unwrap() + "\n") else { return };
+                let Ok(response) = response.map(|ret| serde_json::to_string(&ret).unwrap() + "\n") else {
+                    return;
+                };
                 if responses.write_all(response.as_bytes()).await.is_err() {
                     return;
                 }

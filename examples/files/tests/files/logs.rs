@@ -37,13 +37,18 @@ pub fn append(dir: &Path, key: u64, record: u64, syncs: bool) -> io::Result<u64>
 pub fn read(dir: &Path, key: u64) -> io::Result<Vec<u64>> {
     let path = dir.join(format!("{key}.log"));
     let bytes = if path.exists() { fs::read(path)? } else { Vec::new() };
-    Ok(bytes.chunks_exact(RECORD_SIZE).map(|record| u64::from_le_bytes(record[..8].try_into().unwrap())).collect())
+    Ok(bytes
+        .chunks_exact(RECORD_SIZE)
+        .map(|record| u64::from_le_bytes(record[..8].try_into().unwrap()))
+        .collect())
 }
 
 /// Replaces each log with a durable copy that ends before its first torn record. Syncing the log again would not be
 /// enough, because Linux marks pages as clean after a failed sync.
 fn recover(dir: &Path) -> io::Result<()> {
-    let paths = fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    let paths = fs::read_dir(dir)?
+        .map(|entry| Ok(entry?.path()))
+        .collect::<io::Result<Vec<_>>>()?;
     let copy = dir.join("copy");
     for path in paths.iter().filter(|path| **path != copy) {
         let bytes = fs::read(path)?;
@@ -88,7 +93,9 @@ impl Service for Logs {
         let owner = format!("n{}", call.op.0 % 3 + 1);
         match call.node == owner {
             true => send_request(&owner, call.op).await,
-            false => CallResult::Refused { leader_hint: Some(owner) },
+            false => CallResult::Refused {
+                leader_hint: Some(owner),
+            },
         }
     }
 }
@@ -97,20 +104,31 @@ impl SystemUnderTest for Logs {}
 
 #[schism::test(seeds = 100)]
 fn synced_before_it_is_acknowledged() -> Logs {
-    Logs { syncs: true, recovers: true }
+    Logs {
+        syncs: true,
+        recovers: true,
+    }
 }
 
 #[schism::test(seeds = 10)]
 #[ignore = "expected to fail"]
 fn acknowledged_before_it_is_synced() -> Logs {
-    Logs { syncs: false, recovers: true }
+    Logs {
+        syncs: false,
+        recovers: true,
+    }
 }
 
 /// Cuts the power ten times between the write of a record and its sync.
 async fn tear_appends(cluster: Cluster<Logs>) -> Result<(), ClientError> {
     for round in 1..=10 {
         cluster.call_any((0, LogOp::Append(2 * round))).await?;
-        cluster.inject(PowerLoss { target: "n1".into(), torn: true, at_operation: Some(2), from_seek: false });
+        cluster.inject(PowerLoss {
+            target: "n1".into(),
+            torn: true,
+            at_operation: Some(2),
+            from_seek: false,
+        });
         assert!(cluster.call("n1", (0, LogOp::Append(2 * round + 1))).await.is_err());
         cluster.restart("n1");
         cluster.call_any((0, LogOp::Read { from: 0 })).await?;

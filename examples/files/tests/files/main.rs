@@ -11,7 +11,11 @@ mod votes;
 
 #[test]
 fn unsynced_and_torn_data_is_detected() {
-    for test in ["logs::acknowledged_before_it_is_synced", "logs::torn_record_is_served", "votes::votes_twice"] {
+    for test in [
+        "logs::acknowledged_before_it_is_synced",
+        "logs::torn_record_is_served",
+        "votes::votes_twice",
+    ] {
         let report = failing::failure(test);
         assert!(report.contains("linearizability"), "{report}");
     }

@@ -25,7 +25,10 @@ struct Node {
 }
 
 fn node(behaviour: Behaviour) -> Node {
-    Node { behaviour, lengths: Mutex::default() }
+    Node {
+        behaviour,
+        lengths: Mutex::default(),
+    }
 }
 
 impl Service for Node {
@@ -36,7 +39,10 @@ impl Service for Node {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let (path, socket) = (host.data_dir().join("file"), UdpSocket::bind("0.0.0.0:80").await.unwrap());
+        let (path, socket) = (
+            host.data_dir().join("file"),
+            UdpSocket::bind("0.0.0.0:80").await.unwrap(),
+        );
         let note = |length| self.lengths.lock().unwrap().push(length);
         match self.behaviour {
             _ if host.name() == "n2" => loop {
@@ -74,10 +80,18 @@ fn lengths(cluster: &Cluster<Node>) -> Vec<usize> {
 async fn rewritten_file_is_torn_deterministically(cluster: Cluster<Node>) {
     for _ in 0..100 {
         cluster.sleep(10 * MS).await;
-        cluster.inject(PowerLoss { target: "n1".into(), torn: true, at_operation: None, from_seek: false });
+        cluster.inject(PowerLoss {
+            target: "n1".into(),
+            torn: true,
+            at_operation: None,
+            from_seek: false,
+        });
         cluster.restart("n1");
     }
-    assert!(lengths(&cluster).contains(&10_000), "a torn power loss keeps some unsynced data");
+    assert!(
+        lengths(&cluster).contains(&10_000),
+        "a torn power loss keeps some unsynced data"
+    );
 }
 
 #[schism::test(nodes = 1, seeds = 1, service = node(Behaviour::Rewrites))]
@@ -95,7 +109,12 @@ async fn file_survives_a_crash_but_not_a_wipe(cluster: Cluster<Node>) {
 
 #[schism::test(nodes = 2, seeds = 1, service = node(Behaviour::PanicsOnError))]
 async fn node_without_power_neither_sends_nor_panics(cluster: Cluster<Node>) {
-    cluster.inject(PowerLoss { target: "n1".into(), torn: false, at_operation: Some(3), from_seek: false });
+    cluster.inject(PowerLoss {
+        target: "n1".into(),
+        torn: false,
+        at_operation: Some(3),
+        from_seek: false,
+    });
     cluster.sleep(500 * MS).await;
     assert!(lengths(&cluster).is_empty());
 }
@@ -103,7 +122,10 @@ async fn node_without_power_neither_sends_nor_panics(cluster: Cluster<Node>) {
 #[schism::test(nodes = 2, seeds = 1, service = node(Behaviour::PanicsOnError))]
 async fn panic_on_a_disk_error_restarts_the_node(cluster: Cluster<Node>) {
     cluster.sleep(50 * MS).await;
-    cluster.inject(DiskErrors { target: "n1".into(), at_operation: None });
+    cluster.inject(DiskErrors {
+        target: "n1".into(),
+        at_operation: None,
+    });
     cluster.sleep(1500 * MS).await;
     assert_eq!(lengths(&cluster), [1, 1]);
 }

@@ -44,7 +44,10 @@ impl Model for Votes {
 
 impl WorkloadModel for Votes {
     fn map_operation(&self, op: &Op) -> Candidate {
-        Candidate { term: op.key().0.into(), id: op.written_value().unwrap_or(0) }
+        Candidate {
+            term: op.key().0.into(),
+            id: op.written_value().unwrap_or(0),
+        }
     }
 }
 
@@ -62,7 +65,12 @@ impl<const SYNCS_DIR: bool> Service for Voter<SYNCS_DIR> {
         if SYNCS_DIR {
             database.pragma_update(None, "synchronous", "EXTRA").unwrap();
         }
-        database.execute("create table if not exists votes (term integer primary key, id integer)", ()).unwrap();
+        database
+            .execute(
+                "create table if not exists votes (term integer primary key, id integer)",
+                (),
+            )
+            .unwrap();
         let handler = move |Candidate { term, id }: Candidate| {
             let transaction = database.transaction()?;
             transaction.execute("insert or ignore into votes values (?1, ?2)", (term, id))?;

@@ -36,7 +36,9 @@ pub fn merged_linearization(
     };
     let mut points = Vec::with_capacity(columns.len());
     for key in &report.keys {
-        let KeyVerdict::Linearizable { order: Some(order) } = &key.verdict else { return None };
+        let KeyVerdict::Linearizable { order: Some(order) } = &key.verdict else {
+            return None;
+        };
         let mut at_ns = 0;
         for id in order {
             at_ns = start_ns(*id).max(at_ns);

@@ -16,7 +16,11 @@ use crate::history::columnar::{CompletionType, INITIAL_CLIENT, NEVER_NS, Operati
 
 /// Explains a witness in one sentence, with clients, values and times.
 pub(super) fn describe_reason(columns: &ColumnarHistory, key: u32, reason: &WitnessReason) -> String {
-    Explainer { columns, key: columns.format_key(key) }.describe(reason)
+    Explainer {
+        columns,
+        key: columns.format_key(key),
+    }
+    .describe(reason)
 }
 
 /// Formats a time with as much precision as needed: `4.210 s`, or `17 ns` below one millisecond.
@@ -59,7 +63,11 @@ fn abbreviate(value: String) -> String {
     if characters.len() <= HEAD_CHARS + "...".len() + TAIL_CHARS {
         return value;
     }
-    characters[..HEAD_CHARS].iter().chain(&['.'; 3]).chain(&characters[characters.len() - TAIL_CHARS..]).collect()
+    characters[..HEAD_CHARS]
+        .iter()
+        .chain(&['.'; 3])
+        .chain(&characters[characters.len() - TAIL_CHARS..])
+        .collect()
 }
 
 struct Explainer<'a> {
@@ -75,7 +83,11 @@ struct Bounds {
 
 impl Explainer<'_> {
     fn row(&self, id: u32) -> OperationRow {
-        self.columns.row(self.columns.index_of(id).expect("a witness should refer only to operations of its history"))
+        self.columns.row(
+            self.columns
+                .index_of(id)
+                .expect("a witness should refer only to operations of its history"),
+        )
     }
 
     fn format_state(&self, value: Option<u64>) -> String {
@@ -97,10 +109,22 @@ impl Explainer<'_> {
             }
             RegisterCall::DeleteWithResult { found: false } => format!("{client} found nothing to delete"),
             RegisterCall::Cas { expected, new } => {
-                format!("{client} swapped {} for {}", self.format_state(expected), self.format_state(Some(new)))
+                format!(
+                    "{client} swapped {} for {}",
+                    self.format_state(expected),
+                    self.format_state(Some(new))
+                )
             }
-            RegisterCall::CasMismatch { expected, found: Some(found), .. } => {
-                format!("{client}'s cas expecting {} found {}", self.format_state(expected), self.format_state(found))
+            RegisterCall::CasMismatch {
+                expected,
+                found: Some(found),
+                ..
+            } => {
+                format!(
+                    "{client}'s cas expecting {} found {}",
+                    self.format_state(expected),
+                    self.format_state(found)
+                )
             }
             RegisterCall::CasMismatch { expected: None, .. } => format!("{client}'s cas found the key present"),
             RegisterCall::CasMismatch { expected, .. } => {
@@ -113,7 +137,11 @@ impl Explainer<'_> {
     fn describe_interval(&self, row: &OperationRow) -> String {
         match row.completion {
             _ if row.client == INITIAL_CLIENT => "from the beginning".to_owned(),
-            CompletionType::Ok => format!("from {} to {}", format_time_ns(row.start_ns), format_time_ns(row.end_ns)),
+            CompletionType::Ok => format!(
+                "from {} to {}",
+                format_time_ns(row.start_ns),
+                format_time_ns(row.end_ns)
+            ),
             CompletionType::Fail | CompletionType::Info => {
                 format!("from {}, outcome unknown", format_time_ns(row.start_ns))
             }
@@ -149,7 +177,9 @@ impl Explainer<'_> {
                 )
             }
             WitnessReason::NeverWritten { operation } => self.describe_never_written(*operation),
-            WitnessReason::Fork { cas: [first, second], .. } => {
+            WitnessReason::Fork {
+                cas: [first, second], ..
+            } => {
                 let (first, second) = (self.row(*first), self.row(*second));
                 let RegisterCall::Cas { expected, .. } = first.call else {
                     unreachable!("only a cas can replace a specific value")
@@ -179,9 +209,12 @@ impl Explainer<'_> {
                 self.describe_within_lifetime(lifetime, &self.row(*operation))
             }
             WitnessReason::TooFewDeletes { needs, deletes, .. } => self.describe_too_few_deletes(needs, deletes.len()),
-            WitnessReason::NoLinearization { operations, since, breaking_operation, until_ns } => {
-                self.describe_no_linearization(operations, *since, *breaking_operation, *until_ns)
-            }
+            WitnessReason::NoLinearization {
+                operations,
+                since,
+                breaking_operation,
+                until_ns,
+            } => self.describe_no_linearization(operations, *since, *breaking_operation, *until_ns),
         }
     }
 
@@ -199,7 +232,11 @@ impl Explainer<'_> {
         };
         let from = since.map_or(String::new(), |since| {
             let read = self.row(since);
-            format!(", starting when {} ({}),", self.describe_action(&read), self.describe_interval(&read))
+            format!(
+                ", starting when {} ({}),",
+                self.describe_action(&read),
+                self.describe_interval(&read)
+            )
         });
         let note = self.search_note(&rows);
         match breaking_operation.map(|id| self.row(id)) {
@@ -210,9 +247,15 @@ impl Explainer<'_> {
                 self.key,
             ),
             None => {
-                let until =
-                    if until_ns == u64::MAX { String::new() } else { format!(" up to {}", format_time_ns(until_ns)) };
-                format!("No order of {number} on {}{until}{from} explains what they returned{note}.", self.key)
+                let until = if until_ns == u64::MAX {
+                    String::new()
+                } else {
+                    format!(" up to {}", format_time_ns(until_ns))
+                };
+                format!(
+                    "No order of {number} on {}{until}{from} explains what they returned{note}.",
+                    self.key
+                )
             }
         }
     }
@@ -230,7 +273,10 @@ impl Explainer<'_> {
         written.sort();
         written.dedup();
         let is_ambiguous = |row: &OperationRow| {
-            matches!(row.call, RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { .. })
+            matches!(
+                row.call,
+                RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { .. }
+            )
         };
         match rows.iter().any(is_ambiguous) {
             _ if written.len() < writes => " (every order was tried because some values were written more than once)",
@@ -256,8 +302,11 @@ impl Explainer<'_> {
             other.key == row.key && wrote
         });
         let is_own_value = matches!(row.call, RegisterCall::CasMismatch { new, .. } if Some(new) == value);
-        let (action, time_text, value) =
-            (self.describe_action(&row), self.describe_interval(&row), self.format_state(value));
+        let (action, time_text, value) = (
+            self.describe_action(&row),
+            self.describe_interval(&row),
+            self.format_state(value),
+        );
         match failed {
             Some(_) if is_own_value => format!(
                 "{action} ({time_text}), which is its own new value: the cas took effect, and was then executed again."
@@ -267,7 +316,10 @@ impl Explainer<'_> {
                 self.columns.format_client(failed.client),
                 format_time_ns(failed.start_ns),
             ),
-            None => format!("{action} ({time_text}), but no client ever wrote {value} to {}.", self.key),
+            None => format!(
+                "{action} ({time_text}), but no client ever wrote {value} to {}.",
+                self.key
+            ),
         }
     }
 
@@ -286,8 +338,10 @@ impl Explainer<'_> {
         if matches!(earlier.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. })
             && self.cluster_value(later) != self.cluster_value(earlier)
         {
-            let (old, new) =
-                (self.format_state(self.cluster_value(earlier)), self.format_state(self.cluster_value(later)));
+            let (old, new) = (
+                self.format_state(self.cluster_value(earlier)),
+                self.format_state(self.cluster_value(later)),
+            );
             let (action, at) = (self.describe_action(earlier), format_time_ns(earlier.start_ns));
             return match later.call {
                 RegisterCall::Cas { .. } => {
@@ -369,8 +423,16 @@ impl Explainer<'_> {
             _ => (self.cluster_value(&read), self.cluster_value(&proof)),
         };
         let by_client = |row: &OperationRow| row.client != INITIAL_CLIENT;
-        let old_write = old.writes.iter().map(|id| self.row(*id)).find(|row| self.cluster_value(row) == old_value);
-        let new_write = new.writes.iter().map(|id| self.row(*id)).find(|row| self.cluster_value(row) == new_value);
+        let old_write = old
+            .writes
+            .iter()
+            .map(|id| self.row(*id))
+            .find(|row| self.cluster_value(row) == old_value);
+        let new_write = new
+            .writes
+            .iter()
+            .map(|id| self.row(*id))
+            .find(|row| self.cluster_value(row) == new_value);
         let replaced = match (old_write, new_write) {
             (Some(old), Some(new)) => old.end_ns < new.start_ns,
             (None, Some(_)) => old_value.is_none(),
@@ -397,7 +459,10 @@ impl Explainer<'_> {
                 )
             }
             (RegisterCall::Put(_) | RegisterCall::Cas { .. }, _) => {
-                format!("{action} at {at}, but {new_text} had replaced {old_text} by {}.", format_time_ns(proof.end_ns))
+                format!(
+                    "{action} at {at}, but {new_text} had replaced {old_text} by {}.",
+                    format_time_ns(proof.end_ns)
+                )
             }
             _ => format!(
                 "{action} at {at}, but {new_text} had replaced {old_text}: {} had seen {new_text} by {}.",
@@ -429,7 +494,10 @@ impl Explainer<'_> {
 
     fn describe_too_few_deletes(&self, needs: &[RequiredDelete], deletes: usize) -> String {
         let [need] = needs else {
-            let reads: Vec<String> = needs.iter().map(|need| self.describe_action(&self.row(need.read))).collect();
+            let reads: Vec<String> = needs
+                .iter()
+                .map(|need| self.describe_action(&self.row(need.read)))
+                .collect();
             return format!(
                 "Each of {} reads that found {} absent needs its own delete, but only {deletes} could have taken \
                  effect in time: {}.",
@@ -441,7 +509,11 @@ impl Explainer<'_> {
         let read = self.row(need.read);
         let last = self.bounds(&need.after).last;
         let before = last.map_or(String::new(), |last| {
-            format!(" after {} ({})", self.describe_action(&last), self.describe_interval(&last))
+            format!(
+                " after {} ({})",
+                self.describe_action(&last),
+                self.describe_interval(&last)
+            )
         });
         format!(
             "{} ({}), but no delete of {} can have happened{before}.",
@@ -465,7 +537,10 @@ mod tests {
     #[test]
     fn long_value_keeps_its_start_and_end() {
         assert_eq!(abbreviate("é".repeat(40)), "é".repeat(40));
-        assert_eq!(abbreviate(format!("<{}>", "é".repeat(39))), format!("<{}...{}>", "é".repeat(9), "é".repeat(26)));
+        assert_eq!(
+            abbreviate(format!("<{}>", "é".repeat(39))),
+            format!("<{}...{}>", "é".repeat(9), "é".repeat(26))
+        );
     }
 
     #[test]

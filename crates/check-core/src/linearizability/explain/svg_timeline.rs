@@ -22,7 +22,10 @@ pub fn witness_svg(columns: &ColumnarHistory, witness: &Witness, detail: Timelin
 
 /// Renders a linearization as a complete SVG document, from top to bottom, with a dot at each linearization point.
 pub fn linearization_svg(columns: &ColumnarHistory, order: &[LinearizationPoint], detail: TimelineDetail) -> String {
-    render_svg(&Timeline::from_linearization(columns, order, detail), "A linearization of all operations")
+    render_svg(
+        &Timeline::from_linearization(columns, order, detail),
+        "A linearization of all operations",
+    )
 }
 
 fn render_svg(timeline: &Timeline, title: &str) -> String {
@@ -52,7 +55,10 @@ fn render_svg(timeline: &Timeline, title: &str) -> String {
                 continue;
             }
             TimelineRow::Gap(gap) => {
-                let _ = writeln!(text, "<text x=\"{MARGIN}\" y=\"{middle}\" fill=\"#555555\">{gap}</text>");
+                let _ = writeln!(
+                    text,
+                    "<text x=\"{MARGIN}\" y=\"{middle}\" fill=\"#555555\">{gap}</text>"
+                );
                 continue;
             }
         };
@@ -60,9 +66,17 @@ fn render_svg(timeline: &Timeline, title: &str) -> String {
         // Writes are dark and reads are light, so they remain distinct in greyscale.
         let reads = matches!(bar.row.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
         let fill = if reads { "#9ecae1" } else { "#08519c" };
-        let dash = if bar.to.is_none() { " stroke-dasharray=\"4 3\" fill-opacity=\"0.35\"" } else { "" };
+        let dash = if bar.to.is_none() {
+            " stroke-dasharray=\"4 3\" fill-opacity=\"0.35\""
+        } else {
+            ""
+        };
         let point = bar.point.map_or(String::new(), |at| {
-            format!("<circle cx=\"{}\" cy=\"{}\" r=\"5\" fill=\"#fdae6b\" stroke=\"#111111\"/>", x_of(at), middle - 4)
+            format!(
+                "<circle cx=\"{}\" cy=\"{}\" r=\"5\" fill=\"#fdae6b\" stroke=\"#111111\"/>",
+                x_of(at),
+                middle - 4
+            )
         });
         let _ = writeln!(
             text,
@@ -85,5 +99,9 @@ fn render_svg(timeline: &Timeline, title: &str) -> String {
 }
 
 fn escape(text: &str) -> String {
-    escape_control_chars(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    escape_control_chars(text)
+        .replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;")
 }

@@ -64,9 +64,16 @@ pub fn timeline_operation_ids(columns: &ColumnarHistory, witness: &Witness, deta
     }
     let row = |id: &u32| columns.index_of(*id).map(|at| columns.row(at));
     let mut chosen = witness.reason.essential_operations();
-    if let WitnessReason::NoLinearization { breaking_operation: None, .. } = witness.reason {
+    if let WitnessReason::NoLinearization {
+        breaking_operation: None,
+        ..
+    } = witness.reason
+    {
         // The breaking response is unknown, but it is one of the last.
-        let last = all.iter().filter(|id| row(id).is_some_and(|row| row.end_ns == witness.at_ns)).copied();
+        let last = all
+            .iter()
+            .filter(|id| row(id).is_some_and(|row| row.end_ns == witness.at_ns))
+            .copied();
         chosen.splice(..0, last);
     }
     let first = chosen.first().and_then(row);
@@ -81,7 +88,11 @@ pub fn timeline_operation_ids(columns: &ColumnarHistory, witness: &Witness, deta
     let mut others: Vec<OperationRow> = all.iter().filter_map(row).collect();
     others.sort_by_key(|row| (row.start_ns.abs_diff(at_ns), row.id));
     chosen.extend(
-        others.iter().filter(|row| writes_observed(row)).take(TimelineDetail::MAX_PRIORITY_WRITES).map(|row| row.id),
+        others
+            .iter()
+            .filter(|row| writes_observed(row))
+            .take(TimelineDetail::MAX_PRIORITY_WRITES)
+            .map(|row| row.id),
     );
     chosen.extend(others.iter().map(|row| row.id));
     let mut distinct: Vec<u32> = Vec::new();
@@ -99,8 +110,10 @@ const MAX_NEMESIS_EVENTS: usize = 12;
 impl Timeline {
     /// Creates a timeline of a witness's operations, in order of invocation.
     pub(crate) fn from_witness(columns: &ColumnarHistory, witness: &Witness, detail: TimelineDetail) -> Timeline {
-        let shown: Vec<(u32, Option<u64>)> =
-            timeline_operation_ids(columns, witness, detail).into_iter().map(|id| (id, None)).collect();
+        let shown: Vec<(u32, Option<u64>)> = timeline_operation_ids(columns, witness, detail)
+            .into_iter()
+            .map(|id| (id, None))
+            .collect();
         Timeline::new(columns, &witness.operations, &shown, " in the witness")
     }
 
@@ -110,10 +123,17 @@ impl Timeline {
         order: &[LinearizationPoint],
         detail: TimelineDetail,
     ) -> Timeline {
-        let max_shown = if detail == TimelineDetail::All { order.len() } else { TimelineDetail::MAX_OPERATIONS };
+        let max_shown = if detail == TimelineDetail::All {
+            order.len()
+        } else {
+            TimelineDetail::MAX_OPERATIONS
+        };
         let all: Vec<u32> = order.iter().map(|point| point.id).collect();
-        let shown: Vec<(u32, Option<u64>)> =
-            order.iter().take(max_shown).map(|point| (point.id, Some(point.at_ns))).collect();
+        let shown: Vec<(u32, Option<u64>)> = order
+            .iter()
+            .take(max_shown)
+            .map(|point| (point.id, Some(point.at_ns)))
+            .collect();
         Timeline::new(columns, &all, &shown, "")
     }
 
@@ -123,8 +143,10 @@ impl Timeline {
         let row = |(id, point): &(u32, Option<u64>)| columns.index_of(*id).map(|at| (columns.row(at), *point));
         let rows: Vec<(OperationRow, Option<u64>)> = shown.iter().filter_map(row).collect();
         // Invocations precede completions at equal times.
-        let mut instants: Vec<(u64, bool)> =
-            rows.iter().flat_map(|(row, _)| [(row.start_ns, false), (row.end_ns, true)]).collect();
+        let mut instants: Vec<(u64, bool)> = rows
+            .iter()
+            .flat_map(|(row, _)| [(row.start_ns, false), (row.end_ns, true)])
+            .collect();
         instants.retain(|(at, _)| *at != NEVER_NS);
         instants.extend(rows.iter().filter_map(|(_, point)| point.map(|at_ns| (at_ns, false))));
         let last_ns = instants.iter().max().map_or(0, |(at_ns, _)| *at_ns);
@@ -132,12 +154,18 @@ impl Timeline {
         // A fault that started before the first operation may still be active.
         let until = columns.nemesis_events.partition_point(|event| event.at_ns <= last_ns);
         let before = columns.nemesis_events.partition_point(|event| event.at_ns < first_ns);
-        let nemesis_events = &columns.nemesis_events
-            [before.saturating_sub(1).max(until.saturating_sub(MAX_NEMESIS_EVENTS)).min(until)..until];
+        let nemesis_events = &columns.nemesis_events[before
+            .saturating_sub(1)
+            .max(until.saturating_sub(MAX_NEMESIS_EVENTS))
+            .min(until)..until];
         instants.extend(nemesis_events.iter().map(|event| (event.at_ns, false)));
         instants.sort();
         instants.dedup();
-        let step = |instant| instants.binary_search(&instant).expect("every instant should be on the axis");
+        let step = |instant| {
+            instants
+                .binary_search(&instant)
+                .expect("every instant should be on the axis")
+        };
         let bar = |(row, point): (OperationRow, Option<u64>)| Bar {
             client: if row.client == INITIAL_CLIENT {
                 "initially".to_owned()
@@ -158,11 +186,18 @@ impl Timeline {
         let mut lines: Vec<TimelineRow> = nemesis_events
             .iter()
             .map(|event| {
-                TimelineRow::Nemesis(event.name.clone(), format_time_ns(event.at_ns), step((event.at_ns, false)))
+                TimelineRow::Nemesis(
+                    event.name.clone(),
+                    format_time_ns(event.at_ns),
+                    step((event.at_ns, false)),
+                )
             })
             .collect();
         let gap = |omitted: usize| {
-            TimelineRow::Gap(format!("... {omitted} more operation{}{gap_suffix}", if omitted == 1 { "" } else { "s" }))
+            TimelineRow::Gap(format!(
+                "... {omitted} more operation{}{gap_suffix}",
+                if omitted == 1 { "" } else { "s" }
+            ))
         };
         let mut omitted = 0;
         let mut bars = rows.into_iter().map(bar).peekable();
@@ -180,7 +215,10 @@ impl Timeline {
         if omitted > 0 {
             lines.push(gap(omitted));
         }
-        Timeline { lines, steps: instants.len() }
+        Timeline {
+            lines,
+            steps: instants.len(),
+        }
     }
 
     /// Renders the timeline for a terminal of `width` columns, in ASCII unless `unicode` is set. The output ends with a
@@ -199,13 +237,25 @@ impl Timeline {
             }
             TimelineRow::Gap(_) => Default::default(),
         };
-        let widths = [0, 1, 2]
-            .map(|column| self.lines.iter().map(|line| labels(line)[column].chars().count()).max().unwrap_or(0));
+        let widths = [0, 1, 2].map(|column| {
+            self.lines
+                .iter()
+                .map(|line| labels(line)[column].chars().count())
+                .max()
+                .unwrap_or(0)
+        });
         let [client_width, description_width, _] = widths;
         // Use at least one column per step so that the order of operations is visible.
-        let axis =
-            width.saturating_sub(widths.iter().sum::<usize>() + 6).clamp(self.steps.max(2), 8 * self.steps.max(1));
-        let column_of = |step: usize| if self.steps <= 1 { 0 } else { step * (axis - 1) / (self.steps - 1) };
+        let axis = width
+            .saturating_sub(widths.iter().sum::<usize>() + 6)
+            .clamp(self.steps.max(2), 8 * self.steps.max(1));
+        let column_of = |step: usize| {
+            if self.steps <= 1 {
+                0
+            } else {
+                step * (axis - 1) / (self.steps - 1)
+            }
+        };
         let mut text = String::new();
         let mut blank = vec![' '; axis];
         for row in &self.lines {

@@ -25,7 +25,12 @@ impl Model for Bag {
         ret: Option<&Option<u32>>,
         _times: OperationTimes,
     ) -> Vec<Vec<u32>> {
-        let without = |at: usize| bag.iter().enumerate().filter(move |(other, _)| *other != at).map(|(_, item)| *item);
+        let without = |at: usize| {
+            bag.iter()
+                .enumerate()
+                .filter(move |(other, _)| *other != at)
+                .map(|(_, item)| *item)
+        };
         match op {
             Some(item) => vec![bag.iter().copied().chain([*item]).collect()],
             // If the removed element is unknown, several bags are possible.
@@ -40,7 +45,10 @@ impl Model for Bag {
 #[test]
 fn verifier_confirms_only_real_violations() {
     let verify = |removal_ns| {
-        let history = [Invocation::unknown(0, 5, Some(7)), Invocation::ok(1, 0..removal_ns, None, Some(7))];
+        let history = [
+            Invocation::unknown(0, 5, Some(7)),
+            Invocation::ok(1, 0..removal_ns, None, Some(7)),
+        ];
         crate::linearizability::verify::verify_model_violation(&Bag, &history, &ViolationEvidence::new("".into(), &[1]))
     };
     assert_eq!([4, 5].map(|removal_ns| verify(removal_ns).is_ok()), [true, false]);
@@ -48,10 +56,22 @@ fn verifier_confirms_only_real_violations() {
 
 #[test]
 fn machine_reflects_model_properties() {
-    let call = |op| Invocation { client: 0, op, ret: None, start_ns: 0, end_ns: 0 };
+    let call = |op| Invocation {
+        client: 0,
+        op,
+        ret: None,
+        start_ns: 0,
+        end_ns: 0,
+    };
     let history = [call(true), call(false)];
     let states = StateCache::new(vec![None], 1 << 20);
-    let mut machine = ModelMachine { model: &Coin, history: &history, operations: &[0, 1], states, copied_bytes: 0 };
+    let mut machine = ModelMachine {
+        model: &Coin,
+        history: &history,
+        operations: &[0, 1],
+        states,
+        copied_bytes: 0,
+    };
     assert_eq!([machine.is_read(0), machine.is_read(1)], [false, true]);
     let tossed = machine.step(0, 0).unwrap();
     assert_eq!(
@@ -105,7 +125,13 @@ fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
             log.pop();
         }
         let ret = (!is_unknown).then(|| log.clone());
-        Invocation { client: 0, op, ret, start_ns: 10 * record + 7 * record % 40, end_ns: 10 * record + 41 }
+        Invocation {
+            client: 0,
+            op,
+            ret,
+            start_ns: 10 * record + 7 * record % 40,
+            end_ns: 10 * record + 41,
+        }
     };
     (0..1_000).map(call).collect()
 }
@@ -114,29 +140,64 @@ fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
 fn large_states_stay_within_memory_budget() {
     let mut history = long_history(33);
     // Too small to cache all states, so evicted states are recomputed.
-    let budget = SearchBudget { memory_bytes: 4 << 20, ..SearchBudget::default() };
+    let budget = SearchBudget {
+        memory_bytes: 4 << 20,
+        ..SearchBudget::default()
+    };
     let [(0, SearchVerdict::Linearizable(_))] = search_linearizations(&Log { grows: false }, &history, budget)[..]
     else {
         panic!("indeterminate operations should not cause a violation");
     };
     history[990].ret.as_mut().unwrap().remove(3);
-    let lost = search_linearizations(&Log { grows: true }, &history, SearchBudget { memory_bytes: 64 << 20, ..budget });
+    let lost = search_linearizations(
+        &Log { grows: true },
+        &history,
+        SearchBudget {
+            memory_bytes: 64 << 20,
+            ..budget
+        },
+    );
     assert_eq!(lost, [(0, SearchVerdict::Violation)]);
-    let tight = SearchBudget { memory_bytes: 1 << 10, ..budget };
-    assert_eq!(search_linearizations(&Log { grows: true }, &history, tight), [(0, SearchVerdict::Unknown)]);
+    let tight = SearchBudget {
+        memory_bytes: 1 << 10,
+        ..budget
+    };
+    assert_eq!(
+        search_linearizations(&Log { grows: true }, &history, tight),
+        [(0, SearchVerdict::Unknown)]
+    );
 }
 
 #[test]
 fn nondeterministic_model_is_supported() {
-    let call = |op, ret, start_ns| Invocation { client: 0, op, ret, start_ns, end_ns: start_ns + 1 };
+    let call = |op, ret, start_ns| Invocation {
+        client: 0,
+        op,
+        ret,
+        start_ns,
+        end_ns: start_ns + 1,
+    };
     let put = |item, at| call(Some(item), Some(None), at);
-    let history =
-        |second| vec![put(1, 0), put(2, 2), put(3, 4), call(None, None, 6), call(None, Some(Some(second)), 8)];
+    let history = |second| {
+        vec![
+            put(1, 0),
+            put(2, 2),
+            put(3, 4),
+            call(None, None, 6),
+            call(None, Some(Some(second)), 8),
+        ]
+    };
     for taken in [1, 2, 3] {
         let verdicts = search_linearizations(&Bag, &history(taken), SearchBudget::default());
-        assert!(matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]), "{taken}: {verdicts:?}");
+        assert!(
+            matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]),
+            "{taken}: {verdicts:?}"
+        );
     }
-    assert_eq!(search_linearizations(&Bag, &history(4), SearchBudget::default()), [(0, SearchVerdict::Violation)]);
+    assert_eq!(
+        search_linearizations(&Bag, &history(4), SearchBudget::default()),
+        [(0, SearchVerdict::Violation)]
+    );
     let mut all = history(1);
     all.extend([call(None, Some(Some(2)), 10), call(None, Some(Some(3)), 12)]);
     assert!(matches!(
@@ -144,7 +205,10 @@ fn nondeterministic_model_is_supported() {
         [(0, SearchVerdict::Linearizable(_))]
     ));
     all.push(call(None, Some(Some(3)), 14));
-    assert_eq!(search_linearizations(&Bag, &all, SearchBudget::default()), [(0, SearchVerdict::Violation)]);
+    assert_eq!(
+        search_linearizations(&Bag, &all, SearchBudget::default()),
+        [(0, SearchVerdict::Violation)]
+    );
 }
 
 /// A coin that may show either side until a client reads it.
@@ -179,13 +243,25 @@ impl Model for Coin {
 
 #[test]
 fn read_narrows_nondeterministic_state() {
-    let call = |op, ret, start_ns| Invocation { client: 0, op, ret: Some(ret), start_ns, end_ns: start_ns + 1 };
+    let call = |op, ret, start_ns| Invocation {
+        client: 0,
+        op,
+        ret: Some(ret),
+        start_ns,
+        end_ns: start_ns + 1,
+    };
     for side in [false, true] {
         let seen = [call(true, true, 0), call(false, side, 2), call(false, side, 4)];
         let verdicts = search_linearizations(&Coin, &seen, SearchBudget::default());
-        assert!(matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]), "{verdicts:?}");
+        assert!(
+            matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]),
+            "{verdicts:?}"
+        );
         let flipped = [call(true, true, 0), call(false, side, 2), call(false, !side, 4)];
-        assert_eq!(search_linearizations(&Coin, &flipped, SearchBudget::default()), [(0, SearchVerdict::Violation)]);
+        assert_eq!(
+            search_linearizations(&Coin, &flipped, SearchBudget::default()),
+            [(0, SearchVerdict::Violation)]
+        );
     }
 }
 
@@ -207,7 +283,10 @@ impl Model for Lease {
     }
 
     fn steps(&self, ends_ns: &u64, (): &(), ret: Option<&bool>, times: OperationTimes) -> Vec<u64> {
-        let granted = times.returned_ns.is_none_or(|at_ns| at_ns >= *ends_ns).then(|| times.called_ns + 10);
+        let granted = times
+            .returned_ns
+            .is_none_or(|at_ns| at_ns >= *ends_ns)
+            .then(|| times.called_ns + 10);
         match ret {
             Some(false) => vec![*ends_ns],
             _ => granted.into_iter().collect(),
@@ -217,7 +296,13 @@ impl Model for Lease {
 
 #[test]
 fn time_dependent_model_is_supported() {
-    let call = |start_ns| Invocation { client: 0, op: (), ret: Some(true), start_ns, end_ns: start_ns + 1 };
+    let call = |start_ns| Invocation {
+        client: 0,
+        op: (),
+        ret: Some(true),
+        start_ns,
+        end_ns: start_ns + 1,
+    };
     let [(_, SearchVerdict::Linearizable(_))] =
         search_linearizations(&Lease, &[call(0), call(20)], SearchBudget::default())[..]
     else {

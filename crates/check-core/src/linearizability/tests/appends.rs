@@ -23,7 +23,11 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
     let mut states: Vec<Option<u64>> = vec![None];
     for at in 0..count {
         let pieces = ALPHABETS[alphabet];
-        let piece = pieces[if alphabet == 0 { at } else { random.random_range(0..pieces.len()) }];
+        let piece = pieces[if alphabet == 0 {
+            at
+        } else {
+            random.random_range(0..pieces.len())
+        }];
         let (current, other) = (states[states.len() - 1], states[random.random_range(0..states.len())]);
         let text = current.map_or(String::new(), |value| columns.interned.raw_text(value).into_owned());
         let mut intern = |text: String| columns.interned.intern_value(InternedValue::Text(text));
@@ -39,18 +43,44 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
             10 if alphabet == 4 => (RegisterCall::Put(1), Some(1)),
             10 | 11 => (RegisterCall::Delete, None),
             12 => (RegisterCall::Cas { expected: seen, new }, Some(new)),
-            13 => (RegisterCall::CasMismatch { expected: Some(appended), new, found: Some(seen) }, current),
-            14 => (RegisterCall::CasMismatch { expected: other, new, found: None }, current),
+            13 => (
+                RegisterCall::CasMismatch {
+                    expected: Some(appended),
+                    new,
+                    found: Some(seen),
+                },
+                current,
+            ),
+            14 => (
+                RegisterCall::CasMismatch {
+                    expected: other,
+                    new,
+                    found: None,
+                },
+                current,
+            ),
             15 => (RegisterCall::DeleteWithResult { found: seen.is_some() }, None),
             _ => (RegisterCall::Append(new), Some(appended)),
         };
         let is_write = !matches!(call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
         let is_unknown = is_write && random.random_bool(0.2);
-        states.push(if is_unknown && random.random_bool(0.5) { current } else { next });
+        states.push(if is_unknown && random.random_bool(0.5) {
+            current
+        } else {
+            next
+        });
         let effect_ns = spread_ns + at as u64;
-        let (start_ns, end_ns) =
-            (effect_ns - random.random_range(0..spread_ns), effect_ns + random.random_range(0..spread_ns));
-        columns.push(row(at as u32, at as u32, call, start_ns, if is_unknown { NEVER_NS } else { end_ns }));
+        let (start_ns, end_ns) = (
+            effect_ns - random.random_range(0..spread_ns),
+            effect_ns + random.random_range(0..spread_ns),
+        );
+        columns.push(row(
+            at as u32,
+            at as u32,
+            call,
+            start_ns,
+            if is_unknown { NEVER_NS } else { end_ns },
+        ));
     }
     columns
 }
@@ -80,11 +110,18 @@ fn appends_match_brute_force_with_valid_certificates() {
             let expected = has_linearization(&ReferenceRegister::new(&columns.interned), &rows);
             assert_eq!(is_linearizable, expected, "seed {seed}:\n{}", format_history(&columns));
         }
-        for key in report.keys.iter().filter(|key| key.algorithm == CheckAlgorithm::Appends) {
+        for key in report
+            .keys
+            .iter()
+            .filter(|key| key.algorithm == CheckAlgorithm::Appends)
+        {
             decided[usize::from(is_linearizable)][usize::from(key.steps > 0)] += 1;
         }
     }
-    assert!(seeds(1).count() == 1 || decided.as_flattened().iter().all(|count| *count > 100), "{decided:?}");
+    assert!(
+        seeds(1).count() == 1 || decided.as_flattened().iter().all(|count| *count > 100),
+        "{decided:?}"
+    );
 }
 
 /// The verifier accepts a witness with a write removed only if that write cannot have been observed.
@@ -100,8 +137,17 @@ fn no_witness_is_accepted_for_a_linearizable_history() {
                 breaking_operation: None,
                 until_ns: u64::MAX,
             };
-            let witness = Witness { key: Key(7), operations, reason, explanation: String::new(), at_ns: 0 };
-            assert!(verify::verify_witness(&columns, &witness).is_err(), "seed {seed} without {omitted}");
+            let witness = Witness {
+                key: Key(7),
+                operations,
+                reason,
+                explanation: String::new(),
+                at_ns: 0,
+            };
+            assert!(
+                verify::verify_witness(&columns, &witness).is_err(),
+                "seed {seed} without {omitted}"
+            );
         }
     }
 }
@@ -110,13 +156,24 @@ fn no_witness_is_accepted_for_a_linearizable_history() {
 fn unique_appends_need_no_search_at_high_concurrency() {
     for (seed, stale) in (0..4).zip([false, true].into_iter().cycle()) {
         let mix = OperationMix::Appends;
-        let config =
-            GeneratorConfig { operations: 1_000, clients: 50, keys: 1, unknown_ppm: 50_000, mix, values: None, stale };
+        let config = GeneratorConfig {
+            operations: 1_000,
+            clients: 50,
+            keys: 1,
+            unknown_ppm: 50_000,
+            mix,
+            values: None,
+            stale,
+        };
         let columns = generate_history(config, seed);
         let report = check_columns(&columns, CheckOptions::default());
         assert_eq!(report.is_linearizable(), Some(!stale), "seed {seed}");
         // Minimizing a violation turns a read into a second write of its value.
-        assert!(report.keys[0].steps <= if stale { 1_000 } else { 0 }, "seed {seed}: {}", report.keys[0].steps);
+        assert!(
+            report.keys[0].steps <= if stale { 1_000 } else { 0 },
+            "seed {seed}: {}",
+            report.keys[0].steps
+        );
         assert_eq!(verify::verify_report(&columns, &report), Ok(()), "seed {seed}");
     }
 }

@@ -9,7 +9,12 @@ fn arrangements(ids: &[u32]) -> Vec<Vec<u32>> {
     let mut all = vec![Vec::new()];
     let mut at = 0;
     while let Some(prefix) = all.get(at).cloned() {
-        all.extend(ids.iter().copied().filter(|id| !prefix.contains(id)).map(|id| [&prefix[..], &[id]].concat()));
+        all.extend(
+            ids.iter()
+                .copied()
+                .filter(|id| !prefix.contains(id))
+                .map(|id| [&prefix[..], &[id]].concat()),
+        );
         at += 1;
     }
     all
@@ -24,14 +29,29 @@ fn some_order_is_accepted_iff_linearizable() {
         if own.len() > 4 {
             continue;
         }
-        let failed = OperationRow { id: 8, completion: CompletionType::Fail, call: RegisterCall::Put(1), ..own[0] };
-        let other_key = OperationRow { id: 9, key: 4, call: RegisterCall::Put(1), ..own[0] };
+        let failed = OperationRow {
+            id: 8,
+            completion: CompletionType::Fail,
+            call: RegisterCall::Put(1),
+            ..own[0]
+        };
+        let other_key = OperationRow {
+            id: 9,
+            key: 4,
+            call: RegisterCall::Put(1),
+            ..own[0]
+        };
         let columns: ColumnarHistory = own.into_iter().chain([failed, other_key]).collect();
         let key_history: ColumnarHistory = columns.rows().filter(|row| row.key == 3).collect();
         let mut accepted = arrangements(&columns.ids);
         accepted.retain(|order| verify::verify_linearization(&columns, 3, order).is_ok());
         let expected = brute_force(&key_history);
-        assert_eq!(!accepted.is_empty(), expected, "seed {seed}: {accepted:?}\n{}", format_history(&columns));
+        assert_eq!(
+            !accepted.is_empty(),
+            expected,
+            "seed {seed}: {accepted:?}\n{}",
+            format_history(&columns)
+        );
         assert!(
             !accepted.iter().flatten().any(|id| *id > 7),
             "seed {seed}: an accepted order contains a failed operation or one on another key"
@@ -97,7 +117,9 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
             variant => contradictory_history(seed, variant == 1),
         };
         let report = check_columns(&columns, CheckOptions::default());
-        let Some(witness) = report.witnesses().next() else { continue };
+        let Some(witness) = report.witnesses().next() else {
+            continue;
+        };
         let fixed = make_linearizable(&columns);
         fixable += u32::from(fixed.is_some());
         let times = columns.rows().flat_map(|row| [row.start_ns, row.end_ns]);
@@ -106,8 +128,14 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
         numbers.dedup();
         let proof = serde_json::to_value((&witness.operations, &witness.reason)).unwrap();
         for mutation in mutations(&proof, &numbers).into_iter().chain([proof]) {
-            let Ok((operations, reason)) = serde_json::from_value(mutation) else { continue };
-            let witness = Witness { operations, reason, ..witness.clone() };
+            let Ok((operations, reason)) = serde_json::from_value(mutation) else {
+                continue;
+            };
+            let witness = Witness {
+                operations,
+                reason,
+                ..witness.clone()
+            };
             let result = verify::verify_witness(&columns, &witness);
             hash = rng::hash_bytes(hash, format!("{result:?}").as_bytes());
             *(if result.is_ok() { &mut accepted } else { &mut rejected }) += 1;
@@ -125,9 +153,16 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
 /// An operation invoked at the same time as another's completion may be linearized before it.
 #[test]
 fn tied_times_do_not_cause_a_missing_delete() {
-    let (put, get, absent) = (RegisterCall::Put(1), RegisterCall::Get(Some(1)), RegisterCall::Get(None));
-    let lifetime =
-        |write, last| ChainLifetime { writes: vec![write], first_completed: Some(write), last_invoked: Some(last) };
+    let (put, get, absent) = (
+        RegisterCall::Put(1),
+        RegisterCall::Get(Some(1)),
+        RegisterCall::Get(None),
+    );
+    let lifetime = |write, last| ChainLifetime {
+        writes: vec![write],
+        first_completed: Some(write),
+        last_invoked: Some(last),
+    };
     // The read of absence comes before the value, ...
     let first = [row(0, 0, put, 0, 5), row(1, 1, get, 5, 9), row(2, 2, absent, 5, 6)];
     // ... or after a delete that comes before the value, ...
@@ -151,14 +186,23 @@ fn tied_times_do_not_cause_a_missing_delete() {
         (&after[..], lifetime(0, 1), vec![lifetime(0, 1)]),
     ] {
         let columns: ColumnarHistory = rows.iter().copied().collect();
-        assert_eq!(check_columns(&columns, CheckOptions::default()).is_linearizable(), Some(true));
+        assert_eq!(
+            check_columns(&columns, CheckOptions::default()).is_linearizable(),
+            Some(true)
+        );
         let reason = WitnessReason::TooFewDeletes {
             needs: vec![RequiredDelete { read: 2, after: chain }],
             deletes: vec![],
             lifetimes,
         };
         let operations = columns.ids.clone();
-        let witness = Witness { key: Key(7), operations, reason, explanation: String::new(), at_ns: 0 };
+        let witness = Witness {
+            key: Key(7),
+            operations,
+            reason,
+            explanation: String::new(),
+            at_ns: 0,
+        };
         assert!(verify::verify_witness(&columns, &witness).is_err(), "{witness:?}");
     }
 }

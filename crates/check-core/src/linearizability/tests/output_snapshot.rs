@@ -19,7 +19,13 @@ struct ResultSummary {
 
 impl ResultSummary {
     fn add(&mut self, columns: &ColumnarHistory, budget: SearchBudget) {
-        let report = check_columns(columns, CheckOptions { budget, ..CheckOptions::default() });
+        let report = check_columns(
+            columns,
+            CheckOptions {
+                budget,
+                ..CheckOptions::default()
+            },
+        );
         self.counts[report.is_linearizable().map_or(2, usize::from)] += 1;
         self.steps += report.keys.iter().map(|key| key.steps).sum::<u64>();
         let mut text = format!("{report:?}{:?}", verify::verify_report(columns, &report));
@@ -33,7 +39,11 @@ impl ResultSummary {
     }
 
     fn line(&self, name: &str) -> String {
-        let ResultSummary { counts: [invalid, valid, unknown], steps, hash } = self;
+        let ResultSummary {
+            counts: [invalid, valid, unknown],
+            steps,
+            hash,
+        } = self;
         format!("{name}: {valid} linearizable, {invalid} not, {unknown} undecided, {steps} steps, {hash:016x}\n")
     }
 }
@@ -42,8 +52,11 @@ impl ResultSummary {
 fn rescaled(columns: &ColumnarHistory, seed: u64) -> ColumnarHistory {
     let unit = [1_000, 300_000, 1_000_000, 250_000_007][seed as usize % 4];
     let moved = |ns: u64| if ns == NEVER_NS { ns } else { (ns + 1) * unit };
-    let rows =
-        columns.rows().map(|row| OperationRow { start_ns: moved(row.start_ns), end_ns: moved(row.end_ns), ..row });
+    let rows = columns.rows().map(|row| OperationRow {
+        start_ns: moved(row.start_ns),
+        end_ns: moved(row.end_ns),
+        ..row
+    });
     let mut columns: ColumnarHistory = rows.collect();
     columns.add_initial_values(&[(columns.keys[0], seed % 5)]);
     columns
@@ -53,20 +66,36 @@ fn rescaled(columns: &ColumnarHistory, seed: u64) -> ColumnarHistory {
 fn with_appends(columns: &ColumnarHistory) -> ColumnarHistory {
     let texts = ["a", "b", "ab", "ba", "aa", ""];
     let appended = |row: OperationRow| match row.call {
-        RegisterCall::Put(value) if value % 3 > 0 => OperationRow { call: RegisterCall::Append(value % 2), ..row },
+        RegisterCall::Put(value) if value % 3 > 0 => OperationRow {
+            call: RegisterCall::Append(value % 2),
+            ..row
+        },
         _ => row,
     };
     let mut columns: ColumnarHistory = columns.rows().map(appended).collect();
-    columns.interned.values = (0..).zip(texts).map(|(at, text)| (at, InternedValue::Text(text.into()))).collect();
+    columns.interned.values = (0..)
+        .zip(texts)
+        .map(|(at, text)| (at, InternedValue::Text(text.into())))
+        .collect();
     columns
 }
 
 #[test]
 fn results_match_snapshot() {
-    let (full, tiny) = (SearchBudget::default(), SearchBudget { steps: 12, memory_bytes: 2048 });
+    let (full, tiny) = (
+        SearchBudget::default(),
+        SearchBudget {
+            steps: 12,
+            memory_bytes: 2048,
+        },
+    );
     let mut table = String::new();
     let memory = |memory_bytes| SearchBudget { memory_bytes, ..full };
-    for (name, creates, budget) in [("small", false, full), ("creates", true, full), ("little budget", false, tiny)] {
+    for (name, creates, budget) in [
+        ("small", false, full),
+        ("creates", true, full),
+        ("little budget", false, tiny),
+    ] {
         let mut summary = ResultSummary::default();
         (0..1500).for_each(|seed| summary.add(&small_history_with(seed, creates), budget));
         table += &summary.line(name);
@@ -77,9 +106,11 @@ fn results_match_snapshot() {
         appended.add(&with_appends(&small_history(seed)), full);
     }
     table += &(moved.line("later") + &appended.line("texts"));
-    for (name, repeats, budget) in
-        [("few deletes", false, full), ("repeated values", true, full), ("little memory", true, memory(420))]
-    {
+    for (name, repeats, budget) in [
+        ("few deletes", false, full),
+        ("repeated values", true, full),
+        ("little memory", true, memory(420)),
+    ] {
         let mut summary = ResultSummary::default();
         for seed in 0..1000 {
             summary.add(&contradictory_history(seed, repeats), budget);
@@ -90,17 +121,36 @@ fn results_match_snapshot() {
     let mut summary = ResultSummary::default();
     (0..1000).for_each(|seed| summary.add(&with_appends(&small_history(seed)), memory(400)));
     table += &summary.line("texts, little memory");
-    for mix in [OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes, OperationMix::Creates] {
+    for mix in [
+        OperationMix::ReadWrite,
+        OperationMix::Cas,
+        OperationMix::Deletes,
+        OperationMix::Creates,
+    ] {
         for values in [None, Some(4)] {
             let mut summary = ResultSummary::default();
             for seed in 0..36 {
                 let (clients, keys, stale) = (3 + seed as usize % 9, 1 + seed as usize % 2, seed % 3 > 0);
-                let config = GeneratorConfig { operations: 60, clients, keys, unknown_ppm: 60_000, mix, values, stale };
+                let config = GeneratorConfig {
+                    operations: 60,
+                    clients,
+                    keys,
+                    unknown_ppm: 60_000,
+                    mix,
+                    values,
+                    stale,
+                };
                 summary.add(&generate_history(config, seed), SearchBudget { steps: 20_000, ..full });
             }
-            table += &summary
-                .line(&format!("{mix:?} of {}", values.map_or("unique values".into(), |n| format!("{n} values"))));
+            table += &summary.line(&format!(
+                "{mix:?} of {}",
+                values.map_or("unique values".into(), |n| format!("{n} values"))
+            ));
         }
     }
-    assert_eq!(table, include_str!("output_snapshot.txt"), "the results changed; the new table is:\n{table}");
+    assert_eq!(
+        table,
+        include_str!("output_snapshot.txt"),
+        "the results changed; the new table is:\n{table}"
+    );
 }

@@ -51,7 +51,10 @@ pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
         },
         false => config,
     };
-    let config = SmallHistoryConfig { operations: random.random_range(1..=8), ..config };
+    let config = SmallHistoryConfig {
+        operations: random.random_range(1..=8),
+        ..config
+    };
     let span = random.random_range(2..=3 * config.operations as u64);
     let mut rows: Vec<OperationRow> = Vec::new();
     let mut effects: Vec<(u64, usize)> = Vec::new();
@@ -59,7 +62,11 @@ pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
         let start_ns = random.random_range(0..span);
         let end_ns = start_ns + random.random_range(0..=span / 2 + 1);
         let unknown = config.unknown && random.random_bool(0.25);
-        let own = if config.repeats { random.random_range(0..3) } else { at as u64 + 1 };
+        let own = if config.repeats {
+            random.random_range(0..3)
+        } else {
+            at as u64 + 1
+        };
         let any = random.random_range(0..=config.operations as u64 + 1);
         let other = if config.repeats { any % 3 } else { any };
         let seen = if random.random_bool(0.2) { None } else { Some(other) };
@@ -68,10 +75,20 @@ pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
             0..4 => RegisterCall::Get(seen),
             4..7 => RegisterCall::Put(own),
             7..9 if config.deletes => RegisterCall::Delete,
-            9 if config.unusual_results => RegisterCall::DeleteWithResult { found: random.random_bool(0.5) },
+            9 if config.unusual_results => RegisterCall::DeleteWithResult {
+                found: random.random_bool(0.5),
+            },
             9..12 if config.cas => match random.random_range(0..4) {
-                0 => RegisterCall::CasMismatch { expected, new: own, found: Some(seen) },
-                1 if config.unusual_results => RegisterCall::CasMismatch { expected, new: own, found: None },
+                0 => RegisterCall::CasMismatch {
+                    expected,
+                    new: own,
+                    found: Some(seen),
+                },
+                1 if config.unusual_results => RegisterCall::CasMismatch {
+                    expected,
+                    new: own,
+                    found: None,
+                },
                 _ => RegisterCall::Cas { expected, new: own },
             },
             _ => RegisterCall::Put(own),
@@ -84,7 +101,11 @@ pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
             call,
             start_ns,
             end_ns: if unknown { NEVER_NS } else { end_ns },
-            completion: if unknown { CompletionType::Info } else { CompletionType::Ok },
+            completion: if unknown {
+                CompletionType::Info
+            } else {
+                CompletionType::Ok
+            },
         });
     }
     if config.plausible {
@@ -99,12 +120,19 @@ pub(super) fn contradictory_history(seed: u64, repeats: bool) -> ColumnarHistory
     let mut random = rng::stream(seed, "linearizability/contradictory");
     let operation = |id: u32| {
         let start_ns = 2 * u64::from(id) + random.random_range(0..3);
-        let end_ns = if random.random_bool(0.1) { NEVER_NS } else { start_ns + random.random_range(0..6) };
+        let end_ns = if random.random_bool(0.1) {
+            NEVER_NS
+        } else {
+            start_ns + random.random_range(0..6)
+        };
         let written = u64::from(if repeats { id % 3 } else { id });
         let call = match random.random_range(0..8) {
             0..3 => RegisterCall::Put(written),
             3..5 => RegisterCall::Delete,
-            5 => RegisterCall::Cas { expected: Some(random.random_range(0..7)), new: written },
+            5 => RegisterCall::Cas {
+                expected: Some(random.random_range(0..7)),
+                new: written,
+            },
             _ => RegisterCall::Get(repeats.then(|| random.random_range(0..3))),
         };
         row(id, id, call, start_ns, end_ns)
@@ -132,17 +160,28 @@ fn simulate_responses(
             RegisterCall::Get(_) => RegisterCall::Get(current),
             RegisterCall::Cas { new, expected } => {
                 // Usually expect the current value, or few cas operations would succeed.
-                let expected =
-                    if random.random_bool(0.7) && (config.creates || current.is_some()) { current } else { expected };
+                let expected = if random.random_bool(0.7) && (config.creates || current.is_some()) {
+                    current
+                } else {
+                    expected
+                };
                 match current == expected || rows[at].completion == CompletionType::Info {
                     true => RegisterCall::Cas { expected, new },
-                    false => RegisterCall::CasMismatch { expected, new, found: Some(current) },
+                    false => RegisterCall::CasMismatch {
+                        expected,
+                        new,
+                        found: Some(current),
+                    },
                 }
             }
-            RegisterCall::CasMismatch { expected, new, found } if current != expected => {
-                RegisterCall::CasMismatch { expected, new, found: found.map(|_| current) }
-            }
-            RegisterCall::DeleteWithResult { .. } => RegisterCall::DeleteWithResult { found: current.is_some() },
+            RegisterCall::CasMismatch { expected, new, found } if current != expected => RegisterCall::CasMismatch {
+                expected,
+                new,
+                found: found.map(|_| current),
+            },
+            RegisterCall::DeleteWithResult { .. } => RegisterCall::DeleteWithResult {
+                found: current.is_some(),
+            },
             call => call,
         };
         rows[at].call = call;

@@ -7,7 +7,10 @@ use RegisterCall::{Delete, Get, Put};
 type TimedCall = (RegisterCall, u64, u64);
 
 const fn cas(expected: u64, new: u64) -> RegisterCall {
-    RegisterCall::Cas { expected: Some(expected), new }
+    RegisterCall::Cas {
+        expected: Some(expected),
+        new,
+    }
 }
 
 const LINEARIZABLE: &[(&str, &[TimedCall])] = &[
@@ -15,17 +18,40 @@ const LINEARIZABLE: &[(&str, &[TimedCall])] = &[
         "an observed cas proves the write that it replaced",
         &[(Put(1), 0, NEVER_NS), (cas(1, 2), 0, NEVER_NS), (Get(Some(2)), 1, 2)],
     ),
-    ("a backward zone may start inside a forward zone", &[(Put(1), 0, 1), (Put(2), 2, 5), (Get(Some(1)), 3, 4)]),
+    (
+        "a backward zone may start inside a forward zone",
+        &[(Put(1), 0, 1), (Put(2), 2, 5), (Get(Some(1)), 3, 4)],
+    ),
 ];
 
 const NOT_LINEARIZABLE: &[(&str, &[TimedCall])] = &[
-    ("a value is replaced only once", &[(Put(1), 0, 1), (cas(1, 2), 2, 3), (cas(1, 3), 2, 3)]),
-    ("a cas follows the write that it replaced", &[(cas(1, 2), 0, 1), (Put(1), 2, 3)]),
+    (
+        "a value is replaced only once",
+        &[(Put(1), 0, 1), (cas(1, 2), 2, 3), (cas(1, 3), 2, 3)],
+    ),
+    (
+        "a cas follows the write that it replaced",
+        &[(cas(1, 2), 0, 1), (Put(1), 2, 3)],
+    ),
     ("a read follows its write", &[(Get(Some(1)), 0, 1), (Put(1), 2, 3)]),
     ("a chain has no cycle", &[(cas(1, 2), 0, 1), (cas(2, 1), 0, 1)]),
-    ("forward zones are disjoint", &[(Put(1), 0, 1), (Put(2), 2, 3), (Get(Some(1)), 4, 5), (Get(Some(2)), 4, 5)]),
-    ("no backward zone is inside a forward zone", &[(Put(1), 0, 1), (Put(2), 2, 3), (Get(Some(1)), 4, 5)]),
-    ("no delete is inside a forward zone", &[(Put(1), 0, 1), (Delete, 2, 3), (Get(Some(1)), 4, 5)]),
+    (
+        "forward zones are disjoint",
+        &[
+            (Put(1), 0, 1),
+            (Put(2), 2, 3),
+            (Get(Some(1)), 4, 5),
+            (Get(Some(2)), 4, 5),
+        ],
+    ),
+    (
+        "no backward zone is inside a forward zone",
+        &[(Put(1), 0, 1), (Put(2), 2, 3), (Get(Some(1)), 4, 5)],
+    ),
+    (
+        "no delete is inside a forward zone",
+        &[(Put(1), 0, 1), (Delete, 2, 3), (Get(Some(1)), 4, 5)],
+    ),
     (
         "a read of absence that starts inside a forward zone follows it",
         &[(Put(1), 0, 1), (Delete, 0, 3), (Get(None), 2, 7), (Get(Some(1)), 4, 5)],
@@ -38,11 +64,23 @@ const NOT_LINEARIZABLE: &[(&str, &[TimedCall])] = &[
         "a delete follows all earlier chains, not only the last to end",
         &[(Put(1), 0, 5), (Delete, 1, 2), (Put(2), 3, 4), (Get(None), 6, 7)],
     ),
-    ("a delete takes effect before it completes", &[(Delete, 0, 1), (Put(1), 2, 3), (Get(None), 4, 5)]),
-    ("a delete takes effect after it is invoked", &[(Put(1), 0, 1), (Get(None), 2, 3), (Delete, 4, 5)]),
+    (
+        "a delete takes effect before it completes",
+        &[(Delete, 0, 1), (Put(1), 2, 3), (Get(None), 4, 5)],
+    ),
+    (
+        "a delete takes effect after it is invoked",
+        &[(Put(1), 0, 1), (Get(None), 2, 3), (Delete, 4, 5)],
+    ),
     (
         "each period of absence needs its own delete",
-        &[(Delete, 0, 7), (Put(1), 0, 1), (Get(None), 2, 3), (Put(2), 4, 5), (Get(None), 6, 7)],
+        &[
+            (Delete, 0, 7),
+            (Put(1), 0, 1),
+            (Get(None), 2, 3),
+            (Put(2), 4, 5),
+            (Get(None), 6, 7),
+        ],
     ),
 ];
 
@@ -50,11 +88,17 @@ const NOT_LINEARIZABLE: &[(&str, &[TimedCall])] = &[
 fn each_rule_of_the_zone_algorithm_decides_a_history() {
     for (cases, expected) in [(LINEARIZABLE, true), (NOT_LINEARIZABLE, false)] {
         for (rule, calls) in cases {
-            let rows = (0..).zip(*calls).map(|(id, &(call, start_ns, end_ns))| row(id, id, call, start_ns, end_ns));
+            let rows = (0..)
+                .zip(*calls)
+                .map(|(id, &(call, start_ns, end_ns))| row(id, id, call, start_ns, end_ns));
             let columns: ColumnarHistory = rows.collect();
             let report = check_columns(&columns, CheckOptions::default());
             assert_eq!(report.keys[0].algorithm, CheckAlgorithm::Zones, "{rule}");
-            assert_eq!((report.is_linearizable(), brute_force(&columns)), (Some(expected), expected), "{rule}");
+            assert_eq!(
+                (report.is_linearizable(), brute_force(&columns)),
+                (Some(expected), expected),
+                "{rule}"
+            );
             assert_eq!(verify::verify_report(&columns, &report), Ok(()), "{rule}");
         }
     }

@@ -21,16 +21,26 @@ const MAX_OPERATIONS: usize = 5_000;
 /// Returns `None` if the work exceeds `limit`. Work is the number of search states examined multiplied by the number of
 /// operations.
 pub(crate) fn is_linearizable(rows: &[OperationRow], intern_table: &InternTable, limit: u64) -> Option<bool> {
-    let observed =
-        rows.iter().filter_map(|row| observed_state(row).flatten()).map(|value| intern_table.raw_text(value));
+    let observed = rows
+        .iter()
+        .filter_map(|row| observed_state(row).flatten())
+        .map(|value| intern_table.raw_text(value));
     let observed = (rows.iter().any(is_append) && !rows.iter().any(only_excludes)).then(|| observed.collect());
-    let mut search = BruteForce { rows, observed, remaining_work: limit, dead_ends: BTreeSet::new() };
+    let mut search = BruteForce {
+        rows,
+        observed,
+        remaining_work: limit,
+        dead_ends: BTreeSet::new(),
+    };
     search.search(&mut vec![false; rows.len()], &ReferenceRegister::new(intern_table))
 }
 
 /// Returns `true` if an operation reveals only which value the key did not hold.
 fn only_excludes(row: &OperationRow) -> bool {
-    matches!(row.call, RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { found: true })
+    matches!(
+        row.call,
+        RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { found: true }
+    )
 }
 
 /// The value of the key, or `None` if the value is unobservable.
@@ -54,11 +64,22 @@ impl<'a> BruteForce<'a> {
     fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister<'a>) -> Option<bool> {
         let missing = |at: &usize| !done[*at] && self.rows[*at].completion == CompletionType::Ok;
         // An operation cannot go next if it was invoked after a remaining operation completed.
-        let first_end_ns = (0..self.rows.len()).filter(missing).map(|at| self.rows[at].end_ns).min();
-        let Some(first_end_ns) = first_end_ns else { return Some(true) };
+        let first_end_ns = (0..self.rows.len())
+            .filter(missing)
+            .map(|at| self.rows[at].end_ns)
+            .min();
+        let Some(first_end_ns) = first_end_ns else {
+            return Some(true);
+        };
         self.remaining_work = self.remaining_work.checked_sub(self.rows.len() as u64)?;
         let state = self.is_observable(register).then(|| register.state.clone());
-        let remaining = || self.rows.iter().zip(&*done).filter(|(_, is_done)| !**is_done).map(|(row, _)| row);
+        let remaining = || {
+            self.rows
+                .iter()
+                .zip(&*done)
+                .filter(|(_, is_done)| !**is_done)
+                .map(|(row, _)| row)
+        };
         let is_stuck = state.is_none()
             && remaining().all(|row| written_state(row).is_none())
             && remaining().any(|row| row.completion == CompletionType::Ok && observed_state(row).is_some());
@@ -93,7 +114,9 @@ fn may_be_part_of(interned: &InternTable, write: &OperationRow, value: u64) -> b
     match write.call {
         RegisterCall::Append(piece) => value.contains(&*interned.raw_text(piece)),
         // Appends can build any value after a delete.
-        _ => written_state(write).flatten().is_none_or(|start| value.starts_with(&*interned.raw_text(start))),
+        _ => written_state(write)
+            .flatten()
+            .is_none_or(|start| value.starts_with(&*interned.raw_text(start))),
     }
 }
 
@@ -115,10 +138,18 @@ pub(super) fn verify_no_linearization(
         Some(Some(row)) if row.completion == CompletionType::Ok && row.end_ns <= until_ns && !may_write(row) => {
             Some(*row)
         }
-        Some(_) => return Err("the witness starts at an operation that is not one of its reads".to_owned().into()),
+        Some(_) => {
+            return Err("the witness starts at an operation that is not one of its reads"
+                .to_owned()
+                .into());
+        }
     };
     let start_state = match since.map(|row| observed_state(&row)) {
-        Some(None) => return Err("the read at which the witness starts does not report a value".to_owned().into()),
+        Some(None) => {
+            return Err("the read at which the witness starts does not report a value"
+                .to_owned()
+                .into());
+        }
         Some(Some(start_state)) => start_state,
         None => None,
     };
@@ -136,9 +167,18 @@ pub(super) fn verify_no_linearization(
     let matters =
         |row: &OperationRow| may_write(row) && (all_matter || rows.iter().any(|witness_row| sees(witness_row, row)));
     // An operation invoked at `until_ns` may precede a response at the same time.
-    let relevant = all.iter().filter(|row| row.start_ns <= until_ns && !is_before_start(row) && matters(row));
-    if let Some(row) = relevant.into_iter().find(|row| !rows.iter().any(|witness_row| witness_row.id == row.id)) {
-        return Err(format!("operation {} writes an observed value but is missing from the witness", row.id).into());
+    let relevant = all
+        .iter()
+        .filter(|row| row.start_ns <= until_ns && !is_before_start(row) && matters(row));
+    if let Some(row) = relevant
+        .into_iter()
+        .find(|row| !rows.iter().any(|witness_row| witness_row.id == row.id))
+    {
+        return Err(format!(
+            "operation {} writes an observed value but is missing from the witness",
+            row.id
+        )
+        .into());
     }
     // Operations that were in flight at `until_ns`, or concurrent with the starting read, become indeterminate.
     // Indeterminate reads constrain nothing.
@@ -146,15 +186,22 @@ pub(super) fn verify_no_linearization(
         .iter()
         .map(|row| match row.end_ns <= until_ns && row.end_ns != NEVER_NS {
             // The starting read becomes a write of the value that it returned.
-            true if since.is_some_and(|since| since.id == row.id) => {
-                OperationRow { call: start_state.map_or(RegisterCall::Delete, RegisterCall::Put), ..*row }
-            }
+            true if since.is_some_and(|since| since.id == row.id) => OperationRow {
+                call: start_state.map_or(RegisterCall::Delete, RegisterCall::Put),
+                ..*row
+            },
             true if !is_concurrent(row) => *row,
-            _ => OperationRow { completion: CompletionType::Info, ..*row },
+            _ => OperationRow {
+                completion: CompletionType::Info,
+                ..*row
+            },
         })
         .collect();
-    let result =
-        if prefix.len() > MAX_OPERATIONS { None } else { is_linearizable(&prefix, &columns.interned, MAX_WORK) };
+    let result = if prefix.len() > MAX_OPERATIONS {
+        None
+    } else {
+        is_linearizable(&prefix, &columns.interned, MAX_WORK)
+    };
     match result {
         Some(false) => Ok(()),
         Some(true) => Err("the operations of the witness are linearizable".to_owned().into()),

@@ -110,14 +110,21 @@ pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &
         }
         latest_start_ns = latest_start_ns.max(row.start_ns);
         if !register.apply(row.call) {
-            return Err(format!("the response of operation {id} is illegal at its position in the linearization"));
+            return Err(format!(
+                "the response of operation {id} is illegal at its position in the linearization"
+            ));
         }
     }
     let missing = (0..columns.len()).find(|at| {
         let row = columns.row(*at);
         row.key == key && row.completion == CompletionType::Ok && !listed[*at]
     });
-    missing.map_or(Ok(()), |at| Err(format!("operation {} was acknowledged but is not listed", columns.ids[at])))
+    missing.map_or(Ok(()), |at| {
+        Err(format!(
+            "operation {} was acknowledged but is not listed",
+            columns.ids[at]
+        ))
+    })
 }
 
 /// Verifies that `witness` proves the history non-linearizable.
@@ -140,11 +147,16 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
     let is_irrelevant = |row: &OperationRow| {
         row.completion == CompletionType::Fail || (row.completion == CompletionType::Info && !may_write(row))
     };
-    let all: Vec<OperationRow> = columns.rows().filter(|row| row.key == key && !is_irrelevant(row)).collect();
+    let all: Vec<OperationRow> = columns
+        .rows()
+        .filter(|row| row.key == key && !is_irrelevant(row))
+        .collect();
     match &witness.reason {
-        WitnessReason::TooFewDeletes { needs, deletes, lifetimes } => {
-            too_few_deletes::verify_too_few_deletes(&rows, &all, needs, deletes, lifetimes).map_err(VerifyError::from)
-        }
+        WitnessReason::TooFewDeletes {
+            needs,
+            deletes,
+            lifetimes,
+        } => too_few_deletes::verify_too_few_deletes(&rows, &all, needs, deletes, lifetimes).map_err(VerifyError::from),
         WitnessReason::NoLinearization { since, until_ns, .. } => {
             brute_force_search::verify_no_linearization(columns, &rows, &all, *since, *until_ns)
         }
@@ -185,9 +197,9 @@ impl<'a> ReferenceRegister<'a> {
             RegisterCall::Cas { expected, .. } if !holds(expected) => return false,
             RegisterCall::Delete | RegisterCall::DeleteWithResult { .. } => None,
             RegisterCall::Put(value) | RegisterCall::Cas { new: value, .. } => Some(self.content(value)),
-            RegisterCall::Append(piece) => {
-                Some(Content::Text([self.text(), self.interned.raw_text(piece)].concat().into()))
-            }
+            RegisterCall::Append(piece) => Some(Content::Text(
+                [self.text(), self.interned.raw_text(piece)].concat().into(),
+            )),
         };
         true
     }

@@ -26,13 +26,18 @@ pub fn verify_model_violation<M: Model>(
             continue;
         }
         let calls = remaining.iter().map(|at| &history[*at]);
-        let ends_ns = calls.clone().filter(|call| call.ret.is_some()).map(|call| call.end_ns.max(call.start_ns));
+        let ends_ns = calls
+            .clone()
+            .filter(|call| call.ret.is_some())
+            .map(|call| call.end_ns.max(call.start_ns));
         let Some(first_end_ns) = ends_ns.min() else {
             return Err(format!("an order exists, but {}", evidence.message));
         };
         for (at, call) in calls.enumerate().filter(|(_, call)| call.start_ns <= first_end_ns) {
-            let times =
-                OperationTimes { called_ns: call.start_ns, returned_ns: call.ret.as_ref().map(|_| call.end_ns) };
+            let times = OperationTimes {
+                called_ns: call.start_ns,
+                returned_ns: call.ret.as_ref().map(|_| call.end_ns),
+            };
             for next in model.steps(&state, &call.op, call.ret.as_ref(), times) {
                 work += remaining.len();
                 stack.push((next, [&remaining[..at], &remaining[at + 1..]].concat()));

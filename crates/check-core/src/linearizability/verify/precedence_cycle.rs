@@ -18,11 +18,17 @@ type Node = usize;
 /// Verifies that `rows`, a subset of the key's operations `all`, are contradictory.
 pub(super) fn verify_contradiction(rows: &[OperationRow], all: &[OperationRow]) -> Result<(), String> {
     let happened = took_effect(rows, all);
-    let rows: Vec<OperationRow> =
-        rows.iter().zip(&happened).filter(|(_, happened)| **happened).map(|(row, _)| *row).collect();
+    let rows: Vec<OperationRow> = rows
+        .iter()
+        .zip(&happened)
+        .filter(|(_, happened)| **happened)
+        .map(|(row, _)| *row)
+        .collect();
     let impossible = |row: &OperationRow| matches!(row.call, RegisterCall::CasMismatch { expected, found, .. } if found == Some(expected));
     let is_never_written = |row: &OperationRow| match observed_state(row) {
-        Some(Some(value)) => !all.iter().any(|second| written_state(second) == Some(Some(value)) || is_append(second)),
+        Some(Some(value)) => !all
+            .iter()
+            .any(|second| written_state(second) == Some(Some(value)) || is_append(second)),
         _ => false,
     };
     if rows.iter().any(|row| impossible(row) || is_never_written(row)) {
@@ -68,8 +74,11 @@ pub(super) fn took_effect(rows: &[OperationRow], all: &[OperationRow]) -> Vec<bo
     loop {
         let proven = |at: usize| {
             let written = written_state(&rows[at]).flatten();
-            let unique =
-                all.iter().filter(|other| written_state(other).flatten() == written || is_append(other)).count() == 1;
+            let unique = all
+                .iter()
+                .filter(|other| written_state(other).flatten() == written || is_append(other))
+                .count()
+                == 1;
             let mut others = rows.iter().zip(&happened);
             written.is_some()
                 && unique
@@ -93,7 +102,9 @@ struct UniqueValue {
 /// written by the node `initial`.
 fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> Vec<UniqueValue> {
     let observers = |value: Option<u64>| -> Vec<Node> {
-        (0..rows.len()).filter(|at| observed_state(&rows[*at]) == Some(value)).collect()
+        (0..rows.len())
+            .filter(|at| observed_state(&rows[*at]) == Some(value))
+            .collect()
     };
     let mut values = Vec::new();
     if all.iter().any(is_append) {
@@ -101,13 +112,25 @@ fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> 
     }
     for (writer, row) in rows.iter().enumerate() {
         if let Some(Some(value)) = written_state(row)
-            && all.iter().filter(|other| written_state(other) == Some(Some(value))).count() == 1
+            && all
+                .iter()
+                .filter(|other| written_state(other) == Some(Some(value)))
+                .count()
+                == 1
         {
-            values.push(UniqueValue { value: Some(value), writer, observers: observers(Some(value)) });
+            values.push(UniqueValue {
+                value: Some(value),
+                writer,
+                observers: observers(Some(value)),
+            });
         }
     }
     if !all.iter().any(|row| written_state(row) == Some(None)) {
-        values.push(UniqueValue { value: None, writer: initial, observers: observers(None) });
+        values.push(UniqueValue {
+            value: None,
+            writer: initial,
+            observers: observers(None),
+        });
     }
     values
 }
@@ -125,7 +148,12 @@ fn transitive_closure(before: &mut [Vec<bool>]) {
 /// Applies rule 2 to every value. Returns `true` if it added a constraint.
 fn propagate(rows: &[OperationRow], values: &[UniqueValue], before: &mut [Vec<bool>]) -> bool {
     let mut changed = false;
-    for UniqueValue { value, writer, observers } in values {
+    for UniqueValue {
+        value,
+        writer,
+        observers,
+    } in values
+    {
         for (candidate, row) in rows.iter().enumerate() {
             let observes_other = observed_state(row).is_some_and(|seen| seen != *value);
             if candidate == *writer

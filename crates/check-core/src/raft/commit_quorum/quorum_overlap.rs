@@ -19,8 +19,19 @@ impl CommitQuorum {
         let mut later = self.configurations.range(index + 1..).flat_map(|(_, known)| known);
         let voters = lacking(&active.voters).filter(|_| later.all(|known| lacking(&known.voters).is_some()))?;
 
-        let finding = QuorumViolation::ElectedByMinority { winner, time: Seconds(event.t_ns), voted, voters };
-        Some(violation(CheckName::ElectionSafety, event, &[winner.node], &[winner.term], finding))
+        let finding = QuorumViolation::ElectedByMinority {
+            winner,
+            time: Seconds(event.t_ns),
+            voted,
+            voters,
+        };
+        Some(violation(
+            CheckName::ElectionSafety,
+            event,
+            &[winner.node],
+            &[winner.term],
+            finding,
+        ))
     }
 
     /// Checks that `winner` is a voter. A node may also campaign for as long as it does not know that its removal is
@@ -34,7 +45,11 @@ impl CommitQuorum {
         let (active_index, _) = self.active_configuration(winner.node, before)?;
 
         for (index, candidates) in self.configurations.iter().rev() {
-            if candidates.iter().flat_map(|known| &known.voters).any(|voters| voters.contains(winner.node)) {
+            if candidates
+                .iter()
+                .flat_map(|known| &known.voters)
+                .any(|voters| voters.contains(winner.node))
+            {
                 return None;
             }
 
@@ -44,17 +59,32 @@ impl CommitQuorum {
             }
         }
 
-        let finding = QuorumViolation::ElectedNonVoter { winner, time: Seconds(event.t_ns) };
-        Some(violation(CheckName::Membership, event, &[winner.node], &[winner.term], finding))
+        let finding = QuorumViolation::ElectedNonVoter {
+            winner,
+            time: Seconds(event.t_ns),
+        };
+        Some(violation(
+            CheckName::Membership,
+            event,
+            &[winner.node],
+            &[winner.term],
+            finding,
+        ))
     }
 
     /// Returns whether an entry of `leader` is committed, even if no node has recorded that yet.
     fn has_committed_own_entry(&self, leader: LeaderId, cluster: &ClusterState) -> bool {
         let is_recorded = cluster.committed.values().rev().any(|entry| entry.leader == leader);
         let entries = self.hosts.iter().flat_map(|host| &cluster.node(host).log);
-        let first = entries.filter(|(_, entry)| entry.leader == leader).map(|(index, _)| *index).min();
+        let first = entries
+            .filter(|(_, entry)| entry.leader == leader)
+            .map(|(index, _)| *index)
+            .min();
         is_recorded
-            || first.is_some_and(|index| self.missing_quorum(leader.node, leader.position(index), cluster).is_none())
+            || first.is_some_and(|index| {
+                self.missing_quorum(leader.node, leader.position(index), cluster)
+                    .is_none()
+            })
     }
 
     /// Checks a configuration that a leader creates: the previous one must be committed, and no majority of one may be
@@ -69,14 +99,21 @@ impl CommitQuorum {
         voters: &[HostSet],
         before: &ClusterState,
     ) -> Option<Violation> {
-        let (leader, _) =
-            before.node(event.host).vote.filter(|vote| *vote == (at.into(), true) && at.leader == event.host)?;
-        let (index, old) = self.active_configuration(event.host, before).filter(|(index, _)| *index < at.index)?;
+        let (leader, _) = before
+            .node(event.host)
+            .vote
+            .filter(|vote| *vote == (at.into(), true) && at.leader == event.host)?;
+        let (index, old) = self
+            .active_configuration(event.host, before)
+            .filter(|(index, _)| *index < at.index)?;
         let overlap = |a: HostSet, b: HostSet| a.len() / 2 + b.len() / 2 + 2 > a.union(b).len();
         let old_at = old.leader.position(index);
         let is_known_committed = index == 0 || old.applied.is_some() || before.committed.contains_key(&index);
         let problem = if !old.voters.iter().any(|a| voters.iter().any(|b| overlap(*a, *b))) {
-            ChangeProblem::DisjointMajorities { from: *old.voters.first()?, to: *voters.first()? }
+            ChangeProblem::DisjointMajorities {
+                from: *old.voters.first()?,
+                to: *voters.first()?,
+            }
         } else if !is_known_committed && self.missing_quorum(event.host, old_at, before).is_some() {
             ChangeProblem::PreviousUncommitted { index }
         } else if !self.has_committed_own_entry(leader, before) {
@@ -84,8 +121,18 @@ impl CommitQuorum {
         } else {
             return None;
         };
-        let finding = QuorumViolation::UnsafeChange { time: Seconds(event.t_ns), leader, problem };
-        Some(violation(CheckName::Membership, event, &[event.host], &[leader.term], finding))
+        let finding = QuorumViolation::UnsafeChange {
+            time: Seconds(event.t_ns),
+            leader,
+            problem,
+        };
+        Some(violation(
+            CheckName::Membership,
+            event,
+            &[event.host],
+            &[leader.term],
+            finding,
+        ))
     }
 }
 
@@ -93,11 +140,20 @@ impl CommitQuorum {
 #[derive(Debug, thiserror::Error)]
 enum QuorumViolation {
     #[error("{winner} was elected at {time} with the votes of {voted}, which is not a majority of {voters}")]
-    ElectedByMinority { winner: LeaderId, time: Seconds, voted: HostSet, voters: HostSet },
+    ElectedByMinority {
+        winner: LeaderId,
+        time: Seconds,
+        voted: HostSet,
+        voters: HostSet,
+    },
     #[error("{winner} was elected at {time}, although it was not a voter")]
     ElectedNonVoter { winner: LeaderId, time: Seconds },
     #[error("at {time}, {leader} changed the voters {problem}")]
-    UnsafeChange { time: Seconds, leader: LeaderId, problem: ChangeProblem },
+    UnsafeChange {
+        time: Seconds,
+        leader: LeaderId,
+        problem: ChangeProblem,
+    },
 }
 
 impl Finding for QuorumViolation {}
@@ -177,7 +233,10 @@ mod tests {
         removal.push((1, members(2, &[1, 2, 3, 4], &[])));
         removal.extend(stored(2, ALL));
 
-        let mut later_change = vec![(1, EventKind::Commit { upto: at(1, 1, 2) }), (1, members(3, &[1, 2, 3], &[]))];
+        let mut later_change = vec![
+            (1, EventKind::Commit { upto: at(1, 1, 2) }),
+            (1, members(3, &[1, 2, 3], &[])),
+        ];
         later_change.extend(stored(3, ALL));
 
         let election = [2, 3, 4, 5].map(|node| (node, vote(2, 5, node == 5)));

@@ -5,14 +5,19 @@ use crate::raft::ClusterState;
 use crate::{CheckName, Finding, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, Role};
 
-const TERM_INCREASES: Rule = Rule(CheckName::Monotonic, "currentTerm never decreases (Raft paper, section 5.1)");
+const TERM_INCREASES: Rule = Rule(
+    CheckName::Monotonic,
+    "currentTerm never decreases (Raft paper, section 5.1)",
+);
 const STEP_DOWN: Rule = Rule(
     CheckName::ElectionSafety,
     "a node that sees a higher term in a request or response adopts it and becomes a follower (Raft paper, \
      section 5.1)",
 );
-const ONE_VOTE: Rule =
-    Rule(CheckName::ElectionSafety, "a node votes for at most one candidate per term (Raft paper, section 5.2)");
+const ONE_VOTE: Rule = Rule(
+    CheckName::ElectionSafety,
+    "a node votes for at most one candidate per term (Raft paper, section 5.2)",
+);
 const CURRENT_REQUEST: Rule = Rule(
     CheckName::ElectionSafety,
     "a node starts each term without a vote, and rejects requests from earlier terms (Raft paper, section 5.1)",
@@ -46,7 +51,11 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
             TERM_INCREASES.broken(event, &[], ElectionAction::LoweredTerm { old: node.term, term })
         }
         EventKind::Vote { term, candidate, .. } => check_vote(event, term, candidate, before, seen),
-        EventKind::Role { role: Role::Leader, term, .. } if node.has_reported => check_election(event, term, seen),
+        EventKind::Role {
+            role: Role::Leader,
+            term,
+            ..
+        } if node.has_reported => check_election(event, term, seen),
         EventKind::Send { .. } if node.leader_term.is_some() && node.outdated_rounds >= MAX_OUTDATED_ROUNDS => {
             let action = ElectionAction::IgnoredHigherTerm { term: node.term };
             STEP_DOWN.broken(event, &[], action)
@@ -56,7 +65,11 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
 }
 
 fn describe_vote(candidate: HostId) -> String {
-    if candidate == HostId::WORLD { "no vote".to_owned() } else { format!("a vote for {candidate}") }
+    if candidate == HostId::WORLD {
+        "no vote".to_owned()
+    } else {
+        format!("a vote for {candidate}")
+    }
 }
 
 fn check_recovery(event: &Event, term: u64, vote: HostId, seen: &Observations) -> Option<Violation> {
@@ -66,7 +79,12 @@ fn check_recovery(event: &Event, term: u64, vote: HostId, seen: &Observations) -
     if term > promised_term || term == promised_term && is_harmless {
         return None;
     }
-    let action = ElectionAction::ForgotVote { term, vote, candidate, promised_term };
+    let action = ElectionAction::ForgotVote {
+        term,
+        vote,
+        candidate,
+        promised_term,
+    };
     PERSIST_VOTE.broken(event, &[], action)
 }
 
@@ -114,7 +132,11 @@ fn check_election(event: &Event, term: u64, seen: &Observations) -> Option<Viola
     let own_vote: HostSet = node.vote.filter(|vote| *vote == event.host).into_iter().collect();
     let voters = node.voters.union(own_vote);
     if !seen.is_majority(voters) {
-        let action = ElectionAction::WonWithoutMajority { term, voters, nodes: seen.nodes.len() };
+        let action = ElectionAction::WonWithoutMajority {
+            term,
+            voters,
+            nodes: seen.nodes.len(),
+        };
         return MAJORITY_OF_VOTES.broken(event, &[], action);
     }
     let other = *seen.leaders.get(&term)?;
@@ -132,7 +154,12 @@ enum ElectionAction {
         "restarted in term {term} with {}, although it had voted for {candidate} in term {promised_term}",
         describe_vote(*.vote)
     )]
-    ForgotVote { term: u64, vote: HostId, candidate: HostId, promised_term: u64 },
+    ForgotVote {
+        term: u64,
+        vote: HostId,
+        candidate: HostId,
+        promised_term: u64,
+    },
     #[error("replaced its vote for {earlier} in term {term} with {}", describe_vote(*.vote))]
     ChangedVote { earlier: HostId, term: u64, vote: HostId },
     #[error("voted for {vote} in term {term} without a request from {vote} as candidate in that term")]
@@ -141,7 +168,14 @@ enum ElectionAction {
         "voted for {vote} in term {term}, although {vote}'s log ends at index {their_index} of term {their_term} and \
          its own at index {own_index} of term {own_term}"
     )]
-    VotedForStaleLog { vote: HostId, term: u64, their_index: u64, their_term: u64, own_index: u64, own_term: u64 },
+    VotedForStaleLog {
+        vote: HostId,
+        term: u64,
+        their_index: u64,
+        their_term: u64,
+        own_index: u64,
+        own_term: u64,
+    },
     #[error("moved from term {old} to {term} as leader")]
     ChangedTermAsLeader { old: u64, term: u64 },
     #[error(

@@ -26,9 +26,19 @@ struct Rule(CheckName, &'static str);
 impl Rule {
     /// Returns the violation in which the host of `event` did `action`, involving `others`.
     fn broken(&self, event: &Event, others: &[HostId], action: impl Finding) -> Option<Violation> {
-        let finding =
-            BrokenRule::Action { time: Seconds(event.t_ns), node: event.host, action: action.into(), rule: self.1 };
-        Some(Violation::from_event(self.0, event, &[&[event.host], others].concat(), &[], finding))
+        let finding = BrokenRule::Action {
+            time: Seconds(event.t_ns),
+            node: event.host,
+            action: action.into(),
+            rule: self.1,
+        };
+        Some(Violation::from_event(
+            self.0,
+            event,
+            &[&[event.host], others].concat(),
+            &[],
+            finding,
+        ))
     }
 }
 
@@ -77,15 +87,29 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: boo
     let [writes, reads] = [true, false].map(|is_write| -> BTreeMap<RequestId, u64> {
         let operations = history.iter().flat_map(|history| &history.operations);
         let selected = operations.filter(|operation| operation.op.is_write() == is_write);
-        selected.map(|operation| (operation.request_id, operation.start_ns)).collect()
+        selected
+            .map(|operation| (operation.request_id, operation.start_ns))
+            .collect()
     });
     let (mut cluster, mut seen, mut invariants) = (ClusterState::default(), Observations::new(trace), invariants());
-    for event in trace.events.iter().filter(|event| (1..=trace.nodes).contains(&event.host.index())) {
+    for event in trace
+        .events
+        .iter()
+        .filter(|event| (1..=trace.nodes).contains(&event.host.index()))
+    {
         let violation = check_completeness(event, &seen, &writes, is_required)
             .or_else(|| elections::check(event, &cluster, &seen))
             .or_else(|| replication::check(event, &cluster, &seen))
-            .or_else(|| history.filter(|_| is_required).and_then(|_| reads::check(event, &cluster, &seen, &reads)))
-            .or_else(|| invariants.iter_mut().find_map(|invariant| check_invariant(invariant, event, &cluster, &seen)));
+            .or_else(|| {
+                history
+                    .filter(|_| is_required)
+                    .and_then(|_| reads::check(event, &cluster, &seen, &reads))
+            })
+            .or_else(|| {
+                invariants
+                    .iter_mut()
+                    .find_map(|invariant| check_invariant(invariant, event, &cluster, &seen))
+            });
         if violation.is_some() {
             return violation;
         }
@@ -111,7 +135,11 @@ fn check_invariant(
         return RECOVER_LOG.broken(event, &[], action);
     }
 
-    certificate.finding = BrokenRule::Invariant { finding: certificate.finding.clone(), rule }.into();
+    certificate.finding = BrokenRule::Invariant {
+        finding: certificate.finding.clone(),
+        rule,
+    }
+    .into();
     // As in the other rules, the node that is at fault comes first.
     certificate.nodes.sort_by_key(|node| *node != event.host);
     certificate.terms.clear();
@@ -131,8 +159,12 @@ fn check_completeness(
         }
         // An entry may hold several writes, but none that was invoked after the entry was created.
         EventKind::Acknowledge { request_id, .. } if is_required || !seen.created_ns.is_empty() => {
-            let invoked_ns = *writes.get(&request_id).filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
-            let action = UnreportedAction::Write { invoked: Seconds(invoked_ns) };
+            let invoked_ns = *writes
+                .get(&request_id)
+                .filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
+            let action = UnreportedAction::Write {
+                invoked: Seconds(invoked_ns),
+            };
             COMMIT_BEFORE_RESPONDING.broken(event, &[], action)
         }
         _ => None,
@@ -143,7 +175,12 @@ fn check_completeness(
 #[derive(Debug, thiserror::Error)]
 enum BrokenRule {
     #[error("at {time}, {node} {action}. Rule: {rule}")]
-    Action { time: Seconds, node: HostId, action: AnyFinding, rule: &'static str },
+    Action {
+        time: Seconds,
+        node: HostId,
+        action: AnyFinding,
+        rule: &'static str,
+    },
     #[error("{finding}. Rule: {rule}")]
     Invariant { finding: AnyFinding, rule: &'static str },
 }

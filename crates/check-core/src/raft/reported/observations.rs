@@ -107,7 +107,11 @@ impl Observations {
 
     /// Returns `node` and the nodes that may have responded to a message that it sent at `since_ns` or later.
     pub(super) fn responders(&self, node: HostId, since_ns: u64) -> HostSet {
-        let recent = self.node(node).round_trip_ns.iter().filter(|(_, start_ns)| **start_ns >= since_ns);
+        let recent = self
+            .node(node)
+            .round_trip_ns
+            .iter()
+            .filter(|(_, start_ns)| **start_ns >= since_ns);
         recent.map(|(peer, _)| *peer).chain([node]).collect()
     }
 
@@ -138,7 +142,8 @@ impl Observations {
                     (process.leader_term, process.elected_ns) = (Some(term), event.t_ns);
                     self.leaders.insert(term, host);
                 } else if role == Role::Candidate {
-                    self.campaigns.insert((term, host), before.node(host).last_term_and_index());
+                    self.campaigns
+                        .insert((term, host), before.node(host).last_term_and_index());
                 }
             }
             EventKind::Append { at, .. } => drop(self.created_ns.entry(at).or_insert(event.t_ns)),
@@ -152,7 +157,12 @@ impl Observations {
                 self.messages.insert(message, facts);
             }
             EventKind::Deliver { message, .. } => self.record_delivery(host, message),
-            EventKind::Crash => *process = Process { term: process.term, ..Process::default() },
+            EventKind::Crash => {
+                *process = Process {
+                    term: process.term,
+                    ..Process::default()
+                }
+            }
             EventKind::Wipe => self.records[host.index()].promised_vote = None,
             _ => {}
         }
@@ -182,7 +192,11 @@ impl Observations {
 
     fn record_send(
         &mut self,
-        &Event { host: from, t_ns: sent_ns, .. }: &Event,
+        &Event {
+            host: from,
+            t_ns: sent_ns,
+            ..
+        }: &Event,
         to: HostId,
         cause: Option<MessageId>,
         cluster: &ClusterState,
@@ -211,7 +225,9 @@ impl Observations {
     }
 
     fn record_delivery(&mut self, host: HostId, message: MessageId) {
-        let Some(facts) = self.messages.get(&message) else { return };
+        let Some(facts) = self.messages.get(&message) else {
+            return;
+        };
         let (process, from) = (&mut self.processes[host.index()], message.host);
         let raise = |values: &mut BTreeMap<HostId, u64>, value: u64| {
             let known = values.entry(from).or_default();
@@ -234,7 +250,10 @@ impl Observations {
             process.voters = process.voters.union(HostSet::singleton(from));
         }
         raise(&mut process.acknowledged, facts.matched);
-        let request = facts.cause.filter(|cause| cause.host == host).and_then(|cause| self.messages.get(&cause));
+        let request = facts
+            .cause
+            .filter(|cause| cause.host == host)
+            .and_then(|cause| self.messages.get(&cause));
         if let Some((term, rounds)) = request.and_then(|request| request.leadership)
             && term == process.term
             && facts.sender_term > term

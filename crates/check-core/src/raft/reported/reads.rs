@@ -38,7 +38,9 @@ pub(super) fn check(
         }
         EventKind::Acknowledge { request_id, .. } => {
             // An entry that was created and committed since the invocation meets both rules.
-            let invoked_ns = *reads.get(&request_id).filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
+            let invoked_ns = *reads
+                .get(&request_id)
+                .filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
             // Any other node may pass on the response of a leader.
             if seen.leaders.get(&node.term) != Some(&event.host) && seen.newest_round_ns >= invoked_ns {
                 return None;
@@ -70,7 +72,11 @@ enum ReadAction {
         "served a read that was invoked at {invoked}, although only {count} of {nodes} nodes had confirmed its \
          leadership since then"
     )]
-    ReadUnconfirmed { invoked: Seconds, count: usize, nodes: usize },
+    ReadUnconfirmed {
+        invoked: Seconds,
+        count: usize,
+        nodes: usize,
+    },
 }
 
 impl Finding for ReadAction {}

@@ -40,8 +40,10 @@ const FOLLOW_COMMIT: Rule = Rule(
     CheckName::CommitQuorum,
     "a follower commits up to min(leaderCommit, index of last new entry) (Raft paper, figure 2)",
 );
-const COMMIT_INCREASES: Rule =
-    Rule(CheckName::Monotonic, "commitIndex changes only if leaderCommit is higher (Raft paper, figure 2)");
+const COMMIT_INCREASES: Rule = Rule(
+    CheckName::Monotonic,
+    "commitIndex changes only if leaderCommit is higher (Raft paper, figure 2)",
+);
 const PERSIST_LOG: Rule = Rule(
     CheckName::LogDurability,
     "a node saves and syncs entries, and currentTerm, before it acknowledges them or counts itself for them \
@@ -58,19 +60,32 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
             APPEND_ONLY.broken(event, &[], ReplicationAction::TruncatedAsLeader { from })
         }
         EventKind::Append { at, .. } if node.leader_term.is_some() => {
-            let action = ReplicationAction::AppendedOtherTerm { entry_term: at.term, term: node.term };
+            let action = ReplicationAction::AppendedOtherTerm {
+                entry_term: at.term,
+                term: node.term,
+            };
             (at.term != node.term).then(|| APPEND_ONLY.broken(event, &[], action))?
         }
         EventKind::Truncate { from } => check_truncation(event, from, before, seen),
         EventKind::Append { at, .. } => check_append(event, at, before, seen),
-        EventKind::Progress { follower, match_index, .. } => {
+        EventKind::Progress {
+            follower, match_index, ..
+        } => {
             let known = node.acknowledged.get(&follower).copied().unwrap_or(0);
-            let action = ReplicationAction::OverstatedMatchIndex { follower, match_index, known, term: node.term };
+            let action = ReplicationAction::OverstatedMatchIndex {
+                follower,
+                match_index,
+                known,
+                term: node.term,
+            };
             (match_index > known).then(|| MATCH_INDEX.broken(event, &[follower], action))?
         }
         // The formula in figure 2 lowers the commit index if a late request carries a higher one but few entries.
         EventKind::Commit { upto } if upto.index < node.commit_index && node.heard_commit <= node.commit_index => {
-            let action = ReplicationAction::LoweredCommitIndex { from: node.commit_index, to: upto.index };
+            let action = ReplicationAction::LoweredCommitIndex {
+                from: node.commit_index,
+                to: upto.index,
+            };
             COMMIT_INCREASES.broken(event, &[], action)
         }
         EventKind::Commit { upto } | EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
@@ -93,11 +108,18 @@ fn check_truncation(event: &Event, from: u64, before: &ClusterState, seen: &Obse
 
 fn check_append(event: &Event, at: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
-    let change = LogChange::Append { term: at.term, index: at.index };
-    if !seen.leader_log(node.term, before).is_some_and(|log| before.holds(log, at)) {
+    let change = LogChange::Append {
+        term: at.term,
+        index: at.index,
+    };
+    if !seen
+        .leader_log(node.term, before)
+        .is_some_and(|log| before.holds(log, at))
+    {
         return blame_follower(event, seen, change, SAME_INDEX);
     }
-    node.is_candidate.then(|| CURRENT_LEADER.broken(event, &[], ReplicationAction::ChangedLogAsCandidate { change }))?
+    node.is_candidate
+        .then(|| CURRENT_LEADER.broken(event, &[], ReplicationAction::ChangedLogAsCandidate { change }))?
 }
 
 /// Explains a change to a follower's log that the leader of its term cannot have requested. Unless the follower obeyed
@@ -105,16 +127,21 @@ fn check_append(event: &Event, at: LogPosition, before: &ClusterState, seen: &Ob
 fn blame_follower(event: &Event, seen: &Observations, change: LogChange, rule: Rule) -> Option<Violation> {
     let (term, heard) = (seen.node(event.host).term, seen.node(event.host).last_heard_term);
     match seen.leaders.get(&term) {
-        Some(&leader) if heard == term => {
-            rule.broken(event, &[leader], ReplicationAction::ContradictedLeader { change, leader })
-        }
+        Some(&leader) if heard == term => rule.broken(
+            event,
+            &[leader],
+            ReplicationAction::ContradictedLeader { change, leader },
+        ),
         _ => CURRENT_LEADER.broken(event, &[], ReplicationAction::ObeyedOtherTerm { change, term, heard }),
     }
 }
 
 /// Returns the nodes that hold `entry` and reject leaders of earlier terms, which could overwrite it.
 fn holders(entry: LogPosition, cluster: &ClusterState, term_of: impl Fn(HostId) -> u64, nodes: HostSet) -> HostSet {
-    nodes.iter().filter(|node| cluster.holds(cluster.node(*node), entry) && term_of(*node) >= entry.term).collect()
+    nodes
+        .iter()
+        .filter(|node| cluster.holds(cluster.node(*node), entry) && term_of(*node) >= entry.term)
+        .collect()
 }
 
 fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
@@ -130,7 +157,11 @@ fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
         return (!is_safe).then(|| FOLLOW_COMMIT.broken(event, &[], action))?;
     }
     let supporters = |index: u64| -> HostSet {
-        let followers = node.acknowledged.iter().filter(|(_, matched)| **matched >= index).map(|(node, _)| *node);
+        let followers = node
+            .acknowledged
+            .iter()
+            .filter(|(_, matched)| **matched >= index)
+            .map(|(node, _)| *node);
         followers.chain([event.host]).collect()
     };
     let (known, nodes) = (supporters(index), seen.nodes.len());
@@ -143,7 +174,11 @@ fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
     };
     // Section 5.4.2 also allows committing an entry that is stored on every server.
     if upto.term != node.term && known != seen.nodes && !node.acknowledged.values().any(is_own_entry_on_majority) {
-        let action = ReplicationAction::CommittedEarlierTerm { index, entry_term: upto.term, term: node.term };
+        let action = ReplicationAction::CommittedEarlierTerm {
+            index,
+            entry_term: upto.term,
+            term: node.term,
+        };
         return CURRENT_TERM.broken(event, &[], action);
     }
     let lost = known.difference(holders);
@@ -181,7 +216,12 @@ enum ReplicationAction {
         "set matchIndex for {follower} to {match_index}, although {follower} can have acknowledged at most index \
          {known} in term {term}"
     )]
-    OverstatedMatchIndex { follower: HostId, match_index: u64, known: u64, term: u64 },
+    OverstatedMatchIndex {
+        follower: HostId,
+        match_index: u64,
+        known: u64,
+        term: u64,
+    },
     #[error("lowered its commit index from {from} to {to}")]
     LoweredCommitIndex { from: u64, to: u64 },
     #[error("{change} as a candidate")]
@@ -205,7 +245,14 @@ enum ReplicationAction {
         "restarted in term {term} with a log that ends at index {last_index}, so the committed entry {entry_index} of \
          term {entry_term} is safe on only {count} of {nodes} nodes"
     )]
-    LostCommittedEntry { term: u64, last_index: u64, entry_index: u64, entry_term: u64, count: usize, nodes: usize },
+    LostCommittedEntry {
+        term: u64,
+        last_index: u64,
+        entry_index: u64,
+        entry_term: u64,
+        count: usize,
+        nodes: usize,
+    },
 }
 
 impl Finding for ReplicationAction {}

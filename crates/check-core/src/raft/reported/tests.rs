@@ -24,24 +24,57 @@ impl Run {
     }
 
     fn role(self, node: u16, role: Role, term: u64) -> Run {
-        self.then(node, EventKind::Role { role, scope: KeyScope::All, term })
+        self.then(
+            node,
+            EventKind::Role {
+                role,
+                scope: KeyScope::All,
+                term,
+            },
+        )
     }
 
     fn message(self, from: u16, to: u16) -> Run {
-        let (message, class) = (MessageId { host: n(from), number: self.0.len() as u32 }, MessageKind::Other);
+        let (message, class) = (
+            MessageId {
+                host: n(from),
+                number: self.0.len() as u32,
+            },
+            MessageKind::Other,
+        );
         let cause = self.0.iter().rev().find_map(|(node, event)| match event {
             EventKind::Deliver { message, .. } if *node == from => Some(*message),
             _ => None,
         });
-        self.then(from, EventKind::Send { to: n(to), message, class, cause, payload: 0 })
-            .then(to, EventKind::Deliver { from: n(from), message, class })
+        self.then(
+            from,
+            EventKind::Send {
+                to: n(to),
+                message,
+                class,
+                cause,
+                payload: 0,
+            },
+        )
+        .then(
+            to,
+            EventKind::Deliver {
+                from: n(from),
+                message,
+                class,
+            },
+        )
     }
 
     fn campaign(self, node: u16, term: u64, voters: &[u16]) -> Run {
-        let run = self.then(node, vote(term, node, false)).role(node, Role::Candidate, term);
-        voters
-            .iter()
-            .fold(run, |run, &voter| run.message(node, voter).then(voter, vote(term, node, false)).message(voter, node))
+        let run = self
+            .then(node, vote(term, node, false))
+            .role(node, Role::Candidate, term);
+        voters.iter().fold(run, |run, &voter| {
+            run.message(node, voter)
+                .then(voter, vote(term, node, false))
+                .message(voter, node)
+        })
     }
 
     fn elect(self, node: u16, term: u64, voters: &[u16]) -> Run {
@@ -50,9 +83,9 @@ impl Run {
 
     /// Replicates n1's first entry.
     fn replicate(self, followers: &[u16]) -> Run {
-        followers
-            .iter()
-            .fold(self, |run, &node| run.message(1, node).then(node, append(at(1, 1, 1), 1)).message(node, 1))
+        followers.iter().fold(self, |run, &node| {
+            run.message(1, node).then(node, append(at(1, 1, 1), 1)).message(node, 1)
+        })
     }
 
     fn commit(self, node: u16) -> Run {
@@ -61,7 +94,9 @@ impl Run {
 
     fn restart(self, node: u16, has_entry: bool, recovered_vote: EventKind) -> Run {
         let last = has_entry.then_some(at(1, 1, 1));
-        self.then(node, EventKind::Crash).then(node, EventKind::FoundLog { last }).then(node, recovered_vote)
+        self.then(node, EventKind::Crash)
+            .then(node, EventKind::FoundLog { last })
+            .then(node, recovered_vote)
     }
 
     #[track_caller]
@@ -95,14 +130,25 @@ fn leader_needs_a_majority_of_received_votes_of_its_term() {
     Run::new().campaign(2, 2, &[3]).elect(2, 3, &[4]).breaks("2 of 5 votes");
     let unsent = Run::new().campaign(2, 2, &[3]).message(2, 4).then(4, vote(2, 2, false));
     unsent.clone().role(2, Role::Leader, 2).breaks("2 of 5 votes");
-    unsent.then(4, vote(3, 0, false)).message(4, 2).role(2, Role::Leader, 2).passes();
+    unsent
+        .then(4, vote(3, 0, false))
+        .message(4, 2)
+        .role(2, Role::Leader, 2)
+        .passes();
 }
 
 #[test]
 fn voter_compares_terms_and_logs() {
-    let asked = Run::new().replicate(&[2]).campaign(4, 2, &[]).message(4, 2).message(4, 3);
+    let asked = Run::new()
+        .replicate(&[2])
+        .campaign(4, 2, &[])
+        .message(4, 2)
+        .message(4, 3);
     asked.clone().then(3, vote(2, 4, false)).passes();
-    asked.clone().then(3, vote(3, 4, false)).breaks("rejects requests from earlier terms");
+    asked
+        .clone()
+        .then(3, vote(3, 4, false))
+        .breaks("rejects requests from earlier terms");
     asked.then(2, vote(2, 4, false)).breaks("section 5.4.1");
 }
 
@@ -113,23 +159,42 @@ fn only_state_on_which_others_depend_must_survive_a_restart() {
     forgets(Run::new().campaign(4, 2, &[5]), 4).passes();
     forgets(Run::new().campaign(4, 2, &[5]), 5).breaks("currentTerm and votedFor");
     let committed = Run::new().replicate(&[2, 3]).commit(1);
-    committed.clone().restart(1, false, vote(1, 1, false)).breaks("safe on only 2 of 5");
-    let with_spare = committed.then(4, vote(1, 0, false)).replicate(&[4]).restart(1, false, vote(1, 1, false));
+    committed
+        .clone()
+        .restart(1, false, vote(1, 1, false))
+        .breaks("safe on only 2 of 5");
+    let with_spare = committed
+        .then(4, vote(1, 0, false))
+        .replicate(&[4])
+        .restart(1, false, vote(1, 1, false));
     with_spare.clone().restart(4, true, vote(1, 0, false)).passes();
-    with_spare.restart(4, true, vote(0, 0, false)).breaks("safe on only 2 of 5");
-    Run::new().replicate(&[2, 3]).restart(2, false, vote(1, 1, false)).commit(1).breaks("lost in a restart");
+    with_spare
+        .restart(4, true, vote(0, 0, false))
+        .breaks("safe on only 2 of 5");
+    Run::new()
+        .replicate(&[2, 3])
+        .restart(2, false, vote(1, 1, false))
+        .commit(1)
+        .breaks("lost in a restart");
 }
 
 #[test]
 fn commit_needs_acknowledgements_from_a_majority() {
     Run::new().replicate(&[2, 3]).commit(1).commit(2).passes();
-    Run::new().replicate(&[2]).then(3, append(at(1, 1, 1), 1)).commit(1).breaks("on 2 of 5 nodes");
+    Run::new()
+        .replicate(&[2])
+        .then(3, append(at(1, 1, 1), 1))
+        .commit(1)
+        .breaks("on 2 of 5 nodes");
     Run::new().replicate(&[2]).commit(2).breaks("no leader has committed");
 }
 
 #[test]
 fn old_entry_is_committed_only_on_all_nodes_or_with_a_current_one() {
-    let reelected = Run::new().elect(1, 2, &[2, 3, 4, 5]).then(1, append(at(2, 1, 2), 2)).replicate(&[2, 3]);
+    let reelected = Run::new()
+        .elect(1, 2, &[2, 3, 4, 5])
+        .then(1, append(at(2, 1, 2), 2))
+        .replicate(&[2, 3]);
     reelected.clone().commit(1).breaks("figure 8");
     reelected.clone().replicate(&[4, 5]).commit(1).passes();
     let acknowledge = |run: Run, node| run.then(node, append(at(2, 1, 2), 2)).message(node, 1);
@@ -140,20 +205,36 @@ fn old_entry_is_committed_only_on_all_nodes_or_with_a_current_one() {
 fn log_follows_only_the_current_leader() {
     let truncate = EventKind::Truncate { from: 1 };
     Run::new().then(1, truncate).breaks("only appends");
-    Run::new().replicate(&[2]).then(2, truncate).breaks("only if they conflict");
-    Run::new().replicate(&[2]).elect(3, 2, &[4, 5]).then(2, vote(2, 0, false)).then(2, truncate).passes();
+    Run::new()
+        .replicate(&[2])
+        .then(2, truncate)
+        .breaks("only if they conflict");
+    Run::new()
+        .replicate(&[2])
+        .elect(3, 2, &[4, 5])
+        .then(2, vote(2, 0, false))
+        .then(2, truncate)
+        .passes();
     Run::new().elect(3, 2, &[4, 5]).replicate(&[2]).passes();
-    Run::new().elect(3, 2, &[4, 5]).message(1, 4).then(4, append(at(1, 1, 1), 1)).breaks("rejects AppendEntries");
+    Run::new()
+        .elect(3, 2, &[4, 5])
+        .message(1, 4)
+        .then(4, append(at(1, 1, 1), 1))
+        .breaks("rejects AppendEntries");
 }
 
 #[test]
 fn commit_index_may_decrease_only_as_in_figure_2() {
     let extend = |run: Run, index| {
         let entry = append(at(1, 1, index), index);
-        let run = [2, 3].into_iter().fold(run.then(1, entry), |run, node| run.then(node, entry).message(node, 1));
+        let run = [2, 3]
+            .into_iter()
+            .fold(run.then(1, entry), |run, node| run.then(node, entry).message(node, 1));
         run.then(1, EventKind::Commit { upto: at(1, 1, index) })
     };
-    let run = extend(Run::new().replicate(&[2, 3]), 2).message(1, 2).then(2, EventKind::Commit { upto: at(1, 1, 2) });
+    let run = extend(Run::new().replicate(&[2, 3]), 2)
+        .message(1, 2)
+        .then(2, EventKind::Commit { upto: at(1, 1, 2) });
     run.clone().commit(2).breaks("lowered its commit index");
     extend(run, 3).message(1, 2).commit(2).passes();
 }
@@ -172,28 +253,53 @@ fn leader_steps_down_after_responses_from_a_higher_term() {
 fn serve_read(start: &Run, run: impl Fn(Run) -> Run, node: u16) -> Option<String> {
     let invoked_ns = trace(&start.0).events.last().unwrap().t_ns;
     let read = Operation::new(0, Op::Get { key: Key(0) }, invoked_ns..u64::MAX, OperationStatus::Info);
-    let response = EventKind::Acknowledge { request_id: read.request_id, key: Key(0), term: 1 };
-    let (trace, history) = (trace(&run(start.clone()).then(node, response).0), History { operations: vec![read] });
+    let response = EventKind::Acknowledge {
+        request_id: read.request_id,
+        key: Key(0),
+        term: 1,
+    };
+    let (trace, history) = (
+        trace(&run(start.clone()).then(node, response).0),
+        History { operations: vec![read] },
+    );
     assert_eq!(check_reported(&trace, Some(&history), false), None);
     check_reported(&trace, Some(&history), true).map(|violation| violation.certificate.to_string())
 }
 
 #[test]
 fn read_needs_a_committed_entry_and_a_new_round_of_messages() {
-    let (send, respond) = (|run: Run| run.message(1, 2).message(1, 3), |run: Run| run.message(2, 1).message(3, 1));
+    let (send, respond) = (
+        |run: Run| run.message(1, 2).message(1, 3),
+        |run: Run| run.message(2, 1).message(3, 1),
+    );
     let (round, replicated) = (|run| respond(send(run)), Run::new().replicate(&[2, 3]));
     let committed = replicated.clone().commit(1).commit(2);
     for node in [1, 2] {
         assert_eq!(serve_read(&committed, round, node), None);
-        assert!(serve_read(&send(committed.clone()), respond, node).unwrap().contains("1 of 5 nodes"));
+        assert!(
+            serve_read(&send(committed.clone()), respond, node)
+                .unwrap()
+                .contains("1 of 5 nodes")
+        );
     }
-    assert!(serve_read(&committed, |run| send(run).message(2, 1), 1).unwrap().contains("2 of 5 nodes"));
-    assert!(serve_read(&replicated, round, 1).unwrap().contains("entry of its own term"));
+    assert!(
+        serve_read(&committed, |run| send(run).message(2, 1), 1)
+            .unwrap()
+            .contains("2 of 5 nodes")
+    );
+    assert!(
+        serve_read(&replicated, round, 1)
+            .unwrap()
+            .contains("entry of its own term")
+    );
 }
 
 #[test]
 fn reports_are_needed_only_if_required() {
     let silent = trace(&Run(Vec::new()).role(1, Role::Leader, 1).message(1, 2).0);
     assert_eq!(check_reported(&silent, None, false), None);
-    assert_eq!(check_reported(&silent, None, true).map(|violation| violation.check), Some(CheckName::ReportedState));
+    assert_eq!(
+        check_reported(&silent, None, true).map(|violation| violation.check),
+        Some(CheckName::ReportedState)
+    );
 }

@@ -9,7 +9,16 @@ use crate::history::columnar::CompletionType;
 use std::mem::discriminant;
 
 /// Operations whose invocation or completion must have a value.
-pub(super) const UPDATE_OPS: [&str; 8] = ["write", "put", "w", "cas", "compare-and-set", "append", "add", "enqueue"];
+pub(super) const UPDATE_OPS: [&str; 8] = [
+    "write",
+    "put",
+    "w",
+    "cas",
+    "compare-and-set",
+    "append",
+    "add",
+    "enqueue",
+];
 
 /// Returns an error message if the `result` of the operation `f` contradicts its `argument` or its `completion` type.
 pub(super) fn find_mismatch(f: &str, argument: &Edn, result: &Edn, completion: CompletionType) -> Option<String> {
@@ -48,7 +57,9 @@ pub(super) fn find_mismatch(f: &str, argument: &Edn, result: &Edn, completion: C
 /// Returns an error message if the value of an `:ok` completion says that the update did not take effect.
 fn find_reported_failure(f: &str, result: &Edn) -> Option<String> {
     match result {
-        Edn::Map(fields) => fields.iter().find_map(|(name, value)| find_contradiction(name.name()?, value, false)),
+        Edn::Map(fields) => fields
+            .iter()
+            .find_map(|(name, value)| find_contradiction(name.name()?, value, false)),
         _ if *result == Edn::Bool(false) || describes_failure(result) => Some(format!(
             "this {f} completed with :ok and the value {}; use :fail if the operation did not take effect, and \
              otherwise remove the value",
@@ -78,9 +89,11 @@ fn fills_in(argument: &Edn, result: &Edn) -> bool {
         (Edn::Vector(left), Edn::Vector(right)) => {
             left.len() == right.len() && left.iter().zip(right).all(|(left, right)| fills_in(left, right))
         }
-        (Edn::Map(left), Edn::Map(right)) => {
-            left.iter().all(|(name, left)| right.iter().any(|(other, right)| name == other && fills_in(left, right)))
-        }
+        (Edn::Map(left), Edn::Map(right)) => left.iter().all(|(name, left)| {
+            right
+                .iter()
+                .any(|(other, right)| name == other && fills_in(left, right))
+        }),
         _ => argument == result,
     }
 }

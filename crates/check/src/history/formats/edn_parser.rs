@@ -35,7 +35,10 @@ impl Edn {
     /// Returns the value for the keyword or string key `name`, if this is a map.
     pub fn get(&self, name: &str) -> Option<&Edn> {
         let Edn::Map(entries) = self else { return None };
-        entries.iter().find(|(key, _)| key.name() == Some(name)).map(|(_, value)| value)
+        entries
+            .iter()
+            .find(|(key, _)| key.name() == Some(name))
+            .map(|(_, value)| value)
     }
 
     /// Returns the contents of a keyword or string. JSON uses `"append"` where EDN uses `:append`.
@@ -60,11 +63,18 @@ impl Edn {
             Edn::Other(text) => text.clone(),
             Edn::Text(text) => format!("{text:?}"),
             Edn::Keyword(name) => format!(":{name}"),
-            Edn::Vector(values) => format!("[{}]", values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")),
-            Edn::Set(values) => format!("#{{{}}}", values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")),
+            Edn::Vector(values) => format!(
+                "[{}]",
+                values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")
+            ),
+            Edn::Set(values) => format!(
+                "#{{{}}}",
+                values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")
+            ),
             Edn::Map(entries) => {
-                let entries =
-                    entries.iter().map(|(key, value)| format!("{} {}", key.to_edn_string(), value.to_edn_string()));
+                let entries = entries
+                    .iter()
+                    .map(|(key, value)| format!("{} {}", key.to_edn_string(), value.to_edn_string()));
                 format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
             }
         }
@@ -117,11 +127,19 @@ pub(super) struct EdnReader<'a> {
 
 impl<'a> EdnReader<'a> {
     pub(crate) fn new(text: &'a [u8]) -> EdnReader<'a> {
-        EdnReader { text, offset: 0, is_json: false, line: 1 }
+        EdnReader {
+            text,
+            offset: 0,
+            is_json: false,
+            line: 1,
+        }
     }
 
     pub(crate) fn json(text: &'a [u8]) -> EdnReader<'a> {
-        EdnReader { is_json: true, ..EdnReader::new(text) }
+        EdnReader {
+            is_json: true,
+            ..EdnReader::new(text)
+        }
     }
 
     /// Skips whitespace and comments, and returns `true` if any input remains.
@@ -175,7 +193,10 @@ impl<'a> EdnReader<'a> {
         }
         if self.text.get(self.offset) == Some(&b'"') {
             let start = self.offset + 1;
-            let length = self.text[start..].iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+            let length = self.text[start..]
+                .iter()
+                .take_while(|byte| byte.is_ascii_alphanumeric())
+                .count();
             if self.text.get(start + length) == Some(&b'"') {
                 self.offset = start + length + 1;
                 return Ok(Some(String::from_utf8_lossy(&self.text[start..start + length])));
@@ -190,7 +211,11 @@ impl<'a> EdnReader<'a> {
     /// Reads the next value, or returns `None` at the end of the input.
     pub(crate) fn next(&mut self) -> Result<Option<Edn>, FormatError> {
         self.skip_whitespace(0)?;
-        if self.offset == self.text.len() { Ok(None) } else { self.value(0).map(Some) }
+        if self.offset == self.text.len() {
+            Ok(None)
+        } else {
+            self.value(0).map(Some)
+        }
     }
 
     /// Calls `visit` at the start of each top-level value. The values may be enclosed in a single vector.
@@ -212,7 +237,10 @@ impl<'a> EdnReader<'a> {
             visit(self)?;
         }
         if is_enclosed {
-            return Err(FormatError::new(start_line, "the history's opening bracket is never closed"));
+            return Err(FormatError::new(
+                start_line,
+                "the history's opening bracket is never closed",
+            ));
         }
         Ok(())
     }
@@ -295,7 +323,11 @@ impl<'a> EdnReader<'a> {
             // Old versions of Clojure print unreadable objects such as
             // `#<Exception java.net.ConnectException: refused>`.
             Some(b'#') if self.text.get(self.offset + 1) == Some(&b'<') => {
-                let length = self.rest().iter().take_while(|byte| !matches!(byte, b'>' | b'\n')).count();
+                let length = self
+                    .rest()
+                    .iter()
+                    .take_while(|byte| !matches!(byte, b'>' | b'\n'))
+                    .count();
                 let object = String::from_utf8_lossy(&self.rest()[..length]).into_owned();
                 self.offset += length + usize::from(self.text.get(self.offset + length) == Some(&b'>'));
                 Ok(Edn::Other(object))
@@ -314,7 +346,9 @@ impl<'a> EdnReader<'a> {
                 let start = self.offset;
                 self.offset = (start + 2).min(self.text.len());
                 self.token();
-                Ok(Edn::Other(String::from_utf8_lossy(&self.text[start..self.offset]).into_owned()))
+                Ok(Edn::Other(
+                    String::from_utf8_lossy(&self.text[start..self.offset]).into_owned(),
+                ))
             }
             Some(b']' | b')' | b'}') => self.error("unmatched closing bracket"),
             Some(b';') => self.error("expected a value, found `;`"),
@@ -338,7 +372,12 @@ impl<'a> EdnReader<'a> {
                     self.offset += 1;
                     return Ok(values);
                 }
-                None => return Err(FormatError::new(line, "the bracket opened on this line is never closed")),
+                None => {
+                    return Err(FormatError::new(
+                        line,
+                        "the bracket opened on this line is never closed",
+                    ));
+                }
                 Some(_) => values.push(self.value(depth + 1)?),
             }
         }
@@ -379,7 +418,9 @@ impl<'a> EdnReader<'a> {
     /// Decodes an escape such as `\u00e9` after its `\u` prefix. Characters beyond 16 bits are UTF-16 surrogate pairs.
     fn unicode_escape(&mut self) -> Option<char> {
         let digits = |text: &[u8]| {
-            let digits = text.get(..4).filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
+            let digits = text
+                .get(..4)
+                .filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
             u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
         };
         let first = digits(self.rest())?;
@@ -408,7 +449,9 @@ impl<'a> EdnReader<'a> {
             return self.error("a token is not valid UTF-8");
         };
         let number = token.strip_prefix('+').unwrap_or(token);
-        let numeric = number.trim_start_matches('-').starts_with(|first: char| first.is_ascii_digit());
+        let numeric = number
+            .trim_start_matches('-')
+            .starts_with(|first: char| first.is_ascii_digit());
         Ok(match token {
             "nil" => Edn::Nil,
             "null" if self.is_json => Edn::Nil,

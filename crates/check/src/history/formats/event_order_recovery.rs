@@ -38,7 +38,9 @@ impl Timestamp {
             _ => return None,
         };
         if let Ok(number) = text.parse::<f64>() {
-            return number.is_finite().then_some(Timestamp::Number((number * BILLION as f64) as i128));
+            return number
+                .is_finite()
+                .then_some(Timestamp::Number((number * BILLION as f64) as i128));
         }
         let is_date =
             text.len() > 10 && text.as_bytes()[4] == b'-' && text.as_bytes()[..4].iter().all(u8::is_ascii_digit);
@@ -66,16 +68,24 @@ impl OrderValidator {
             (Some(index), last) if last.is_none_or(|last| last < index) => self.last_index = Some(index),
             (index, last) => {
                 self.first_unindexed = self.first_unindexed.or(Some(line));
-                self.first_out_of_order = self.first_out_of_order.or((index.is_some() && index < last).then_some(line));
+                self.first_out_of_order = self
+                    .first_out_of_order
+                    .or((index.is_some() && index < last).then_some(line));
             }
         }
-        let Some(time) = Timestamp::parse(&position.time) else { return };
+        let Some(time) = Timestamp::parse(&position.time) else {
+            return;
+        };
         let is_completion = kind != EventType::Invoke;
         let other = &self.latest[usize::from(!is_completion)];
         if let (Some((_, other_line)), None) =
             (other.as_ref().filter(|(latest, _)| *latest > time), &self.time_conflict)
         {
-            let (other_verb, verb) = if is_completion { ("starts", "ends") } else { ("ends", "starts") };
+            let (other_verb, verb) = if is_completion {
+                ("starts", "ends")
+            } else {
+                ("ends", "starts")
+            };
             let reason = format!(
                 "ambiguous event order: the timestamps show that this operation {verb} before the one on line \
                  {other_line} {other_verb}, but the lines are in the opposite order; sort the events by time if \

@@ -27,10 +27,15 @@ pub(super) fn read(text: &[u8], is_json: bool) -> Result<RawHistory, FormatError
     let locate = |error| locate_error(error, is_one_line);
     if order.is_shuffled() {
         let mut events = Vec::new();
-        for_each_event(text, is_json, is_one_line, |position, event| events.push((position, event)))?;
+        for_each_event(text, is_json, is_one_line, |position, event| {
+            events.push((position, event))
+        })?;
         builder = HistoryBuilder::new(is_one_line);
         let sorted = event_order_recovery::sort(events, |event| (event.line, event.is_nemesis())).map_err(locate)?;
-        sorted.into_iter().try_for_each(|event| builder.push(event)).map_err(locate)?;
+        sorted
+            .into_iter()
+            .try_for_each(|event| builder.push(event))
+            .map_err(locate)?;
     } else {
         order.into_error().map_or(paired, Err).map_err(locate)?;
     }
@@ -44,14 +49,23 @@ fn for_each_event<'a>(
     is_one_line: bool,
     mut visit: impl FnMut(EventPosition, RawEvent<'a>),
 ) -> Result<(), FormatError> {
-    let mut reader = if is_json { EdnReader::json(text) } else { EdnReader::new(text) };
+    let mut reader = if is_json {
+        EdnReader::json(text)
+    } else {
+        EdnReader::new(text)
+    };
     let mut number = 0;
     reader.for_each_value(|reader| {
         number += 1;
         let line = if is_one_line { number } else { reader.line };
         let read = parse_event(reader, line, is_json);
-        let (position, event) =
-            read.map_err(|error| if is_one_line { locate_error(FormatError { line, ..error }, true) } else { error })?;
+        let (position, event) = read.map_err(|error| {
+            if is_one_line {
+                locate_error(FormatError { line, ..error }, true)
+            } else {
+                error
+            }
+        })?;
         visit(position, event);
         Ok(())
     })
@@ -78,7 +92,9 @@ fn parse_event<'a>(
 ) -> Result<(EventPosition, RawEvent<'a>), FormatError> {
     let invalid = |reason: &str| FormatError::new(line, reason);
     if !reader.enter_map()? {
-        return Err(invalid("expected an event map such as {:type :invoke, :f :read, :value nil, :process 0}"));
+        return Err(invalid(
+            "expected an event map such as {:type :invoke, :f :read, :value nil, :process 0}",
+        ));
     }
     let (mut process, mut kind, mut f, mut key, mut value, mut time) = (Edn::Nil, None, None, None, None, Edn::Nil);
     let (mut index, mut timestamp, mut failure) = (None, None, None);
@@ -133,5 +149,17 @@ fn parse_event<'a>(
         _ => None,
     };
     let time = timestamp.filter(|_| time == Edn::Nil).unwrap_or(time);
-    Ok((EventPosition { index, time }, RawEvent { line, process, kind, f, key, value, time_ns, failure }))
+    Ok((
+        EventPosition { index, time },
+        RawEvent {
+            line,
+            process,
+            kind,
+            f,
+            key,
+            value,
+            time_ns,
+            failure,
+        },
+    ))
 }

@@ -43,14 +43,24 @@ impl InitialValue {
     pub fn parse(text: &str) -> Result<InitialValue, InitialValueError> {
         let (first, rest) = parse_scalar(text.trim())?;
         if rest.is_empty() {
-            return Ok(InitialValue { key: None, value: first });
+            return Ok(InitialValue {
+                key: None,
+                value: first,
+            });
         }
         let Some(value) = rest.strip_prefix('=') else {
-            return Err(InitialValueError(format!("unexpected `{rest}` after the value in `{text}`")));
+            return Err(InitialValueError(format!(
+                "unexpected `{rest}` after the value in `{text}`"
+            )));
         };
         match parse_scalar(value)? {
-            (value, "") => Ok(InitialValue { key: Some(first), value }),
-            (_, rest) => Err(InitialValueError(format!("unexpected `{rest}` after the value in `{text}`"))),
+            (value, "") => Ok(InitialValue {
+                key: Some(first),
+                value,
+            }),
+            (_, rest) => Err(InitialValueError(format!(
+                "unexpected `{rest}` after the value in `{text}`"
+            ))),
         }
     }
 
@@ -63,11 +73,21 @@ impl InitialValue {
         keys.sort_unstable();
         keys.dedup();
         let mut by_key: BTreeMap<u32, u64> = BTreeMap::new();
-        for (initial, interned) in initial_values.iter().filter_map(|initial| Some((initial, initial.key.as_ref()?))) {
-            let key =
-                literal_number(interned).and_then(|number| u32::try_from(number).ok()).filter(|key| *key < 1 << 31);
-            let interned_key =
-                || columns.interned.keys.iter().find(|(_, known)| *known == interned).map(|(key, _)| *key);
+        for (initial, interned) in initial_values
+            .iter()
+            .filter_map(|initial| Some((initial, initial.key.as_ref()?)))
+        {
+            let key = literal_number(interned)
+                .and_then(|number| u32::try_from(number).ok())
+                .filter(|key| *key < 1 << 31);
+            let interned_key = || {
+                columns
+                    .interned
+                    .keys
+                    .iter()
+                    .find(|(_, known)| *known == interned)
+                    .map(|(key, _)| *key)
+            };
             let Some(key) = key.or_else(interned_key).filter(|key| keys.binary_search(key).is_ok()) else {
                 return Err(InitialValueError(format!("no operation accesses the key {interned}")));
             };
@@ -84,7 +104,9 @@ impl InitialValue {
             });
         }
         if defaults.next().is_some() {
-            return Err(InitialValueError("more than one default initial value was given".to_owned()));
+            return Err(InitialValueError(
+                "more than one default initial value was given".to_owned(),
+            ));
         }
         columns.add_initial_values(&by_key.into_iter().collect::<Vec<_>>());
         Ok(())
@@ -110,13 +132,16 @@ fn parse_scalar(text: &str) -> Result<(InternedValue, &str), InitialValueError> 
         || digits.starts_with(|first: char| matches!(first, '1'..='9'))
             && digits.bytes().all(|byte| byte.is_ascii_digit());
     let is_keyword = word.strip_prefix(':').is_some_and(|name| {
-        !name.is_empty() && name.chars().all(|letter| letter.is_alphanumeric() || "-_.?!/".contains(letter))
+        !name.is_empty()
+            && name
+                .chars()
+                .all(|letter| letter.is_alphanumeric() || "-_.?!/".contains(letter))
     });
     match word {
         "" => Err(InitialValueError("a value is missing".to_owned())),
-        "nil" | "null" => {
-            Err(InitialValueError("nil is not a valid initial value: keys are absent by default".to_owned()))
-        }
+        "nil" | "null" => Err(InitialValueError(
+            "nil is not a valid initial value: keys are absent by default".to_owned(),
+        )),
         _ if is_integer || is_keyword || matches!(word, "true" | "false") => {
             Ok((InternedValue::Other(word.to_owned()), rest))
         }
@@ -142,8 +167,9 @@ mod tests {
         assert_eq!(parsed("\"a=b\""), Ok((None, text("a=b"))));
         assert_eq!(parsed("7=:idle"), Ok((Some(other("7")), other(":idle"))));
         assert_eq!(parsed("\"x y\"=\"z\""), Ok((Some(text("x y")), text("z"))));
-        for invalid in ["", "zero", "1.5", "007", "-0", "nil", "7=", "=7", "\"x", "\"x\"y", "1=2=3", "5 6", ":", "- 3"]
-        {
+        for invalid in [
+            "", "zero", "1.5", "007", "-0", "nil", "7=", "=7", "\"x", "\"x\"y", "1=2=3", "5 6", ":", "- 3",
+        ] {
             InitialValue::parse(invalid).expect_err(invalid);
         }
         for written in ["0", "-3", "\"5\"", "\"a b\"", "7=:idle", "\"x\"=\"z\""] {

@@ -55,9 +55,9 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
         }
         if !is_log {
             return invalid("expected an event: a process, :invoke, :ok, :fail or :info, the operation and its value");
-        } else if let Some(reason) =
-            filter.check_line(at, rest, |line| split_event(line).is_some(), &|f| builder.is_known_op(f))
-        {
+        } else if let Some(reason) = filter.check_line(at, rest, |line| split_event(line).is_some(), &|f| {
+            builder.is_known_op(f)
+        }) {
             return invalid(reason);
         }
     }
@@ -81,7 +81,9 @@ fn names_logger(prefix: &[u8]) -> bool {
 fn find_logger<'a>(line: &'a [u8], logger: &[u8]) -> Option<&'a [u8]> {
     let (before, rest) = line.split_at(find(line, logger)?);
     let rest = &rest[logger.len()..];
-    let is_word = rest.first().is_none_or(|byte| *byte == b':' || byte.is_ascii_whitespace());
+    let is_word = rest
+        .first()
+        .is_none_or(|byte| *byte == b':' || byte.is_ascii_whitespace());
     (is_word && type_offsets(before).next().is_none()).then_some(rest)
 }
 
@@ -108,12 +110,20 @@ fn may_be_truncated(rest: &[u8]) -> bool {
 /// Returns the text after the logger name, keeping the colon of `:nemesis`.
 fn after_logger(line: &[u8]) -> Option<&[u8]> {
     let rest = find_logger(line, LOGGER)?;
-    let dashed =
-        rest.trim_ascii_start().strip_prefix(b"-").filter(|rest| rest.first().is_none_or(u8::is_ascii_whitespace));
+    let dashed = rest
+        .trim_ascii_start()
+        .strip_prefix(b"-")
+        .filter(|rest| rest.first().is_none_or(u8::is_ascii_whitespace));
     let message = dashed.or(rest.strip_prefix(b":")).unwrap_or(rest).trim_ascii();
     // Some forks of Jepsen print the time before the process: `[ 1350999542 ] 2`.
-    let digits = message.strip_prefix(b"[ ").map(|time| time.iter().take_while(|byte| byte.is_ascii_digit()).count());
-    Some(digits.and_then(|digits| message[2 + digits..].strip_prefix(b" ] ")).unwrap_or(message))
+    let digits = message
+        .strip_prefix(b"[ ")
+        .map(|time| time.iter().take_while(|byte| byte.is_ascii_digit()).count());
+    Some(
+        digits
+            .and_then(|digits| message[2 + digits..].strip_prefix(b" ] "))
+            .unwrap_or(message),
+    )
 }
 
 /// Splits a line that looks like an event, meaning a process followed by a type.
@@ -133,22 +143,37 @@ fn split_event(line: &[u8]) -> Option<EventLine<'_>> {
     let type_offset = type_offset.filter(|at| {
         let before = &message[..*at];
         let process = before.trim_ascii();
-        let numbered =
-            process.iter().position(|byte| *byte == b'\t').is_some_and(|tab| is_jepsen_process(&process[..tab]));
+        let numbered = process
+            .iter()
+            .position(|byte| *byte == b'\t')
+            .is_some_and(|tab| is_jepsen_process(&process[..tab]));
         logged.is_some() || before.ends_with(b"\t") || numbered || is_jepsen_process(process)
     });
     // Any other line that starts with a Jepsen process is a malformed event.
     let malformed = || {
-        let end = message.iter().position(u8::is_ascii_whitespace).filter(|end| is_jepsen_process(&message[..*end]))?;
-        let next = message[end..].trim_ascii_start().split(u8::is_ascii_whitespace).next().unwrap_or_default();
+        let end = message
+            .iter()
+            .position(u8::is_ascii_whitespace)
+            .filter(|end| is_jepsen_process(&message[..*end]))?;
+        let next = message[end..]
+            .trim_ascii_start()
+            .split(u8::is_ascii_whitespace)
+            .next()
+            .unwrap_or_default();
         let is_type = std::str::from_utf8(next).ok().and_then(EventType::parse).is_some();
         (is_type || message[end] == b'\t' && (logged.is_some() || next.starts_with(b":"))).then_some(end)
     };
     let end = type_offset.or_else(malformed)?;
     let before = message[..end].trim_ascii_end();
     let is_spaced = !message[..end].ends_with(b"\t");
-    let start = before.iter().rposition(|byte| *byte == b'\t' || is_spaced && *byte == b' ').map_or(0, |at| at + 1);
-    Some(EventLine { process: &before[start..], rest: &message[end..] })
+    let start = before
+        .iter()
+        .rposition(|byte| *byte == b'\t' || is_spaced && *byte == b' ')
+        .map_or(0, |at| at + 1);
+    Some(EventLine {
+        process: &before[start..],
+        rest: &message[end..],
+    })
 }
 
 /// Returns the offsets of the words `:invoke`, `:ok`, `:fail` and `:info`, excluding offset 0.
@@ -171,9 +196,17 @@ fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuil
         (process, false) => process.ok_or_else(|| invalid("the process is missing"))?,
     };
     let mut reader = EdnReader::new(event_line.rest);
-    let kind = reader.read_name().map_err(at_line)?.as_deref().and_then(EventType::parse);
+    let kind = reader
+        .read_name()
+        .map_err(at_line)?
+        .as_deref()
+        .and_then(EventType::parse);
     let kind = kind.ok_or_else(|| invalid("expected :invoke, :ok, :fail or :info after the process"))?;
-    let f = if reader.has_more().map_err(at_line)? { reader.read_name().map_err(at_line)? } else { None };
+    let f = if reader.has_more().map_err(at_line)? {
+        reader.read_name().map_err(at_line)?
+    } else {
+        None
+    };
     let f = f.ok_or_else(|| invalid("expected the operation's name after the type"))?;
     let (value, error) = match reader.next() {
         // Nemesis values do not have to be parseable.
@@ -182,6 +215,15 @@ fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuil
     };
     let has_error = !matches!(error, b"" | b"nil");
     let failure = has_error.then(|| ("error".into(), name(error)));
-    builder.push(RawEvent { line, process, kind, f, key: None, value, time_ns: None, failure })?;
+    builder.push(RawEvent {
+        line,
+        process,
+        kind,
+        f,
+        key: None,
+        value,
+        time_ns: None,
+        failure,
+    })?;
     Ok(has_error)
 }

@@ -18,7 +18,11 @@ pub fn write(columns: &ColumnarHistory) -> String {
     };
     let value = |value: Option<u64>| match value {
         None => "nil".to_owned(),
-        Some(value) => columns.interned.values.get(&value).map_or(value.to_string(), format_interned),
+        Some(value) => columns
+            .interned
+            .values
+            .get(&value)
+            .map_or(value.to_string(), format_interned),
     };
     // Invocations precede completions at equal times. Indeterminate completions go last.
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(2 * columns.len());
@@ -27,10 +31,22 @@ pub fn write(columns: &ColumnarHistory) -> String {
         events.push((columns.ends[at], true, at));
     }
     events.sort();
-    let last_ns = events.iter().rev().map(|event| event.0).find(|time| *time != NEVER_NS).unwrap_or(0);
+    let last_ns = events
+        .iter()
+        .rev()
+        .map(|event| event.0)
+        .find(|time| *time != NEVER_NS)
+        .unwrap_or(0);
     let client_names = &columns.interned.clients;
-    let numbers = columns.clients.iter().copied().filter(|client| !client_names.contains_key(client));
-    let mut processes = ProcessPool { next: numbers.max().map_or(0, |max| max + 1), ..ProcessPool::default() };
+    let numbers = columns
+        .clients
+        .iter()
+        .copied()
+        .filter(|client| !client_names.contains_key(client));
+    let mut processes = ProcessPool {
+        next: numbers.max().map_or(0, |max| max + 1),
+        ..ProcessPool::default()
+    };
     let mut process_of = vec![0; columns.len()];
     let mut text = String::with_capacity(160 * columns.len());
     let mut nemesis_events = columns.nemesis_events.iter().peekable();
@@ -39,25 +55,55 @@ pub fn write(columns: &ColumnarHistory) -> String {
             text.push_str(&format_nemesis_event(event));
         }
         let row = columns.row(at);
-        let key = columns.interned.keys.get(&row.key).map_or(row.key.to_string(), format_interned);
+        let key = columns
+            .interned
+            .keys
+            .get(&row.key)
+            .map_or(row.key.to_string(), format_interned);
         let has_result = completes && row.completion == CompletionType::Ok;
         let (f, value, extra) = match row.call {
-            RegisterCall::Get(out) => ("read", if has_result { value(out) } else { "nil".to_owned() }, String::new()),
+            RegisterCall::Get(out) => (
+                "read",
+                if has_result { value(out) } else { "nil".to_owned() },
+                String::new(),
+            ),
             RegisterCall::Put(new) => ("write", value(Some(new)), String::new()),
             RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => {
                 ("write", "nil".to_owned(), String::new())
             }
             RegisterCall::DeleteWithResult { found: false } => ("read", "nil".to_owned(), String::new()),
-            RegisterCall::Cas { expected, new } => {
-                ("cas", format!("[{} {}]", value(expected), value(Some(new))), String::new())
-            }
-            RegisterCall::CasMismatch { expected, new, found: Some(found) } => {
+            RegisterCall::Cas { expected, new } => (
+                "cas",
+                format!("[{} {}]", value(expected), value(Some(new))),
+                String::new(),
+            ),
+            RegisterCall::CasMismatch {
+                expected,
+                new,
+                found: Some(found),
+            } => {
                 let arguments = format!(", :cas [{} {}]", value(expected), value(Some(new)));
-                ("read", if has_result { value(found) } else { "nil".to_owned() }, arguments)
+                (
+                    "read",
+                    if has_result { value(found) } else { "nil".to_owned() },
+                    arguments,
+                )
             }
-            RegisterCall::CasMismatch { expected, new, found: None } => {
-                let error = if has_result { ", :error :precondition-failed" } else { "" };
-                ("cas", format!("[{} {}]", value(expected), value(Some(new))), error.to_owned())
+            RegisterCall::CasMismatch {
+                expected,
+                new,
+                found: None,
+            } => {
+                let error = if has_result {
+                    ", :error :precondition-failed"
+                } else {
+                    ""
+                };
+                (
+                    "cas",
+                    format!("[{} {}]", value(expected), value(Some(new))),
+                    error.to_owned(),
+                )
             }
             RegisterCall::Append(new) => ("append", value(Some(new)), String::new()),
         };
@@ -76,7 +122,9 @@ pub fn write(columns: &ColumnarHistory) -> String {
         let _ = writeln!(
             text,
             "{{:type :{kind}, :f :{f}, :value [{key} {value}], :process {}, :time {}, :index {index}{extra}}}",
-            client_names.get(&process_of[at]).map_or(process_of[at].to_string(), format_interned),
+            client_names
+                .get(&process_of[at])
+                .map_or(process_of[at].to_string(), format_interned),
             time_ns.min(last_ns),
         );
     }
@@ -84,7 +132,12 @@ pub fn write(columns: &ColumnarHistory) -> String {
 }
 
 /// Formats a nemesis action, which Jepsen logs twice: at its start and at its end.
-fn format_nemesis_event(NemesisEvent { at_ns, name: description }: &NemesisEvent) -> String {
+fn format_nemesis_event(
+    NemesisEvent {
+        at_ns,
+        name: description,
+    }: &NemesisEvent,
+) -> String {
     let (f, value) = description.split_once(' ').unwrap_or((description, "nil"));
     format!("{{:type :info, :f :{f}, :value {value}, :process :nemesis, :time {at_ns}}}\n").repeat(2)
 }

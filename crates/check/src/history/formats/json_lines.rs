@@ -78,7 +78,10 @@ pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
     }
     columns.interned = interner.into_table();
     if let Some(id) = find_duplicate(&columns.ids) {
-        return Err(FormatError::new(last_line_of(text, id), format!("the id {id} is used twice")));
+        return Err(FormatError::new(
+            last_line_of(text, id),
+            format!("the id {id} is used twice"),
+        ));
     }
     Ok(sort_by_invocation(columns))
 }
@@ -98,7 +101,10 @@ fn find_duplicate(ids: &[u32]) -> Option<u32> {
 fn last_line_of(text: &[u8], id: u32) -> usize {
     let has_id = |line: &[u8]| JsonOperation::parse(line).is_ok_and(|line| line.id == FieldValue::Number(id.into()));
     let lines = (1..).zip(text.split(|byte| *byte == b'\n'));
-    lines.filter(|(_, line)| has_id(line)).last().map_or(1, |(number, _)| number)
+    lines
+        .filter(|(_, line)| has_id(line))
+        .last()
+        .map_or(1, |(number, _)| number)
 }
 
 /// The fields of one line. Types are checked after parsing so that errors can name the field.
@@ -129,7 +135,7 @@ impl<'a> JsonOperation<'a> {
         let line = std::str::from_utf8(line).map_err(|error| error.to_string())?;
         if line.trim_ascii_start().starts_with('[') {
             return Err(
-                "expected one operation per line, found an array; convert the file with `jq -c '.[]'`".to_owned()
+                "expected one operation per line, found an array; convert the file with `jq -c '.[]'`".to_owned(),
             );
         }
         serde_json::from_str(line).map_err(|error| {
@@ -164,17 +170,37 @@ impl<'a> JsonOperation<'a> {
         if completion == CompletionType::Ok {
             self.find_reported_failure(call).map_or(Ok(()), Err)?;
         }
-        let key = self.key.index("key", |interned| interner.key(interned))?.ok_or_else(|| missing("key"))?;
-        let client = if self.client == FieldValue::Missing { &self.process } else { &self.client };
-        let client = client.index("client", |interned| interner.client(interned))?.unwrap_or(0);
+        let key = self
+            .key
+            .index("key", |interned| interner.key(interned))?
+            .ok_or_else(|| missing("key"))?;
+        let client = if self.client == FieldValue::Missing {
+            &self.process
+        } else {
+            &self.client
+        };
+        let client = client
+            .index("client", |interned| interner.client(interned))?
+            .unwrap_or(0);
         let id = self.id.number("id")?.unwrap_or(next_id);
         let id = u32::try_from(id).map_err(|_| format!("`id` {id} is too large"))?;
-        Ok(OperationRow { id, client, key, call, start_ns, end_ns, completion })
+        Ok(OperationRow {
+            id,
+            client,
+            key,
+            call,
+            start_ns,
+            end_ns,
+            completion,
+        })
     }
 
     /// Returns an error message if a field contradicts the acknowledgement of `call`.
     fn find_reported_failure(&self, call: RegisterCall) -> Option<String> {
-        let is_absent = matches!(call, RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false });
+        let is_absent = matches!(
+            call,
+            RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false }
+        );
         match (call, &self.ok, &self.found) {
             (RegisterCall::Get(out), _, FieldValue::Bool(found)) if *found != out.is_some() => {
                 return Some("`found` contradicts `out`, which must be null exactly if the key was absent".to_owned());
@@ -190,7 +216,9 @@ impl<'a> JsonOperation<'a> {
         };
         if is_refused && self.out != self.val && matches!(call, RegisterCall::Put(_) | RegisterCall::Append(_)) {
             let remedy = "record it as failed or indeterminate, or remove `out`";
-            return Some(format!("this update is recorded as acknowledged, but its `out` reports a failure; {remedy}"));
+            return Some(format!(
+                "this update is recorded as acknowledged, but its `out` reports a failure; {remedy}"
+            ));
         }
         self.other.iter().find_map(|(name, value)| {
             let value = EdnReader::json(value.to_string().as_bytes()).read_value().ok()?;
@@ -214,7 +242,11 @@ impl<'a> JsonOperation<'a> {
             "cas" => {
                 let (expected, new) = (old.ok_or_else(|| missing("old"))?, value()?);
                 match (ok, completion) {
-                    (Some(false), CompletionType::Ok) => RegisterCall::CasMismatch { expected, new, found: seen },
+                    (Some(false), CompletionType::Ok) => RegisterCall::CasMismatch {
+                        expected,
+                        new,
+                        found: seen,
+                    },
                     (None, CompletionType::Ok) => return Err(missing("ok")),
                     _ => RegisterCall::Cas { expected, new },
                 }
@@ -336,7 +368,10 @@ impl<'de> Visitor<'de> for FieldVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<FieldValue<'de>, A::Error> {
         let invalid = || de::Error::custom(r#"expected {"edn": "..."} with one value in EDN"#);
-        let (_, text) = map.next_entry::<String, String>()?.filter(|(name, _)| name == "edn").ok_or_else(invalid)?;
+        let (_, text) = map
+            .next_entry::<String, String>()?
+            .filter(|(name, _)| name == "edn")
+            .ok_or_else(invalid)?;
         let mut reader = EdnReader::new(text.as_bytes());
         match (reader.next(), reader.next()) {
             (Ok(Some(Edn::Nil)), Ok(None)) => Ok(FieldValue::Null),
@@ -360,10 +395,18 @@ pub fn write(columns: &ColumnarHistory) -> String {
     };
     let value = |value: Option<u64>| match value {
         None => "null".to_owned(),
-        Some(value) => columns.interned.values.get(&value).map_or(value.to_string(), format_interned),
+        Some(value) => columns
+            .interned
+            .values
+            .get(&value)
+            .map_or(value.to_string(), format_interned),
     };
     for row in columns.rows() {
-        let key = columns.interned.keys.get(&row.key).map_or(row.key.to_string(), format_interned);
+        let key = columns
+            .interned
+            .keys
+            .get(&row.key)
+            .map_or(row.key.to_string(), format_interned);
         let call = match row.call {
             RegisterCall::Get(_) if row.completion != CompletionType::Ok => "\"get\"".to_owned(),
             RegisterCall::Get(out) => format!("\"get\",\"out\":{}", value(out)),
@@ -371,23 +414,39 @@ pub fn write(columns: &ColumnarHistory) -> String {
             RegisterCall::Delete => "\"del\"".to_owned(),
             RegisterCall::DeleteWithResult { found } => format!("\"del\",\"found\":{found}"),
             RegisterCall::Cas { expected, new } => {
-                let ok = if row.completion == CompletionType::Ok { ",\"ok\":true" } else { "" };
+                let ok = if row.completion == CompletionType::Ok {
+                    ",\"ok\":true"
+                } else {
+                    ""
+                };
                 format!("\"cas\",\"old\":{},\"val\":{}{ok}", value(expected), value(Some(new)))
             }
             RegisterCall::CasMismatch { expected, new, found } => {
                 let seen = found.map_or(String::new(), |found| format!(",\"seen\":{}", value(found)));
-                format!("\"cas\",\"old\":{},\"val\":{},\"ok\":false{seen}", value(expected), value(Some(new)))
+                format!(
+                    "\"cas\",\"old\":{},\"val\":{},\"ok\":false{seen}",
+                    value(expected),
+                    value(Some(new))
+                )
             }
             RegisterCall::Append(new) => format!("\"append\",\"val\":{}", value(Some(new))),
         };
-        let end = if row.end_ns == NEVER_NS { "null".to_owned() } else { row.end_ns.to_string() };
+        let end = if row.end_ns == NEVER_NS {
+            "null".to_owned()
+        } else {
+            row.end_ns.to_string()
+        };
         let status = match row.completion {
             CompletionType::Ok => "ok",
             CompletionType::Fail => "fail",
             CompletionType::Info => "info",
         };
         let OperationRow { id, start_ns, .. } = row;
-        let client = columns.interned.clients.get(&row.client).map_or(row.client.to_string(), format_interned);
+        let client = columns
+            .interned
+            .clients
+            .get(&row.client)
+            .map_or(row.client.to_string(), format_interned);
         let _ = writeln!(
             text,
             "{{\"id\":{id},\"client\":{client},\"key\":{key},\"op\":{call},\"start\":{start_ns},\"end\":{end},\"status\":\"{status}\"}}"

@@ -14,7 +14,9 @@ use super::raw_history::EventType;
 /// is rejected.
 const MAX_WASTED_BYTES: usize = 64 << 20;
 /// Words that only label the word that follows.
-const LABELS: [&str; 9] = ["process", "client", "type", "status", "f", "op", "index", "time", "value"];
+const LABELS: [&str; 9] = [
+    "process", "client", "type", "status", "f", "op", "index", "time", "value",
+];
 
 /// Error messages for lines that cannot be skipped.
 const MIXED_FORMAT_ERROR: &str = "this line may be an event in a different format, and formats cannot be mixed; remove the line if it is not an event";
@@ -65,7 +67,10 @@ impl LogFilter {
                 Ok(Some(_)) if !spans_event => {
                     lines += reader.line - 1;
                     remaining = &remaining[length..];
-                    let blank = remaining.iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b',')).count();
+                    let blank = remaining
+                        .iter()
+                        .take_while(|byte| matches!(byte, b' ' | b'\t' | b','))
+                        .count();
                     remaining = &remaining[blank..];
                 }
                 _ => {
@@ -79,7 +84,11 @@ impl LogFilter {
         }
         let trailing = first_line(remaining).trim_ascii();
         // A prefix may precede a map: `client 3: {"status": "ok", ...}`.
-        if let Some(offset) = trailing.iter().position(|byte| *byte == b'{').filter(|offset| *offset > 0) {
+        if let Some(offset) = trailing
+            .iter()
+            .position(|byte| *byte == b'{')
+            .filter(|offset| *offset > 0)
+        {
             match reader_for(&trailing[offset..]).next() {
                 Ok(Some(value)) if is_operation(&value) => return Some(MIXED_FORMAT_ERROR),
                 Ok(Some(value)) if contains_event_string(&value, &describes_event) => {
@@ -89,9 +98,17 @@ impl LogFilter {
             }
         }
         // If the last line of a multi-line value has trailing text, examine that line again in full.
-        self.skip_until = at + if lines > 1 && !trailing.is_empty() { lines - 1 } else { lines };
+        self.skip_until = at
+            + if lines > 1 && !trailing.is_empty() {
+                lines - 1
+            } else {
+                lines
+            };
         // The fields of an unterminated map were already checked above.
-        let is_map = trailing.iter().find(|byte| !b" [(".contains(byte)).is_some_and(|first| b"{#".contains(first));
+        let is_map = trailing
+            .iter()
+            .find(|byte| !b" [(".contains(byte))
+            .is_some_and(|first| b"{#".contains(first));
         (!is_map && has_event_words(trailing, is_name)).then_some(MIXED_FORMAT_ERROR)
     }
 }
@@ -101,7 +118,10 @@ impl LogFilter {
 pub(super) fn is_acknowledged_operation(line: &[u8]) -> bool {
     let is = |map: &Edn, field: &str, name: &str| map.get(field).and_then(Edn::name) == Some(name);
     let has_outcome = |map: &Edn| map.get("Output").is_some() || is(map, "type", "ok") || is(map, "status", "ok");
-    line.starts_with(b"{") && reader_for(line).read_value().is_ok_and(|map| is_operation(&map) && has_outcome(&map))
+    line.starts_with(b"{")
+        && reader_for(line)
+            .read_value()
+            .is_ok_and(|map| is_operation(&map) && has_outcome(&map))
 }
 
 /// Returns `true` if `line` contains an event whose tabs are escaped as `\t`, as in a JSON string.
@@ -110,7 +130,11 @@ fn has_escaped_event(line: &[u8]) -> bool {
     while let Some(at) = rest.windows(3).position(|bytes| bytes == b"\\t:") {
         rest = &rest[at + 3..];
         let word = rest.iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
-        if std::str::from_utf8(&rest[..word]).ok().and_then(EventType::parse).is_some() {
+        if std::str::from_utf8(&rest[..word])
+            .ok()
+            .and_then(EventType::parse)
+            .is_some()
+        {
             return true;
         }
     }
@@ -133,8 +157,12 @@ fn contains_event_string(value: &Edn, describes_event: &dyn Fn(&str) -> bool) ->
 pub(super) fn log_message(line: &[u8]) -> &[u8] {
     let word_length = |text: &[u8]| text.iter().position(u8::is_ascii_whitespace).unwrap_or(text.len());
     let mut rest = line.trim_ascii_start();
-    let is_level =
-        |word_length: &[u8]| matches!(word_length, b"TRACE" | b"DEBUG" | b"INFO" | b"WARN" | b"ERROR" | b"FATAL");
+    let is_level = |word_length: &[u8]| {
+        matches!(
+            word_length,
+            b"TRACE" | b"DEBUG" | b"INFO" | b"WARN" | b"ERROR" | b"FATAL"
+        )
+    };
     for _ in 0..3 {
         let (first, more) = rest.split_at(word_length(rest));
         rest = more.trim_ascii_start();
@@ -148,12 +176,20 @@ pub(super) fn log_message(line: &[u8]) -> &[u8] {
         if logger.ends_with(b":") {
             return more.trim_ascii_start();
         }
-        let Some(dash) = rest.windows(3).position(|bytes| bytes == b" - ") else { return rest };
+        let Some(dash) = rest.windows(3).position(|bytes| bytes == b" - ") else {
+            return rest;
+        };
         let body = rest[dash + 3..].trim_ascii_start();
         let (logger, more) = body.split_at(word_length(body));
-        let is_logger =
-            logger.contains(&b'.') && logger.iter().all(|byte| byte.is_ascii_alphanumeric() || b".-_$".contains(byte));
-        return if is_logger && logger[0].is_ascii_alphabetic() { more.trim_ascii_start() } else { body };
+        let is_logger = logger.contains(&b'.')
+            && logger
+                .iter()
+                .all(|byte| byte.is_ascii_alphanumeric() || b".-_$".contains(byte));
+        return if is_logger && logger[0].is_ascii_alphabetic() {
+            more.trim_ascii_start()
+        } else {
+            body
+        };
     }
     line.trim_ascii_start()
 }
@@ -164,7 +200,10 @@ fn first_line(text: &[u8]) -> &[u8] {
 
 /// Creates a JSON reader if `text` looks like JSON, and an EDN reader otherwise.
 fn reader_for(text: &[u8]) -> EdnReader<'_> {
-    let mut inner = text.iter().filter(|byte| !byte.is_ascii_whitespace()).skip_while(|byte| b"[(".contains(byte));
+    let mut inner = text
+        .iter()
+        .filter(|byte| !byte.is_ascii_whitespace())
+        .skip_while(|byte| b"[(".contains(byte));
     if (inner.next(), inner.next()) == (Some(&b'{'), Some(&b'"')) {
         EdnReader::json(text)
     } else {
@@ -186,9 +225,12 @@ fn lowercase_name(value: &Edn) -> Option<String> {
 /// Returns `true` if `value` is an operation, an event, or a collection that contains one.
 fn is_operation(value: &Edn) -> bool {
     match value {
-        Edn::Map(entries) => {
-            has_operation_fields(&entries.iter().filter_map(|(key, _)| lowercase_name(key)).collect::<Vec<_>>())
-        }
+        Edn::Map(entries) => has_operation_fields(
+            &entries
+                .iter()
+                .filter_map(|(key, _)| lowercase_name(key))
+                .collect::<Vec<_>>(),
+        ),
         // `[1 :ok :read 7]`, but not `[:ok :fail :info]`.
         Edn::Vector(values) => {
             let kind = |value: &Edn| lowercase_name(value).and_then(|name| EventType::parse(&name));
@@ -238,7 +280,11 @@ fn field_names(text: &[u8]) -> Vec<String> {
 
 /// Strips leading timestamps such as `2024/01/05 10:11:12`, and any syslog prefix up to `name[12]: `.
 fn strip_timestamps(message: &[u8]) -> &[u8] {
-    let tagged = message.windows(3).take(80).position(|bytes| bytes == b"]: ").map(|at| &message[at + 3..]);
+    let tagged = message
+        .windows(3)
+        .take(80)
+        .position(|bytes| bytes == b"]: ")
+        .map(|at| &message[at + 3..]);
     let mut rest = tagged.unwrap_or(message).trim_ascii_start();
     loop {
         let length = rest.iter().take_while(|byte| !byte.is_ascii_whitespace()).count();
@@ -257,8 +303,10 @@ fn strip_timestamps(message: &[u8]) -> &[u8] {
 fn has_event_words(message: &[u8], is_name: &dyn Fn(&str) -> bool) -> bool {
     let message = strip_timestamps(message);
     let text = String::from_utf8_lossy(message).to_ascii_lowercase();
-    let fields: Vec<String> =
-        text.split_whitespace().filter_map(|word| Some(word.split_once('=')?.0.to_owned())).collect();
+    let fields: Vec<String> = text
+        .split_whitespace()
+        .filter_map(|word| Some(word.split_once('=')?.0.to_owned()))
+        .collect();
     if has_outcome(&fields) && has_request(&fields) {
         return true;
     }

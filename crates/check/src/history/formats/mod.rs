@@ -57,7 +57,10 @@ pub struct FormatError {
 
 impl FormatError {
     fn new(line: usize, reason: impl Into<String>) -> FormatError {
-        FormatError { line, reason: reason.into() }
+        FormatError {
+            line,
+            reason: reason.into(),
+        }
     }
 }
 
@@ -69,11 +72,14 @@ pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
     }
     // Only the start of the input can identify EDN or JSON, because logs quote both. Skip the brackets that may enclose
     // a history.
-    let first = text.iter().position(|byte| !byte.is_ascii_whitespace() && !b"[(".contains(byte));
+    let first = text
+        .iter()
+        .position(|byte| !byte.is_ascii_whitespace() && !b"[(".contains(byte));
     let (format, is_certain) = match first.map(|at| &text[at..]) {
-        Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => {
-            (Some(HistoryFormat::Json), json_lines::JsonSchema::detect(text).is_some())
-        }
+        Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => (
+            Some(HistoryFormat::Json),
+            json_lines::JsonSchema::detect(text).is_some(),
+        ),
         // A log may start with a map of test options.
         Some([b'{' | b'#', ..]) => (Some(HistoryFormat::Edn), event_parser::starts_with_event(text)),
         Some([b']' | b')' | b';', ..]) | None if matches!(text.first(), Some(b'[' | b'(')) => {
@@ -112,7 +118,10 @@ pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<Histo
             Some(json_lines::JsonSchema::Operations) => json_lines::read(text).map(HistoryFileContents::Register),
             Some(json_lines::JsonSchema::Porcupine) => porcupine_json::read(text).map(HistoryFileContents::Register),
             Some(json_lines::JsonSchema::Events) => event_parser::read(text, true).map(HistoryFileContents::Events),
-            None => Err(FormatError::new(1, "the JSON input contains neither events nor operations")),
+            None => Err(FormatError::new(
+                1,
+                "the JSON input contains neither events nor operations",
+            )),
         },
         Some(HistoryFormat::Edn) => event_parser::read(text, false).map(HistoryFileContents::Events),
         Some(HistoryFormat::Log) => jepsen_log::read(text).map(HistoryFileContents::Events),
@@ -184,9 +193,16 @@ impl Interner {
 
     fn into_table(self) -> InternTable {
         fn by_number<N: Ord>(numbers: BTreeMap<InternedValue, N>) -> BTreeMap<N, InternedValue> {
-            numbers.into_iter().map(|(interned, number)| (number, interned)).collect()
+            numbers
+                .into_iter()
+                .map(|(interned, number)| (number, interned))
+                .collect()
         }
-        InternTable { values: by_number(self.values), keys: by_number(self.keys), clients: by_number(self.clients) }
+        InternTable {
+            values: by_number(self.values),
+            keys: by_number(self.keys),
+            clients: by_number(self.clients),
+        }
     }
 }
 
@@ -201,7 +217,10 @@ fn literal_number(interned: &InternedValue) -> Option<u64> {
 /// Rejects timestamps that are too large for safe arithmetic.
 fn check_time(line: usize, time_ns: u64) -> Result<u64, FormatError> {
     if time_ns > MAX_TIME_NS {
-        return Err(FormatError::new(line, format!("timestamp {time_ns} ns exceeds the maximum of 146 years")));
+        return Err(FormatError::new(
+            line,
+            format!("timestamp {time_ns} ns exceeds the maximum of 146 years"),
+        ));
     }
     Ok(time_ns)
 }

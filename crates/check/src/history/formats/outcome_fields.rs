@@ -9,7 +9,11 @@ use super::edn_parser::Edn;
 /// Returns whether a field reports success, or `None` if the field does not appear to report an outcome.
 pub(super) fn reports_success(name: &str, value: &Edn) -> Option<bool> {
     let is_unset = matches!(value, Edn::Nil | Edn::Bool(false) | Edn::Integer(0)) || value.name() == Some("");
-    let is_ok = || value.name().is_some_and(|word| matches!(&*normalize(word), "ok" | "success" | "none"));
+    let is_ok = || {
+        value
+            .name()
+            .is_some_and(|word| matches!(&*normalize(word), "ok" | "success" | "none"))
+    };
     match &*normalize(name) {
         "ok" | "success" | "succeeded" | "applied" | "committed" | "swapped" => {
             Some(is_ok() || matches!(value, Edn::Nil | Edn::Bool(true) | Edn::Integer(1)))
@@ -32,10 +36,13 @@ pub(super) fn reports_success(name: &str, value: &Edn) -> Option<bool> {
 pub(super) fn describes_failure(value: &Edn) -> bool {
     const FAILURES: [&str; 7] = ["fail", "err", "abort", "info", "unknown", "timeout", "timedout"];
     match value {
-        Edn::Map(fields) => {
-            fields.iter().any(|(name, value)| name.name().and_then(|name| reports_success(name, value)) == Some(false))
-        }
-        _ => value.name().map(normalize).is_some_and(|word| FAILURES.iter().any(|failure| word.starts_with(failure))),
+        Edn::Map(fields) => fields
+            .iter()
+            .any(|(name, value)| name.name().and_then(|name| reports_success(name, value)) == Some(false)),
+        _ => value
+            .name()
+            .map(normalize)
+            .is_some_and(|word| FAILURES.iter().any(|failure| word.starts_with(failure))),
     }
 }
 
@@ -47,7 +54,9 @@ pub(super) fn find_contradiction(name: &str, value: &Edn, is_absent: bool) -> Op
         return None;
     }
     let text = normalize(&value.to_edn_string());
-    let is_missing_key = ["notfound", "nokey", "notexist"].iter().any(|error| text.contains(error));
+    let is_missing_key = ["notfound", "nokey", "notexist"]
+        .iter()
+        .any(|error| text.contains(error));
     (!(is_absent && is_missing_key)).then(|| {
         format!(
             "this operation is recorded as acknowledged, but its `{name}` is {}; record it as failed if it \
@@ -83,5 +92,8 @@ impl StateError {
 
 /// Removes differences in spelling, so that `timed-out?`, `timed_out` and `TimedOut` are equal.
 fn normalize(word: &str) -> String {
-    word.chars().filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()
+    word.chars()
+        .filter(char::is_ascii_alphanumeric)
+        .map(|letter| letter.to_ascii_lowercase())
+        .collect()
 }

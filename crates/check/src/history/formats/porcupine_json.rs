@@ -26,11 +26,17 @@ pub fn write(columns: &ColumnarHistory) -> String {
         let (op, new, expected, mut output) = match row.call {
             RegisterCall::Get(out) => (0, None, None, json!({"value": value(out), "ok": true})),
             RegisterCall::Put(new) => (1, value(Some(new)), None, json!({"value": null, "ok": true})),
-            RegisterCall::Cas { expected, new } => {
-                (2, value(Some(new)), value(expected), json!({"value": value(expected), "ok": true}))
-            }
+            RegisterCall::Cas { expected, new } => (
+                2,
+                value(Some(new)),
+                value(expected),
+                json!({"value": value(expected), "ok": true}),
+            ),
             RegisterCall::CasMismatch { expected, new, found } => {
-                let output = found.map_or(json!({"ok": false}), |found| json!({"value": value(found), "ok": false}));
+                let output = found.map_or(
+                    json!({"ok": false}),
+                    |found| json!({"value": value(found), "ok": false}),
+                );
                 (2, value(Some(new)), value(expected), output)
             }
             RegisterCall::Delete => (3, None, None, json!({"value": null, "ok": true})),
@@ -40,7 +46,12 @@ pub fn write(columns: &ColumnarHistory) -> String {
             RegisterCall::Append(new) => (4, value(Some(new)), None, json!({"value": null, "ok": true})),
         };
         output["unknown"] = json!(row.completion == CompletionType::Info);
-        let OperationRow { client, start_ns, end_ns, .. } = row;
+        let OperationRow {
+            client,
+            start_ns,
+            end_ns,
+            ..
+        } = row;
         let operation = json!({
             "ClientId": client,
             "Input": {"op": op, "key": columns.format_key(row.key), "value": new, "expected": expected},
@@ -85,12 +96,14 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
         );
     }
     let (input, output) = (require(operation, "Input")?, require(operation, "Output")?);
-    let key =
-        match require(&input, "key")?.name().map(|key| (key.strip_prefix('k').and_then(|key| key.parse().ok()), key)) {
-            Some((Some(number @ 0..0x8000_0000), _)) => number,
-            Some((_, key)) => interner.key(parse_interned(key)),
-            None => return Err("`key` must be a string".to_owned()),
-        };
+    let key = match require(&input, "key")?
+        .name()
+        .map(|key| (key.strip_prefix('k').and_then(|key| key.parse().ok()), key))
+    {
+        Some((Some(number @ 0..0x8000_0000), _)) => number,
+        Some((_, key)) => interner.key(parse_interned(key)),
+        None => return Err("`key` must be a string".to_owned()),
+    };
     let mut value = |map: &Edn, field: &str| match map.get(field) {
         None | Some(Edn::Nil) => Ok(None),
         Some(Edn::Text(text)) => Ok(Some(interner.value(parse_interned(text)))),
@@ -99,8 +112,11 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
     let new = value(&input, "value")?;
     let written = new.ok_or("`value` is missing");
     let ok = output.get("ok").map(|ok| *ok == Edn::Bool(true));
-    let completion =
-        if output.get("unknown") == Some(&Edn::Bool(true)) { CompletionType::Info } else { CompletionType::Ok };
+    let completion = if output.get("unknown") == Some(&Edn::Bool(true)) {
+        CompletionType::Info
+    } else {
+        CompletionType::Ok
+    };
     // A missing result is not the same as a null result.
     let require_output = |field: &str| match output.get(field) {
         None if completion == CompletionType::Ok => Err(format!("`{field}` is missing in `Output`")),
@@ -118,13 +134,23 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
             let (expected, new) = (value(&input, "expected")?, written?);
             match output.get("value") {
                 _ if ok == Some(true) || completion == CompletionType::Info => RegisterCall::Cas { expected, new },
-                None => RegisterCall::CasMismatch { expected, new, found: None },
-                Some(_) => RegisterCall::CasMismatch { expected, new, found: Some(value(&output, "value")?) },
+                None => RegisterCall::CasMismatch {
+                    expected,
+                    new,
+                    found: None,
+                },
+                Some(_) => RegisterCall::CasMismatch {
+                    expected,
+                    new,
+                    found: Some(value(&output, "value")?),
+                },
             }
         }
         Edn::Integer(3) => output
             .get("found")
-            .map_or(RegisterCall::Delete, |found| RegisterCall::DeleteWithResult { found: *found == Edn::Bool(true) }),
+            .map_or(RegisterCall::Delete, |found| RegisterCall::DeleteWithResult {
+                found: *found == Edn::Bool(true),
+            }),
         Edn::Integer(4) => RegisterCall::Append(written?),
         _ => return Err("`op` must be 0 (get), 1 (put), 2 (cas), 3 (delete) or 4 (append)".to_owned()),
     };
@@ -135,12 +161,26 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
         Edn::Integer(client @ 0..0x1_0000_0000) => client as u32,
         client => interner.client(client.to_interned()),
     };
-    let (start_ns, end_ns) =
-        (time("Call")?, if completion == CompletionType::Info { NEVER_NS } else { time("Return")? });
+    let (start_ns, end_ns) = (
+        time("Call")?,
+        if completion == CompletionType::Info {
+            NEVER_NS
+        } else {
+            time("Return")?
+        },
+    );
     if end_ns < start_ns {
         return Err(format!("`Return` {end_ns} is before `Call` {start_ns}"));
     }
-    Ok(OperationRow { id, client, key, call, start_ns, end_ns, completion })
+    Ok(OperationRow {
+        id,
+        client,
+        key,
+        call,
+        start_ns,
+        end_ns,
+        completion,
+    })
 }
 
 /// Returns an error if the output of an acknowledged operation holds anything that `call` does not account for.
@@ -150,7 +190,10 @@ fn check_output(output: &Edn, call: RegisterCall) -> Result<(), String> {
         Edn::Nil => &[],
         _ => return Err("`Output` must be an object".to_owned()),
     };
-    let is_absent = matches!(call, RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false });
+    let is_absent = matches!(
+        call,
+        RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false }
+    );
     for (name, value) in fields {
         let name = name.name().unwrap_or_default();
         match (name, value, call) {

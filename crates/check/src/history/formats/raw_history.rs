@@ -75,7 +75,11 @@ pub struct RawOperation {
 impl RawOperation {
     /// Returns the value of an update. If the client chose the value itself, only the completion reports it.
     pub(crate) fn update_value(&self) -> &Edn {
-        if self.argument == Edn::Nil { &self.result } else { &self.argument }
+        if self.argument == Edn::Nil {
+            &self.result
+        } else {
+            &self.argument
+        }
     }
 
     /// Records the operation's completion event.
@@ -161,9 +165,16 @@ impl RawEvent<'_> {
             value => value.as_ref(),
         };
         if self.kind != EventType::Invoke && payload.and_then(Edn::keyword) == Some("timed-out") {
-            return Ok(RawEvent { kind: EventType::Info, value: Some(Edn::Nil), ..self });
+            return Ok(RawEvent {
+                kind: EventType::Info,
+                value: Some(Edn::Nil),
+                ..self
+            });
         }
-        let failure = self.failure.as_ref().filter(|_| self.kind == EventType::Ok && !self.is_nemesis());
+        let failure = self
+            .failure
+            .as_ref()
+            .filter(|_| self.kind == EventType::Ok && !self.is_nemesis());
         match failure.and_then(|(name, value)| find_contradiction(name, value, payload == Some(&Edn::Nil))) {
             Some(reason) => Err(FormatError::new(self.line, reason)),
             None => Ok(self),
@@ -197,13 +208,28 @@ pub(super) struct HistoryBuilder {
 impl HistoryBuilder {
     /// Creates a builder. See [`RawHistory::is_one_line`].
     pub(crate) fn new(is_one_line: bool) -> HistoryBuilder {
-        HistoryBuilder { history: RawHistory { is_one_line, ..RawHistory::default() }, ..HistoryBuilder::default() }
+        HistoryBuilder {
+            history: RawHistory {
+                is_one_line,
+                ..RawHistory::default()
+            },
+            ..HistoryBuilder::default()
+        }
     }
 
     /// Adds the next event.
     pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
         let (is_nemesis, unit) = (event.is_nemesis(), self.history.location_unit());
-        let RawEvent { line, process, kind, f, key, value, time_ns, failure } = event.normalize_outcome()?;
+        let RawEvent {
+            line,
+            process,
+            kind,
+            f,
+            key,
+            value,
+            time_ns,
+            failure,
+        } = event.normalize_outcome()?;
         let invalid = |reason: String| Err(FormatError::new(line, reason));
         let after = self.last_ns.map_or(0, |last| last + 1);
         let now_ns = check_time(line, time_ns.map_or(after, |time| time.max(after)))?;
@@ -213,7 +239,9 @@ impl HistoryBuilder {
             return Ok(());
         }
         if kind == EventType::Ok && value.is_none() && QUERY_OPS.contains(&&*f) {
-            return invalid(format!("the completion of this {f} has no value; use nil for an absent value"));
+            return invalid(format!(
+                "the completion of this {f} has no value; use nil for an absent value"
+            ));
         }
         self.last_ns = Some(now_ns);
         let process_name = process.clone();
@@ -230,8 +258,18 @@ impl HistoryBuilder {
                 let (argument, result, completion, start_ns, end_ns, state_error) =
                     (value, Edn::Nil, CompletionType::Info, now_ns, NEVER_NS, None);
                 self.pending.insert(process, at);
-                let operation =
-                    RawOperation { line, process, f, key, argument, result, completion, start_ns, end_ns, state_error };
+                let operation = RawOperation {
+                    line,
+                    process,
+                    f,
+                    key,
+                    argument,
+                    result,
+                    completion,
+                    start_ns,
+                    end_ns,
+                    state_error,
+                };
                 self.history.operations.push(operation);
             }
             (EventType::Invoke, Some(open)) => {
@@ -288,7 +326,12 @@ impl HistoryBuilder {
 
     /// Returns the history. Operations that are still pending are indeterminate.
     pub(crate) fn finish(mut self) -> Result<RawHistory, FormatError> {
-        if let Some(error) = self.history.operations.iter().find_map(RawOperation::unsupported_workload_error) {
+        if let Some(error) = self
+            .history
+            .operations
+            .iter()
+            .find_map(RawOperation::unsupported_workload_error)
+        {
             return Err(error);
         }
         if let Some(at) = self.missing_values.iter().next() {
@@ -301,14 +344,26 @@ impl HistoryBuilder {
         self.history.processes = self.processes.into_table().clients;
         let unit = self.history.location_unit();
         separate_keys(&mut self.history.operations, unit)?;
-        if self.names.iter().any(|name| ALIASES.iter().any(|(alias, _)| **name == **alias)) {
+        if self
+            .names
+            .iter()
+            .any(|name| ALIASES.iter().any(|(alias, _)| **name == **alias))
+        {
             let is_sum = |inc: &RawOperation| {
                 inc.f.starts_with("inc") && inc.argument == Edn::Nil && matches!(inc.result, Edn::Integer(_))
             };
             self.history.returns_totals = self.history.operations.iter().any(is_sum);
             self.history.operations.iter_mut().for_each(canonicalize);
         }
-        for RawOperation { line, f, argument, result, completion, .. } in &self.history.operations {
+        for RawOperation {
+            line,
+            f,
+            argument,
+            result,
+            completion,
+            ..
+        } in &self.history.operations
+        {
             if let Some(reason) = find_mismatch(f, argument, result, *completion) {
                 return Err(FormatError::new(*line, reason));
             }
@@ -353,7 +408,9 @@ const ALIASES: [(&str, &str); 7] = [
 
 /// Replaces an alias with its canonical name. `inc` adds its argument (1 by default) and `dec` subtracts it.
 fn canonicalize(operation: &mut RawOperation) {
-    let Some((alias, name)) = ALIASES.iter().find(|(alias, _)| *operation.f == **alias) else { return };
+    let Some((alias, name)) = ALIASES.iter().find(|(alias, _)| *operation.f == **alias) else {
+        return;
+    };
     if *name == "add" && *alias != "broadcast" {
         let sign = if alias.starts_with("dec") { -1 } else { 1 };
         let amount = match &operation.argument {
@@ -397,7 +454,9 @@ fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), Form
             let is_open = matches!(&operation.argument, Edn::Vector(pair) if pair.last() == Some(&Edn::Nil));
             is_open && keyed(operation) && QUERY_OPS.contains(&&*operation.f)
         };
-        let Some(other) = operations.iter().find(is_keyed_query) else { return Ok(()) };
+        let Some(other) = operations.iter().find(is_keyed_query) else {
+            return Ok(());
+        };
         let reason = format!(
             "this {} has no key, but the {} at {unit} {} has one: {}; give every operation a key, or remove \
              those without one",
@@ -409,7 +468,9 @@ fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), Form
         return Err(FormatError::new(unkeyed.line, reason));
     }
     for operation in operations {
-        let Edn::Vector(argument) = std::mem::take(&mut operation.argument) else { continue };
+        let Edn::Vector(argument) = std::mem::take(&mut operation.argument) else {
+            continue;
+        };
         let mut argument = argument.into_iter();
         operation.key = argument.next();
         operation.argument = argument.next().unwrap_or_default();

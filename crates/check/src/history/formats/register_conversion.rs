@@ -19,7 +19,8 @@ impl RawHistory {
     /// returns an error for operations that could belong to another model.
     pub fn into_register(self, assume_register: bool) -> Result<ColumnarHistory, FormatError> {
         let is_one_line = self.is_one_line;
-        self.into_columns(assume_register).map_err(|error| locate_error(error, is_one_line))
+        self.into_columns(assume_register)
+            .map_err(|error| locate_error(error, is_one_line))
     }
 
     fn into_columns(self, assume_register: bool) -> Result<ColumnarHistory, FormatError> {
@@ -37,7 +38,10 @@ impl RawHistory {
             let id = u32::try_from(at).map_err(|_| invalid("more than 2^32 operations".to_owned()))?;
             columns.push(to_row(id, &operation, &mut interner).map_err(invalid)?);
         }
-        columns.interned = InternTable { clients: self.processes, ..interner.into_table() };
+        columns.interned = InternTable {
+            clients: self.processes,
+            ..interner.into_table()
+        };
         columns.nemesis_events = self.nemesis_events;
         Ok(columns)
     }
@@ -67,7 +71,16 @@ impl RegisterOpKind {
 }
 
 fn to_row(id: u32, operation: &RawOperation, interner: &mut Interner) -> Result<OperationRow, String> {
-    let RawOperation { process, mut completion, start_ns, end_ns, ref f, ref key, ref result, .. } = *operation;
+    let RawOperation {
+        process,
+        mut completion,
+        start_ns,
+        end_ns,
+        ref f,
+        ref key,
+        ref result,
+        ..
+    } = *operation;
     let kind = RegisterOpKind::parse(f).ok_or_else(|| unknown_op_message(f))?;
     let mut number = |value: &Edn| match value {
         Edn::Nil => None,
@@ -90,8 +103,12 @@ fn to_row(id: u32, operation: &RawOperation, interner: &mut Interner) -> Result<
         RegisterOpKind::Append => number(request).map_or(RegisterCall::Get(None), RegisterCall::Append),
         RegisterOpKind::Delete => RegisterCall::Delete,
         RegisterOpKind::Cas => {
-            let Edn::Vector(pair) = request else { return Err(invalid_cas_message(request)) };
-            let [expected, new] = &pair[..] else { return Err(invalid_cas_message(request)) };
+            let Edn::Vector(pair) = request else {
+                return Err(invalid_cas_message(request));
+            };
+            let [expected, new] = &pair[..] else {
+                return Err(invalid_cas_message(request));
+            };
             let (expected, new) = (number(expected), number(new).ok_or("a cas to nil is not supported")?);
             RegisterCall::Cas { expected, new }
         }
@@ -105,7 +122,15 @@ fn to_row(id: u32, operation: &RawOperation, interner: &mut Interner) -> Result<
         Some(Edn::Integer(key @ 0..0x8000_0000)) => *key as u32,
         Some(key) => interner.key(key.to_interned()),
     };
-    Ok(OperationRow { id, client: process, key, call, start_ns, end_ns, completion })
+    Ok(OperationRow {
+        id,
+        client: process,
+        key,
+        call,
+        start_ns,
+        end_ns,
+        completion,
+    })
 }
 
 /// Returns what a failed call observed, or `None` if `error` does not apply to the call.
@@ -115,12 +140,16 @@ fn to_observation(call: RegisterCall, error: StateError) -> Option<RegisterCall>
         (RegisterCall::Get(_) | RegisterCall::Cas { expected: None, .. }, StateError::KeyDoesNotExist) => {
             RegisterCall::Get(None)
         }
-        (RegisterCall::Cas { expected, new }, StateError::KeyDoesNotExist) => {
-            RegisterCall::CasMismatch { expected, new, found: Some(None) }
-        }
-        (RegisterCall::Cas { expected, new }, StateError::PreconditionFailed) => {
-            RegisterCall::CasMismatch { expected, new, found: None }
-        }
+        (RegisterCall::Cas { expected, new }, StateError::KeyDoesNotExist) => RegisterCall::CasMismatch {
+            expected,
+            new,
+            found: Some(None),
+        },
+        (RegisterCall::Cas { expected, new }, StateError::PreconditionFailed) => RegisterCall::CasMismatch {
+            expected,
+            new,
+            found: None,
+        },
         _ => return None,
     })
 }
@@ -182,9 +211,18 @@ fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
     let mut has_writes = false;
     let mut first_read = None;
     for operation in &history.operations {
-        let RawOperation { line, f, argument, result, completion, .. } = operation;
+        let RawOperation {
+            line,
+            f,
+            argument,
+            result,
+            completion,
+            ..
+        } = operation;
         let reason = |reason: String| Some(FormatError::new(*line, reason));
-        let Some(kind) = RegisterOpKind::parse(f) else { return reason(unknown_op_message(f)) };
+        let Some(kind) = RegisterOpKind::parse(f) else {
+            return reason(unknown_op_message(f));
+        };
         if matches!(&**f, "put" | "get") && operation.key.is_none() {
             return reason(format!(
                 ":f :{f} without a key could belong to a register or a queue; choose one with --model"
@@ -194,7 +232,11 @@ fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
             return reason("a value appended to a register must be a string; choose a model with --model".to_owned());
         }
         has_writes |= kind != RegisterOpKind::Read;
-        let response = if *completion == CompletionType::Ok { result } else { &Edn::Nil };
+        let response = if *completion == CompletionType::Ok {
+            result
+        } else {
+            &Edn::Nil
+        };
         let collection = match (kind, argument) {
             (RegisterOpKind::Cas, Edn::Vector(pair)) => pair.iter().find(|value| value.is_collection()),
             (RegisterOpKind::Cas, _) => None,
@@ -212,7 +254,11 @@ fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
             return reason(format!(
                 "{} could be the value of a register or of another model ({}); choose one with --model{pair}",
                 collection.abbreviate(),
-                if matches!(collection, Edn::Map(_)) { "a bank, which needs Elle" } else { "versioned-register, set" },
+                if matches!(collection, Edn::Map(_)) {
+                    "a bank, which needs Elle"
+                } else {
+                    "versioned-register, set"
+                },
             ));
         }
         let echoes = [&Edn::Nil, argument, &Edn::Bool(true)].contains(&response) || *argument == Edn::Nil;

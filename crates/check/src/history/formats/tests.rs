@@ -40,16 +40,25 @@ fn register(text: &str) -> ColumnarHistory {
 
 fn assert_rejected(text: &str, line: usize, reason: &str) {
     let error = parse_register_history(text.as_bytes(), None).expect_err(text);
-    assert!(error.line == line && error.reason.contains(reason), "{text:?} was rejected with: {error}");
+    assert!(
+        error.line == line && error.reason.contains(reason),
+        "{text:?} was rejected with: {error}"
+    );
 }
 
 #[test]
 fn json_lines_round_trip() {
-    for (seed, mix) in [OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes].into_iter().enumerate() {
+    for (seed, mix) in [OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes]
+        .into_iter()
+        .enumerate()
+    {
         let columns = generate_history(GeneratorConfig { mix, ..CONFIG }, seed as u64);
         let text = write_json(&columns);
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
-        assert!(parse_register_history(text.as_bytes(), None).unwrap() == columns, "seed {seed}");
+        assert!(
+            parse_register_history(text.as_bytes(), None).unwrap() == columns,
+            "seed {seed}"
+        );
     }
 }
 
@@ -96,11 +105,22 @@ fn values_of_different_types_stay_distinct_in_every_format() {
     assert_eq!(distinct(&columns), literals.len());
     let json = parse_register_history(write_json(&columns).as_bytes(), Some(HistoryFormat::Json)).unwrap();
     let edn = register(&write_jepsen(&columns));
-    assert_eq!((distinct(&json), distinct(&edn)), (literals.len(), literals.len()), "{}", write_json(&columns));
+    assert_eq!(
+        (distinct(&json), distinct(&edn)),
+        (literals.len(), literals.len()),
+        "{}",
+        write_json(&columns)
+    );
     let text = |value: &str| format!(r#"{{"key":{value},"op":"put","val":{value},"start":5,"end":9,"status":"ok"}}"#);
     let two = parse_register_history(format!("{}\n{}", text("5"), text("\"5\"")).as_bytes(), None).unwrap();
     assert!(two.keys[0] != two.keys[1] && two.written[0] != two.written[1]);
-    assert_eq!((two.format_key(two.keys[0]).as_str(), two.format_key(two.keys[1]).as_str()), ("k5", "\"5\""));
+    assert_eq!(
+        (
+            two.format_key(two.keys[0]).as_str(),
+            two.format_key(two.keys[1]).as_str()
+        ),
+        ("k5", "\"5\"")
+    );
     assert_rejected(
         r#"{"key":1,"op":"append","val":5,"start":5,"end":9,"status":"ok"}"#,
         1,
@@ -115,13 +135,25 @@ fn malformed_json_lines_are_rejected_with_line_and_reason() {
     parse_register_history(with("", "").as_bytes(), None).unwrap();
     assert_rejected(&with("\"id\":1", "\"id\":0"), 3, "the id 0 is used twice");
     assert_rejected(&with("\"val\":1,", ""), 3, "`val` is missing");
-    assert_rejected(&with("\"val\":1,", "\"val\":1,\"ok\":\"false\","), 3, "`ok` must be true or false");
+    assert_rejected(
+        &with("\"val\":1,", "\"val\":1,\"ok\":\"false\","),
+        3,
+        "`ok` must be true or false",
+    );
     assert_rejected(&with("\"key\":12,", ""), 3, "`key` is missing");
     assert_rejected(&with("\"end\":9", "\"end\":null"), 3, "needs an `end`");
-    assert_rejected(&with("\"start\":0,\"end\":9", "\"start\":10,\"end\":9"), 3, "`end` 9 is before `start` 10");
+    assert_rejected(
+        &with("\"start\":0,\"end\":9", "\"start\":10,\"end\":9"),
+        3,
+        "`end` 9 is before `start` 10",
+    );
     assert_rejected(&with("\"put\"", "\"shove\""), 3, "`op` is \"shove\"");
     assert_rejected(&with("\"ok\"", "\"fine\""), 3, "`status` is \"fine\"");
-    assert_rejected(&with("\"start\":0", "\"start\":-1"), 3, "expected a non-negative integer");
+    assert_rejected(
+        &with("\"start\":0", "\"start\":-1"),
+        3,
+        "expected a non-negative integer",
+    );
     assert_rejected(&with("\"start\":0", "\"start\":0.5"), 3, "an integer");
     assert_rejected(&with("\"end\":9", "\"end\":99999999999999999999"), 3, "2^64");
     assert_rejected(&with("\"end\":9", "\"end\":9999999999999999999"), 3, "146 years");
@@ -152,8 +184,20 @@ fn jepsen_events_with_and_without_independent_keys() {
     let calls: Vec<(RegisterCall, CompletionType)> = columns.rows().map(|row| (row.call, row.completion)).collect();
     let expected = [
         (RegisterCall::Put(1), CompletionType::Ok),
-        (RegisterCall::Cas { expected: Some(1), new: 2 }, CompletionType::Ok),
-        (RegisterCall::Cas { expected: Some(1), new: 3 }, CompletionType::Fail),
+        (
+            RegisterCall::Cas {
+                expected: Some(1),
+                new: 2,
+            },
+            CompletionType::Ok,
+        ),
+        (
+            RegisterCall::Cas {
+                expected: Some(1),
+                new: 3,
+            },
+            CompletionType::Fail,
+        ),
         (RegisterCall::Put(9), CompletionType::Info),
         (RegisterCall::Get(Some(2)), CompletionType::Ok),
     ];
@@ -224,10 +268,16 @@ INFO  jepsen.util - 4\t:ok\t:read\t3
     assert_eq!(verdict(&columns), Some(true));
     // A cas can fail for several reasons, so a failure reveals nothing about the value.
     let failed = log.replace("[4 1]", "[1 4]");
-    assert_eq!(verdict(&parse_register_history(failed.as_bytes(), None).unwrap()), Some(true));
+    assert_eq!(
+        verdict(&parse_register_history(failed.as_bytes(), None).unwrap()),
+        Some(true)
+    );
     // Other keywords are values.
     let named = log.replace("\t3\n", "\t:c\n");
-    assert_eq!(verdict(&parse_register_history(named.as_bytes(), None).unwrap()), Some(false));
+    assert_eq!(
+        verdict(&parse_register_history(named.as_bytes(), None).unwrap()),
+        Some(false)
+    );
 }
 
 #[test]
@@ -247,13 +297,22 @@ fn porcupine_text_supports_appends() {
     let columns = parse_register_history(text.as_bytes(), None).unwrap();
     assert_eq!(verdict(&columns), Some(true));
     let lost_append = text.replace("x 2 0 yx 1 0 y", "x 2 0 y");
-    assert_eq!(verdict(&parse_register_history(lost_append.as_bytes(), None).unwrap()), Some(false));
+    assert_eq!(
+        verdict(&parse_register_history(lost_append.as_bytes(), None).unwrap()),
+        Some(false)
+    );
 }
 
 #[test]
 fn jepsen_round_trip_preserves_verdict() {
     for seed in 0..8 {
-        let columns = generate_history(GeneratorConfig { stale: seed % 2 == 1, ..CONFIG }, seed);
+        let columns = generate_history(
+            GeneratorConfig {
+                stale: seed % 2 == 1,
+                ..CONFIG
+            },
+            seed,
+        );
         let text = write_jepsen(&columns);
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Edn));
         let reparsed = parse_register_history(text.as_bytes(), None).unwrap();
@@ -279,9 +338,16 @@ fn porcupine_operations_are_json() {
     let operations: Vec<serde_json::Value> = serde_json::from_str(&write_porcupine(&columns)).unwrap();
     assert_eq!(operations.len(), 300);
     let unknown = columns.ends[..300].iter().filter(|end| **end == NEVER_NS).count();
-    let last = operations.iter().filter(|operation| operation["Return"] == i64::MAX).count();
+    let last = operations
+        .iter()
+        .filter(|operation| operation["Return"] == i64::MAX)
+        .count();
     assert!(unknown > 0 && last == unknown);
-    assert!(operations.iter().all(|operation| operation["Call"].as_i64() < operation["Return"].as_i64()));
+    assert!(
+        operations
+            .iter()
+            .all(|operation| operation["Call"].as_i64() < operation["Return"].as_i64())
+    );
 }
 
 /// Generates input from fragments of valid histories.

@@ -87,7 +87,9 @@ impl QueueHistory<'_> {
             Ok(None) | Err(PairingError::Repeated) => self.search(budget),
         };
         if let ModelVerdict::Invalid(evidence) = &mut verdict {
-            evidence.iter_mut().for_each(|item| item.explained_by = self.weaker_model());
+            evidence
+                .iter_mut()
+                .for_each(|item| item.explained_by = self.weaker_model());
         }
         verdict
     }
@@ -95,12 +97,18 @@ impl QueueHistory<'_> {
     fn items(&self) -> Result<Vec<QueueItem>, PairingError> {
         let (timeline, ops) = (self.timeline, self.ops);
         let mut enqueues: Vec<Vec<usize>> = vec![Vec::new(); ops.values.names.len()];
-        ops.enqueues.iter().for_each(|(at, value)| enqueues[*value as usize].push(*at));
+        ops.enqueues
+            .iter()
+            .for_each(|(at, value)| enqueues[*value as usize].push(*at));
         let mut dequeues: Vec<Vec<(usize, u32)>> = vec![Vec::new(); ops.values.names.len()];
-        ops.dequeues.iter().for_each(|(at, ordinal, value)| dequeues[*value as usize].push((*at, *ordinal)));
+        ops.dequeues
+            .iter()
+            .for_each(|(at, ordinal, value)| dequeues[*value as usize].push((*at, *ordinal)));
         for (value, (enqueues, dequeues)) in (0..).zip(enqueues.iter().zip(&dequeues)) {
             if dequeues.len() > enqueues.len() {
-                return Err(PairingError::Violation(self.describe_excess_dequeue(value, enqueues, dequeues)));
+                return Err(PairingError::Violation(
+                    self.describe_excess_dequeue(value, enqueues, dequeues),
+                ));
             }
         }
         if enqueues.iter().any(|enqueues| enqueues.len() > 1) {
@@ -125,7 +133,15 @@ impl QueueHistory<'_> {
                 )));
             }
             let in_by = timeline.end(enqueue).min(out_by);
-            items.push(QueueItem { value, enqueue, dequeue, in_from, in_by, out_from: out_from.max(in_from), out_by });
+            items.push(QueueItem {
+                value,
+                enqueue,
+                dequeue,
+                in_from,
+                in_by,
+                out_from: out_from.max(in_from),
+                out_by,
+            });
         }
         Ok(items)
     }
@@ -133,10 +149,18 @@ impl QueueHistory<'_> {
     /// Checks the items for violations. Returns `None` if the search must decide.
     fn decide(&self, mut items: Vec<QueueItem>) -> Option<Result<(), ViolationEvidence>> {
         let (timeline, ops) = (self.timeline, self.ops);
-        let Some(evidence) = self.find_contradiction(&items) else { return Some(Ok(())) };
-        let dequeuers: Vec<u64> = ops.indeterminate_dequeues.iter().map(|at| timeline.start(*at)).collect();
+        let Some(evidence) = self.find_contradiction(&items) else {
+            return Some(Ok(()));
+        };
+        let dequeuers: Vec<u64> = ops
+            .indeterminate_dequeues
+            .iter()
+            .map(|at| timeline.start(*at))
+            .collect();
         let drained_from = ops.indeterminate_drains.iter().map(|at| timeline.start(*at)).min();
-        let Some(earliest) = dequeuers.iter().copied().chain(drained_from).min() else { return Some(Err(evidence)) };
+        let Some(earliest) = dequeuers.iter().copied().chain(drained_from).min() else {
+            return Some(Err(evidence));
+        };
         // Assume the best case: indeterminate dequeues remove every remaining item as early as possible.
         let best_case: Vec<QueueItem> = items.iter().map(|item| item.taken_from(earliest)).collect();
         if let Some(evidence) = self.find_contradiction(&best_case) {
@@ -155,7 +179,13 @@ impl QueueHistory<'_> {
             }
         }
         if let Some(from) = drained_from {
-            let rest = |item: &QueueItem| if item.out_from == u64::MAX { item.taken_from(from) } else { *item };
+            let rest = |item: &QueueItem| {
+                if item.out_from == u64::MAX {
+                    item.taken_from(from)
+                } else {
+                    *item
+                }
+            };
             items = items.iter().map(rest).collect();
         }
         // If a contradiction remains, a different assignment of dequeues might avoid it.
@@ -167,14 +197,25 @@ impl QueueHistory<'_> {
     fn deadlines(&self, items: &[QueueItem]) -> Vec<u64> {
         // Each item, and each dequeue that found the queue empty, imposes a limit `(start, deadline)`: every item
         // enqueued before `start` must be dequeued by `deadline`.
-        let emptied = self.ops.empty.iter().map(|(at, _)| (self.timeline.start(*at), self.timeline.end(*at)));
-        let mut limits: Vec<(u64, u64)> = items.iter().map(|item| (item.in_from, item.out_by)).chain(emptied).collect();
+        let emptied = self
+            .ops
+            .empty
+            .iter()
+            .map(|(at, _)| (self.timeline.start(*at), self.timeline.end(*at)));
+        let mut limits: Vec<(u64, u64)> = items
+            .iter()
+            .map(|item| (item.in_from, item.out_by))
+            .chain(emptied)
+            .collect();
         limits.sort();
         for at in (1..limits.len()).rev() {
             limits[at - 1].1 = limits[at - 1].1.min(limits[at].1);
         }
         let after = |instant: u64| limits.partition_point(|(from, _)| *from <= instant);
-        items.iter().map(|item| limits.get(after(item.in_by)).map_or(u64::MAX, |limit| limit.1)).collect()
+        items
+            .iter()
+            .map(|item| limits.get(after(item.in_by)).map_or(u64::MAX, |limit| limit.1))
+            .collect()
     }
 
     /// Returns the first contradiction, assuming that nothing else was enqueued or dequeued.
@@ -205,8 +246,10 @@ impl QueueHistory<'_> {
 
     /// Finds an overtaken item within a single drain.
     fn find_overtaken_in_drain(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
-        let mut drained: Vec<(usize, u32, &QueueItem)> =
-            items.iter().filter_map(|item| item.dequeue.map(|(at, ordinal)| (at, ordinal, item))).collect();
+        let mut drained: Vec<(usize, u32, &QueueItem)> = items
+            .iter()
+            .filter_map(|item| item.dequeue.map(|(at, ordinal)| (at, ordinal, item)))
+            .collect();
         drained.sort_by_key(|(at, ordinal, _)| (*at, *ordinal));
         drained.chunk_by(|left, right| left.0 == right.0).find_map(|chunk| {
             let mut earliest: Option<&QueueItem> = None;
@@ -246,9 +289,18 @@ impl QueueHistory<'_> {
     fn weaker_model(&self) -> Option<String> {
         let (ops, timeline) = (self.ops, self.timeline);
         let (mut enqueued, mut dequeued) = (vec![0; ops.values.names.len()], vec![0; ops.values.names.len()]);
-        ops.enqueues.iter().for_each(|(_, value)| enqueued[*value as usize] += 1);
-        ops.dequeues.iter().for_each(|(_, _, value)| dequeued[*value as usize] += 1);
-        let delivered = || enqueued.iter().zip(&dequeued).filter(|(_, dequeued_count)| **dequeued_count > 0);
+        ops.enqueues
+            .iter()
+            .for_each(|(_, value)| enqueued[*value as usize] += 1);
+        ops.dequeues
+            .iter()
+            .for_each(|(_, _, value)| dequeued[*value as usize] += 1);
+        let delivered = || {
+            enqueued
+                .iter()
+                .zip(&dequeued)
+                .filter(|(_, dequeued_count)| **dequeued_count > 0)
+        };
         let emptied = ops.empty.iter().map(|(at, _)| timeline.start(*at)).max().unwrap_or(0);
         let is_missing = |(at, value): &&(usize, u32)| dequeued[*value as usize] == 0 && timeline.end(*at) < emptied;
         let is_lost = ops.indeterminate_drains.is_empty()
@@ -276,15 +328,27 @@ impl QueueHistory<'_> {
     fn calls(&self) -> Vec<IndexedCall<Op, Option<u32>>> {
         let ops = self.ops;
         let acknowledged = |at: usize| self.timeline.is_ok(at).then_some(None);
-        let enqueues =
-            ops.enqueues.iter().map(|&(at, value)| IndexedCall { at, op: Op::Enqueue(value), ret: acknowledged(at) });
-        let dequeues = ops.dequeues.iter().map(|&(at, ordinal, value)| (at, ordinal, Some(Some(value))));
+        let enqueues = ops.enqueues.iter().map(|&(at, value)| IndexedCall {
+            at,
+            op: Op::Enqueue(value),
+            ret: acknowledged(at),
+        });
+        let dequeues = ops
+            .dequeues
+            .iter()
+            .map(|&(at, ordinal, value)| (at, ordinal, Some(Some(value))));
         let empty = ops.empty.iter().map(|&(at, ordinal)| (at, ordinal, Some(None)));
         let dequeuers = ops.indeterminate_dequeues.iter().map(|&at| (at, 0, None));
         let dequeues = dequeues.chain(empty).chain(dequeuers);
         let is_drain = |at: usize| self.ops.drained.binary_search(&at).is_ok();
         let op = |at, ordinal| Op::Dequeue(is_drain(at).then_some((at, ordinal)));
-        enqueues.chain(dequeues.map(|(at, ordinal, ret)| IndexedCall { at, op: op(at, ordinal), ret })).collect()
+        enqueues
+            .chain(dequeues.map(|(at, ordinal, ret)| IndexedCall {
+                at,
+                op: op(at, ordinal),
+                ret,
+            }))
+            .collect()
     }
 }
 
@@ -293,7 +357,14 @@ impl QueueItem {
     /// returned unchanged.
     fn taken_from(&self, instant: u64) -> QueueItem {
         let is_left = self.dequeue.is_none();
-        QueueItem { out_from: if is_left { instant.max(self.in_from) } else { self.out_from }, ..*self }
+        QueueItem {
+            out_from: if is_left {
+                instant.max(self.in_from)
+            } else {
+                self.out_from
+            },
+            ..*self
+        }
     }
 }
 
@@ -312,7 +383,11 @@ impl QueueHistory<'_> {
         let message = match (enqueues.len(), self.ops.failed.get(&value)) {
             (0, Some(failed)) => {
                 operations.push(*failed);
-                format!("{} dequeued {name}, but its enqueue by {} had failed", client(last), client(*failed))
+                format!(
+                    "{} dequeued {name}, but its enqueue by {} had failed",
+                    client(last),
+                    client(*failed)
+                )
             }
             (0, None) => format!("{} dequeued {name}, which was never enqueued", client(last)),
             (1, _) => format!(
@@ -321,7 +396,10 @@ impl QueueHistory<'_> {
                 client(dequeues[0].0),
                 client(last)
             ),
-            (times, _) => format!("{name} was enqueued {times} times but dequeued {} times", dequeues.len()),
+            (times, _) => format!(
+                "{name} was enqueued {times} times but dequeued {} times",
+                dequeues.len()
+            ),
         };
         ViolationEvidence::new(message, &operations)
     }
@@ -352,7 +430,10 @@ impl QueueHistory<'_> {
                 )
             }
             None if self.ops.indeterminate_dequeues.is_empty() => {
-                format!("{} dequeued {later_name}, and {first_name} was never dequeued", client(dequeuer))
+                format!(
+                    "{} dequeued {later_name}, and {first_name} was never dequeued",
+                    client(dequeuer)
+                )
             }
             None => format!(
                 "{} dequeued {later_name}, but {first_name} was never dequeued, and no indeterminate dequeue \
@@ -378,7 +459,9 @@ impl QueueHistory<'_> {
         let (mut instant, mut chain) = (start, Vec::new());
         while instant <= end && chain.len() < MAX_LISTED_ITEMS {
             let enqueued = present.iter().take_while(|item| item.in_by < instant);
-            let longest = enqueued.max_by_key(|item| item.out_from).expect("the span should have no gap");
+            let longest = enqueued
+                .max_by_key(|item| item.out_from)
+                .expect("the span should have no gap");
             chain.push(*longest);
             instant = longest.out_from;
         }
@@ -401,10 +484,17 @@ impl QueueHistory<'_> {
                     None if item.out_from == u64::MAX => "and was never dequeued".to_owned(),
                     None => "and can only have been removed later, by an indeterminate dequeue".to_owned(),
                 };
-                format!("{name}, which {} had enqueued, was in the queue {outcome}", client(item.enqueue))
+                format!(
+                    "{name}, which {} had enqueued, was in the queue {outcome}",
+                    client(item.enqueue)
+                )
             })
             .collect();
-        let more = if instant <= end { "; and so on, so the queue was never empty" } else { "" };
+        let more = if instant <= end {
+            "; and so on, so the queue was never empty"
+        } else {
+            ""
+        };
         let message = format!("{} {found}, but {}{more}", client(at), clauses.join("; and "));
         ViolationEvidence::new(message, &operations)
     }

@@ -78,7 +78,13 @@ impl Model for Queue {
                 _ => return None,
             }
         }
-        Some(QueueHistory { timeline: &OperationTimeline::new(history), ops: &ops }.check(budget))
+        Some(
+            QueueHistory {
+                timeline: &OperationTimeline::new(history),
+                ops: &ops,
+            }
+            .check(budget),
+        )
     }
 }
 
@@ -125,7 +131,10 @@ fn parse_events(events: &KeyEvents) -> Result<QueueOps, FormatError> {
             (_, CompletionType::Ok, other) => {
                 return events.reject(
                     at,
-                    format!("expected a drain to return a list of values, found {}", other.to_edn_string()),
+                    format!(
+                        "expected a drain to return a list of values, found {}",
+                        other.to_edn_string()
+                    ),
                 );
             }
         }
@@ -144,17 +153,22 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         let reason = format!("a dequeue returned {result}, which was never enqueued as a single value; {hint}");
         return events.reject(at, reason);
     }
-    Ok(QueueHistory { timeline: events, ops: &ops }.check(budget))
+    Ok(QueueHistory {
+        timeline: events,
+        ops: &ops,
+    }
+    .check(budget))
 }
 
 /// Finds a dequeue that returns a list of values that were enqueued individually.
 fn find_batched_dequeue(events: &KeyEvents) -> Option<usize> {
     let lists = (0..events.operations.len()).filter_map(|at| match &events.operations[at] {
-        RawOperation { f, completion: CompletionType::Ok, result: result @ Edn::Vector(values), .. }
-            if &**f == "dequeue" =>
-        {
-            Some((at, result, values))
-        }
+        RawOperation {
+            f,
+            completion: CompletionType::Ok,
+            result: result @ Edn::Vector(values),
+            ..
+        } if &**f == "dequeue" => Some((at, result, values)),
         _ => None,
     });
     let mut lists = lists.peekable();
@@ -169,5 +183,9 @@ fn find_batched_dequeue(events: &KeyEvents) -> Option<usize> {
 /// Checks the events using only the search.
 #[cfg(test)]
 pub(super) fn check_by_search(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
-    Ok(QueueHistory { timeline: events, ops: &parse_events(events)? }.search(budget))
+    Ok(QueueHistory {
+        timeline: events,
+        ops: &parse_events(events)?,
+    }
+    .search(budget))
 }

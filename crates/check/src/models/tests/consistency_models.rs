@@ -8,7 +8,12 @@ use crate::{ModelVerdict, SearchBudget};
 fn is_valid(text: &str, consistency: ConsistencyModel) -> Option<bool> {
     let history = read(&events(text, false));
     let model = infer_model(&history).unwrap_or_else(|| panic!("cannot infer a model: {text}"));
-    match model.check(&history, consistency, SearchBudget::default()).unwrap().remove(0).verdict {
+    match model
+        .check(&history, consistency, SearchBudget::default())
+        .unwrap()
+        .remove(0)
+        .verdict
+    {
         ModelVerdict::Valid => Some(true),
         ModelVerdict::Invalid(_) => Some(false),
         ModelVerdict::Inconclusive(_) => None,
@@ -22,10 +27,16 @@ fn eventual_consistency_depends_on_final_reads() {
         let stale = format!("invoke 0 add 1; ok 0 add 1; {}", read(1, none));
         for (rest, expected) in [
             (format!("{}; {}", read(1, one), read(2, one)), Some(true)),
-            (format!("invoke 0 add 2; info 0 add 2; {}; {}", read(1, two), read(2, one)), Some(true)),
+            (
+                format!("invoke 0 add 2; info 0 add 2; {}; {}", read(1, two), read(2, one)),
+                Some(true),
+            ),
             (format!("{}; {}", read(2, none), read(1, one)), Some(false)),
             (format!("invoke 0 add 2; fail 0 add 2; {}", read(1, two)), Some(false)),
-            (format!("{}; invoke 0 add 2; ok 0 add 2; {}", read(1, two), read(1, two)), Some(false)),
+            (
+                format!("{}; invoke 0 add 2; ok 0 add 2; {}", read(1, two), read(1, two)),
+                Some(false),
+            ),
             (format!("{}; invoke 2 read nil; info 2 read nil", read(1, one)), None),
             ("invoke 0 add 2; ok 0 add 2".to_owned(), None),
         ] {

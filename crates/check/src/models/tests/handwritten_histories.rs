@@ -33,7 +33,12 @@ const CASES: &[Case] = &[
         Some(false),
         "read 7 at index 9223372036854775807, but fewer",
     ),
-    ("invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; ok 1 read [7]", None, Some(true), "log"),
+    (
+        "invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; ok 1 read [7]",
+        None,
+        Some(true),
+        "log",
+    ),
     (
         "invoke 0 append 1; ok 0 append 1; invoke 0 append 2; ok 0 append 2; invoke 1 read nil; ok 1 read [1]",
         None,
@@ -42,7 +47,12 @@ const CASES: &[Case] = &[
     ),
     // An indeterminate append can account for an earlier log index only if it was invoked before the later append
     // completed.
-    ("invoke 1 append 2; invoke 0 append 1; ok 0 append [1 1]; info 1 append 2", Some("log"), Some(true), "log"),
+    (
+        "invoke 1 append 2; invoke 0 append 1; ok 0 append [1 1]; info 1 append 2",
+        Some("log"),
+        Some(true),
+        "log",
+    ),
     (
         "invoke 0 append 1; ok 0 append [1 1]; invoke 1 append 2; info 1 append 2",
         Some("log"),
@@ -110,9 +120,19 @@ const CASES: &[Case] = &[
         Some(false),
         "1 was lost: client 1 (line 5) did not see 1, which client 0 (line 1) had added earlier",
     ),
-    ("invoke 0 add 1; ok 0 add 1", Some("set"), None, "the set was never read"),
+    (
+        "invoke 0 add 1; ok 0 add 1",
+        Some("set"),
+        None,
+        "the set was never read",
+    ),
     // A client may choose the element to add. In that case, the element appears only in the response.
-    ("invoke 0 add nil; ok 0 add [1 14]; invoke 1 read nil; ok 1 read [[1 14]]", None, Some(true), "set"),
+    (
+        "invoke 0 add nil; ok 0 add [1 14]; invoke 1 read nil; ok 1 read [[1 14]]",
+        None,
+        Some(true),
+        "set",
+    ),
     (
         "invoke 0 add nil; info 0 add nil; invoke 2 add nil; ok 2 add 5; invoke 1 read nil; ok 1 read [5 17]",
         None,
@@ -127,12 +147,37 @@ const CASES: &[Case] = &[
         Some(true),
         "set",
     ),
-    ("invoke 0 enqueue nil; ok 0 enqueue 17; invoke 1 dequeue nil; ok 1 dequeue 17", None, Some(true), "queue"),
-    ("invoke 0 append nil; ok 0 append [17 0]; invoke 1 read nil; ok 1 read [17]", Some("log"), Some(true), "log"),
-    ("invoke 0 broadcast 1; ok 0 broadcast 1; invoke 1 read nil; ok 1 read [1]", None, Some(true), "set"),
+    (
+        "invoke 0 enqueue nil; ok 0 enqueue 17; invoke 1 dequeue nil; ok 1 dequeue 17",
+        None,
+        Some(true),
+        "queue",
+    ),
+    (
+        "invoke 0 append nil; ok 0 append [17 0]; invoke 1 read nil; ok 1 read [17]",
+        Some("log"),
+        Some(true),
+        "log",
+    ),
+    (
+        "invoke 0 broadcast 1; ok 0 broadcast 1; invoke 1 read nil; ok 1 read [1]",
+        None,
+        Some(true),
+        "set",
+    ),
     // Counters.
-    ("invoke 0 add 1; ok 0 add 1; invoke 0 add 2; info 0 add 2; invoke 1 read nil; ok 1 read 3", None, Some(true), ""),
-    ("invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 0", None, Some(false), "sum to at least 1"),
+    (
+        "invoke 0 add 1; ok 0 add 1; invoke 0 add 2; info 0 add 2; invoke 1 read nil; ok 1 read 3",
+        None,
+        Some(true),
+        "",
+    ),
+    (
+        "invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 0",
+        None,
+        Some(false),
+        "sum to at least 1",
+    ),
     (
         "invoke 0 inc nil; ok 0 inc nil; invoke 0 dec 3; ok 0 dec 3; invoke 1 read nil; ok 1 read -2",
         None,
@@ -140,8 +185,18 @@ const CASES: &[Case] = &[
         "",
     ),
     // An add may return either the old total or the new total, but all adds must follow the same convention.
-    ("invoke 0 add 1; ok 0 add 1; invoke 0 add 1; ok 0 add 2; invoke 1 read nil; ok 1 read 2", None, Some(true), ""),
-    ("invoke 0 add 1; ok 0 add 0; invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 2", None, Some(true), ""),
+    (
+        "invoke 0 add 1; ok 0 add 1; invoke 0 add 1; ok 0 add 2; invoke 1 read nil; ok 1 read 2",
+        None,
+        Some(true),
+        "",
+    ),
+    (
+        "invoke 0 add 1; ok 0 add 0; invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 2",
+        None,
+        Some(true),
+        "",
+    ),
     (
         "invoke 0 add 1; ok 0 add 0; invoke 0 add 1; ok 0 add 2; invoke 1 read nil; ok 1 read 2",
         None,
@@ -169,7 +224,12 @@ const CASES: &[Case] = &[
         "an inc returned 1",
     ),
     // A read after an add does not reveal the initial value.
-    ("invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 2", None, Some(false), "at most 1"),
+    (
+        "invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 2",
+        None,
+        Some(false),
+        "at most 1",
+    ),
     (
         "invoke 0 inc nil; ok 0 inc 1; invoke 0 inc nil; ok 0 inc 2; invoke 1 read nil; ok 1 read 2",
         None,
@@ -191,7 +251,12 @@ const CASES: &[Case] = &[
         "invoked an add without an amount",
     ),
     // Locks.
-    ("invoke 0 lock nil; ok 0 lock nil; invoke 0 unlock nil; ok 0 unlock nil", None, Some(true), "mutex"),
+    (
+        "invoke 0 lock nil; ok 0 lock nil; invoke 0 unlock nil; ok 0 unlock nil",
+        None,
+        Some(true),
+        "mutex",
+    ),
     (
         "invoke 0 acquire nil; ok 0 acquire {:fence 4}; invoke 0 release nil; ok 0 release {:fence 0}; invoke 1 acquire nil; \
          ok 1 acquire {:fence 5}",
@@ -238,12 +303,42 @@ const CASES: &[Case] = &[
          later (line 5)",
     ),
     // Without an acknowledged read, no model passes.
-    ("invoke 0 add 1; ok 0 add 1; invoke 1 read nil; fail 1 read nil", None, None, "the set was never read"),
-    ("invoke 0 add 1; ok 0 add 1; invoke 0 add 1; ok 0 add 1", None, None, "the counter was never read"),
-    ("invoke 0 add 1; ok 0 add 0; invoke 1 read nil; info 1 read nil", Some("counter"), None, "no read was"),
-    ("invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; info 1 read nil", None, None, "no read was"),
-    ("invoke 0 write [nil 3]; ok 0 write [1 3]; invoke 1 read [nil nil]", None, None, "no read was"),
-    ("invoke 0 write [nil 3]; ok 0 write [nil 3]", Some("versioned-register"), None, "no response reveals"),
+    (
+        "invoke 0 add 1; ok 0 add 1; invoke 1 read nil; fail 1 read nil",
+        None,
+        None,
+        "the set was never read",
+    ),
+    (
+        "invoke 0 add 1; ok 0 add 1; invoke 0 add 1; ok 0 add 1",
+        None,
+        None,
+        "the counter was never read",
+    ),
+    (
+        "invoke 0 add 1; ok 0 add 0; invoke 1 read nil; info 1 read nil",
+        Some("counter"),
+        None,
+        "no read was",
+    ),
+    (
+        "invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; info 1 read nil",
+        None,
+        None,
+        "no read was",
+    ),
+    (
+        "invoke 0 write [nil 3]; ok 0 write [1 3]; invoke 1 read [nil nil]",
+        None,
+        None,
+        "no read was",
+    ),
+    (
+        "invoke 0 write [nil 3]; ok 0 write [nil 3]",
+        Some("versioned-register"),
+        None,
+        "no response reveals",
+    ),
 ];
 
 /// Formats the events as Jepsen EDN or as JSON.
@@ -255,7 +350,11 @@ pub(super) fn events(text: &str, json: bool) -> String {
         match json {
             false => format!("{{:type :{kind}, :process {process}, :f :{f}, :value {value}}}\n"),
             true => {
-                let value = value.replace("nil", "null").replace("] [", "], [").replace(" ", ", ").replace(",,", ",");
+                let value = value
+                    .replace("nil", "null")
+                    .replace("] [", "], [")
+                    .replace(" ", ", ")
+                    .replace(",,", ",");
                 let value = value.replace("#{1}", "[1]");
                 format!("{{\"type\": \"{kind}\", \"process\": {process}, \"f\": \"{f}\", \"value\": {value}}}\n")
             }
@@ -285,8 +384,11 @@ fn each_model_gives_expected_verdict_and_explanation() {
                 None => infer_model(&history),
             };
             let model = model.unwrap_or_else(|| panic!("cannot infer a model: {text}"));
-            let verdict =
-                model.check(&history, model.consistency_models[0], SearchBudget::default()).unwrap().remove(0).verdict;
+            let verdict = model
+                .check(&history, model.consistency_models[0], SearchBudget::default())
+                .unwrap()
+                .remove(0)
+                .verdict;
             let (actual, output) = match &verdict {
                 ModelVerdict::Valid => (Some(true), model.name),
                 ModelVerdict::Invalid(evidence) => (Some(false), evidence[0].message.as_str()),
@@ -306,7 +408,11 @@ fn each_model_gives_expected_verdict_and_explanation() {
 fn unsupported_operation_is_rejected() {
     let queue = MODELS.iter().find(|model| model.name == "queue").unwrap();
     let error = queue
-        .check(&read(&events("invoke 0 push 1; ok 0 push 1", false)), Linearizable, SearchBudget::default())
+        .check(
+            &read(&events("invoke 0 push 1; ok 0 push 1", false)),
+            Linearizable,
+            SearchBudget::default(),
+        )
         .unwrap_err();
     assert_eq!(
         error.to_string(),
@@ -318,8 +424,16 @@ fn unsupported_operation_is_rejected() {
 #[test]
 fn set_rejects_add_that_returns_another_element() {
     let set = MODELS.iter().find(|model| model.name == "set").unwrap();
-    let history = read(&events("invoke 0 add 1; ok 0 add 2; invoke 0 read nil; ok 0 read [1]", false));
-    assert!(set.check(&history, Linearizable, SearchBudget::default()).unwrap_err().reason.contains("found 2"));
+    let history = read(&events(
+        "invoke 0 add 1; ok 0 add 2; invoke 0 read nil; ok 0 read [1]",
+        false,
+    ));
+    assert!(
+        set.check(&history, Linearizable, SearchBudget::default())
+            .unwrap_err()
+            .reason
+            .contains("found 2")
+    );
 }
 
 #[test]
@@ -327,9 +441,21 @@ fn unsupported_workloads_suggest_another_checker() {
     for (text, line, checker) in [
         ("invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]", 1, "Elle"),
         ("invoke 0 write 1; ok 0 write 1; invoke 0 txn [[:w :x 1]]", 3, "Elle"),
-        ("invoke 0 read nil; ok 0 read {0 5, 1 5}; invoke 0 transfer {:from 0, :to 1, :amount 5}", 3, "Elle"),
-        ("invoke 0 send [[:send 1 7]]; ok 0 send [[:send 1 [0 7]]]", 1, "Maelstrom"),
-        ("invoke 0 poll [[:poll]]; ok 0 poll [[:poll {1 [[0 7]]}]]", 1, "Maelstrom"),
+        (
+            "invoke 0 read nil; ok 0 read {0 5, 1 5}; invoke 0 transfer {:from 0, :to 1, :amount 5}",
+            3,
+            "Elle",
+        ),
+        (
+            "invoke 0 send [[:send 1 7]]; ok 0 send [[:send 1 [0 7]]]",
+            1,
+            "Maelstrom",
+        ),
+        (
+            "invoke 0 poll [[:poll]]; ok 0 poll [[:poll {1 [[0 7]]}]]",
+            1,
+            "Maelstrom",
+        ),
     ] {
         let error = parse_history(events(text, false).as_bytes(), None).unwrap_err();
         assert!(error.line == line && error.reason.contains(checker), "{text}: {error}");

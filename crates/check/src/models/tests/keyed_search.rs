@@ -18,7 +18,16 @@ fn reordering_queue_fails_and_fifo_queue_passes() {
     history[0].ret = None;
     assert!(matches!(search(&history)[..], [(4, SearchVerdict::Linearizable(_))]));
     // It did take effect if its item is dequeued.
-    assert_eq!(search(&[history[0].clone(), dequeue(1)]), [(4, SearchVerdict::Linearizable(vec![0, 1]))]);
-    let tiny_budget = SearchBudget { steps: 1, ..SearchBudget::default() };
-    assert_eq!(search_linearizations(&PerKey(Queue), &history, tiny_budget), [(4, SearchVerdict::Unknown)]);
+    assert_eq!(
+        search(&[history[0].clone(), dequeue(1)]),
+        [(4, SearchVerdict::Linearizable(vec![0, 1]))]
+    );
+    let tiny_budget = SearchBudget {
+        steps: 1,
+        ..SearchBudget::default()
+    };
+    assert_eq!(
+        search_linearizations(&PerKey(Queue), &history, tiny_budget),
+        [(4, SearchVerdict::Unknown)]
+    );
 }

@@ -34,11 +34,22 @@ where
         let last = &mut last[client as usize];
         let op = request(is_write.then_some(at + 1), last.as_ref());
         let instant_ns = 10 * at + 100;
-        let (start_ns, end_ns) = (instant_ns - random.random_range(0..30), instant_ns + random.random_range(0..30));
+        let (start_ns, end_ns) = (
+            instant_ns - random.random_range(0..30),
+            instant_ns + random.random_range(0..30),
+        );
         let is_known = random.random_range(0..12) > 0;
-        let ret = (is_known || random.random()).then(|| execute(&mut state, &op)).filter(|_| is_known);
+        let ret = (is_known || random.random())
+            .then(|| execute(&mut state, &op))
+            .filter(|_| is_known);
         *last = ret.clone().or(last.take());
-        history.push(Invocation { client, op, ret, start_ns, end_ns });
+        history.push(Invocation {
+            client,
+            op,
+            ret,
+            start_ns,
+            end_ns,
+        });
         writes.push(is_write);
     }
     for _ in 0..if is_corrupted { 20 } else { 0 } {
@@ -68,7 +79,10 @@ fn check_random_histories<M: Model<Op: Clone + Debug, Ret: Clone + Debug + Parti
         let (is_corrupted, budget) = (seed % 2 == 1, SearchBudget::default());
         let mut history = random_history(&model, request, execute, 5 + seed % 9, is_corrupted, &mut random);
         let verdict = check(&model, &history, budget);
-        assert!(is_corrupted || verdict == ModelVerdict::Valid, "seed {seed}: {verdict:#?}\n{history:#?}");
+        assert!(
+            is_corrupted || verdict == ModelVerdict::Valid,
+            "seed {seed}: {verdict:#?}\n{history:#?}"
+        );
         assert_eq!(
             Some(verdict == ModelVerdict::Valid),
             is_linearizable(&model, &history, budget),
@@ -84,7 +98,11 @@ fn check_random_histories<M: Model<Op: Clone + Debug, Ret: Clone + Debug + Parti
 }
 
 fn log_request(value: Option<u64>, last: Option<&LogResponse>) -> LogOp {
-    let from = if let Some(LogResponse::Appended(Some(index))) = last { *index } else { 0 };
+    let from = if let Some(LogResponse::Appended(Some(index))) = last {
+        *index
+    } else {
+        0
+    };
     value.map_or(LogOp::Read { from }, LogOp::Append)
 }
 
@@ -154,8 +172,12 @@ fn lock_is_checked_by_search() {
     };
     check_random_histories(Lock::default(), request, |state, op| {
         let token = 1 + state.max_token.unwrap_or(3);
-        let responses =
-            [LockResponse::Granted { token }, LockResponse::Busy, LockResponse::Released, LockResponse::NotHeld];
+        let responses = [
+            LockResponse::Granted { token },
+            LockResponse::Busy,
+            LockResponse::Released,
+            LockResponse::NotHeld,
+        ];
         let (response, after) = responses
             .iter()
             .find_map(|response| Some((*response, Lock::default().step(state, op, Some(response))?)))
@@ -167,11 +189,22 @@ fn lock_is_checked_by_search() {
 
 #[test]
 fn lock_lease_is_honoured_and_expires() {
-    let lock = Lock { lease: Some(std::time::Duration::from_nanos(100)) };
-    let granted =
-        |token, start_ns| Invocation::ok(0, start_ns..start_ns + 10, LockOp::Acquire, LockResponse::Granted { token });
+    let lock = Lock {
+        lease: Some(std::time::Duration::from_nanos(100)),
+    };
+    let granted = |token, start_ns| {
+        Invocation::ok(
+            0,
+            start_ns..start_ns + 10,
+            LockOp::Acquire,
+            LockResponse::Granted { token },
+        )
+    };
     let is_valid = |second| check(&lock, &[granted(1, 0), second], SearchBudget::default()) == ModelVerdict::Valid;
-    assert!(is_valid(granted(2, 95)), "the lease may have expired before the second response");
+    assert!(
+        is_valid(granted(2, 95)),
+        "the lease may have expired before the second response"
+    );
     assert!(!is_valid(granted(2, 80)), "two clients held the lock at the same time");
     assert!(!is_valid(granted(1, 200)), "a token must not be reused");
     let late = |response, start_ns| Invocation {
@@ -185,7 +218,10 @@ fn lock_lease_is_honoured_and_expires() {
 #[test]
 fn log_violation_names_the_conflicting_operations() {
     let mut history = random_history(&Log, log_request, log, 3_000, false, &mut rng::stream(1, "models"));
-    let no_search = SearchBudget { steps: 0, memory_bytes: 0 };
+    let no_search = SearchBudget {
+        steps: 0,
+        memory_bytes: 0,
+    };
     assert_eq!(check(&Log, &history, no_search), ModelVerdict::Valid);
     let long = history.iter_mut().rev().find_map(|call| match &mut call.ret {
         Some(LogResponse::Records(records)) if records.len() > 1_000 => Some(records),
@@ -210,10 +246,20 @@ fn search_evidence_uses_original_indices() {
         panic!("a lost add should be a violation")
     };
     assert!(
-        evidence.len() == 1 && evidence[0].message.starts_with("client 1's (7, Add(1)) returned Some(1)"),
+        evidence.len() == 1
+            && evidence[0]
+                .message
+                .starts_with("client 1's (7, Add(1)) returned Some(1)"),
         "{evidence:?}"
     );
     assert_eq!(evidence[0].operations.last(), Some(&0));
-    let exhausted = check(&PerKey(Counter), &history, SearchBudget { steps: 0, ..SearchBudget::default() });
+    let exhausted = check(
+        &PerKey(Counter),
+        &history,
+        SearchBudget {
+            steps: 0,
+            ..SearchBudget::default()
+        },
+    );
     assert!(matches!(exhausted, ModelVerdict::Inconclusive(_)), "{exhausted:?}");
 }

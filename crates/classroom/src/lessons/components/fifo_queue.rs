@@ -16,7 +16,10 @@ pub(crate) struct FifoQueue {
 impl FifoQueue {
     /// Creates a queue for a network link rather than a CPU.
     pub(crate) fn for_link() -> FifoQueue {
-        FifoQueue { is_link: true, ..FifoQueue::default() }
+        FifoQueue {
+            is_link: true,
+            ..FifoQueue::default()
+        }
     }
 
     /// Appends a job of `work_ns` to the queue, and returns its completion time in nanoseconds since the start of the

@@ -40,7 +40,11 @@ impl<D: Copy> RequestLog<D> {
 
     /// Returns the requests that ended in a period.
     pub(crate) fn ended_in(&self, period_s: (f64, f64)) -> RequestLog<D> {
-        self.filter(|request| request.ended_ns.is_some_and(|ended_ns| period_ns(period_s).contains(&ended_ns)))
+        self.filter(|request| {
+            request
+                .ended_ns
+                .is_some_and(|ended_ns| period_ns(period_s).contains(&ended_ns))
+        })
     }
 
     pub(crate) fn served(&self) -> RequestLog<D> {
@@ -62,7 +66,9 @@ impl<D: Copy> RequestLog<D> {
 
     /// Returns the latency of each served request.
     pub(crate) fn latencies_ns(&self) -> impl Iterator<Item = u64> {
-        self.iter().filter(|request| request.ok).filter_map(|request| Some(request.ended_ns? - request.at_ns))
+        self.iter()
+            .filter(|request| request.ok)
+            .filter_map(|request| Some(request.ended_ns? - request.at_ns))
     }
 
     /// Formats a quantile (0 to 1) of the latencies as a table cell.

@@ -40,7 +40,9 @@ impl BalancingPolicy {
                     (0..VIRTUAL_NODES).map(|point| (rng::hash(RING_DOMAIN, &[*server as u64, point]), *server))
                 });
                 // Minimize the clockwise distance from the address to the point.
-                points.min_by_key(|(point, _)| point.wrapping_sub(address)).map(|(_, server)| server)
+                points
+                    .min_by_key(|(point, _)| point.wrapping_sub(address))
+                    .map(|(_, server)| server)
             }
         }
     }
@@ -79,12 +81,19 @@ impl ServerPicker {
     /// Creates a picker whose round-robin order starts at `first`.
     pub(crate) fn new(policy: BalancingPolicy, servers: usize, first: usize) -> ServerPicker {
         let (in_flight, excluded_until_ns) = (vec![Cell::new(0); servers], vec![Cell::new(0); servers]);
-        ServerPicker { policy, next: Cell::new(first), in_flight, excluded_until_ns }
+        ServerPicker {
+            policy,
+            next: Cell::new(first),
+            in_flight,
+            excluded_until_ns,
+        }
     }
 
     /// Returns the servers that are not currently excluded.
     pub(crate) fn available(&self, host: &Host) -> Vec<usize> {
-        (0..self.in_flight.len()).filter(|server| self.excluded_until_ns[*server].get() <= host.now_ns()).collect()
+        (0..self.in_flight.len())
+            .filter(|server| self.excluded_until_ns[*server].get() <= host.now_ns())
+            .collect()
     }
 
     pub(crate) fn exclude(&self, server: usize, until_ns: u64) {
@@ -95,7 +104,11 @@ impl ServerPicker {
     /// are no candidates, a non-hashing policy picks the next server in round-robin order.
     pub(crate) fn pick(&self, client: u32, candidates: &[usize]) -> usize {
         let load = |server: &usize| {
-            if self.policy == BalancingPolicy::LeastConnections { self.in_flight[*server].get() } else { 0 }
+            if self.policy == BalancingPolicy::LeastConnections {
+                self.in_flight[*server].get()
+            } else {
+                0
+            }
         };
         let picked = self
             .policy
@@ -117,12 +130,16 @@ impl ServerPicker {
         let candidates: Vec<usize> = self.round_robin_order(candidates).collect();
         let first = host.random_below(candidates.len() as u64) as usize;
         let second = (first + 1 + host.random_below(candidates.len() as u64 - 1) as usize) % candidates.len();
-        self.start(std::cmp::min_by_key(candidates[first], candidates[second], |server| self.in_flight[*server].get()))
+        self.start(std::cmp::min_by_key(candidates[first], candidates[second], |server| {
+            self.in_flight[*server].get()
+        }))
     }
 
     fn round_robin_order(&self, candidates: &[usize]) -> impl Iterator<Item = usize> {
         let (next, count) = (self.next.get(), self.in_flight.len());
-        (0..count).map(move |turn| (next + turn) % count).filter(|server| candidates.contains(server))
+        (0..count)
+            .map(move |turn| (next + turn) % count)
+            .filter(|server| candidates.contains(server))
     }
 
     fn start(&self, server: usize) -> usize {
@@ -189,7 +206,11 @@ mod tests {
                 .filter(|client| policy.pick_by_address(*client, &ALL) == policy.pick_by_address(*client, &ALL[..3]));
             1000 - stays.count()
         };
-        assert!((700..800).contains(&moved(BalancingPolicy::IpHash)), "{}", moved(BalancingPolicy::IpHash));
+        assert!(
+            (700..800).contains(&moved(BalancingPolicy::IpHash)),
+            "{}",
+            moved(BalancingPolicy::IpHash)
+        );
         let on_removed = (0..1000)
             .filter(|client| BalancingPolicy::ConsistentHash.pick_by_address(*client, &ALL) == Some(3))
             .count();

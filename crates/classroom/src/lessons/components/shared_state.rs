@@ -34,11 +34,28 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Less
         duration_s: f64,
         latency_ms: u64,
     ) -> Deployment<Self> {
-        let VariantSetup { variant, seed, load, faults } = setup.clone();
+        let VariantSetup {
+            variant,
+            seed,
+            load,
+            faults,
+        } = setup.clone();
         let requests = RefCell::new(
-            load.iter().map(|arrival| RequestRecord { kind: arrival.kind, ..RequestRecord::default() }).collect(),
+            load.iter()
+                .map(|arrival| RequestRecord {
+                    kind: arrival.kind,
+                    ..RequestRecord::default()
+                })
+                .collect(),
         );
-        let sim = Rc::new(LessonSim { params: params.clone(), variant, seed, load, log: RefCell::default(), requests });
+        let sim = Rc::new(LessonSim {
+            params: params.clone(),
+            variant,
+            seed,
+            load,
+            log: RefCell::default(),
+            requests,
+        });
         Deployment {
             state: sim,
             builder: SimulationBuilder::new(seed, tick_ms, duration_s, latency_ms).with_faults(&faults),
@@ -92,7 +109,12 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Less
         request: impl AsyncFn(&Self, &Host, usize) -> bool + 'static,
     ) {
         let request = Rc::new(request);
-        for (number, arrival) in self.load.iter().enumerate().filter(|(_, arrival)| is_selected(arrival.kind)) {
+        for (number, arrival) in self
+            .load
+            .iter()
+            .enumerate()
+            .filter(|(_, arrival)| is_selected(arrival.kind))
+        {
             sleep_until(&host, arrival.at_us * 1000).await;
             let (sim, client, request) = (self.clone(), host.clone(), request.clone());
             host.spawn(async move {
@@ -120,7 +142,10 @@ impl<S: 'static> Deployment<S> {
         process: impl Fn(Rc<S>, Host) -> F + 'static,
     ) -> Self {
         let sim = self.state.clone();
-        Deployment { builder: self.builder.with_host(name, move |host| process(sim.clone(), host)), ..self }
+        Deployment {
+            builder: self.builder.with_host(name, move |host| process(sim.clone(), host)),
+            ..self
+        }
     }
 
     /// Adds `count` hosts. Both `name` and `process` receive the host's index.
@@ -146,6 +171,10 @@ impl<S: 'static> Deployment<S> {
         evidence: fn(&S) -> Vec<EvidenceTable>,
     ) -> Result<VariantResults, RunError> {
         let results = self.builder.run()?;
-        Ok(VariantResults { measured: measure(&self.state), evidence: evidence(&self.state), ..results })
+        Ok(VariantResults {
+            measured: measure(&self.state),
+            evidence: evidence(&self.state),
+            ..results
+        })
     }
 }

@@ -61,15 +61,29 @@ struct VariantConfig {
 }
 
 fn variant_config(variant: &str) -> VariantConfig {
-    let shallow = |policy| VariantConfig { policy, has_deep_checks: false, tls_at_servers: false, balancers: 1 };
-    let deep = VariantConfig { has_deep_checks: true, ..shallow(BalancingPolicy::LeastConnections) };
+    let shallow = |policy| VariantConfig {
+        policy,
+        has_deep_checks: false,
+        tls_at_servers: false,
+        balancers: 1,
+    };
+    let deep = VariantConfig {
+        has_deep_checks: true,
+        ..shallow(BalancingPolicy::LeastConnections)
+    };
     match variant {
         "round-robin" => shallow(BalancingPolicy::RoundRobin),
         "least-connections" => shallow(BalancingPolicy::LeastConnections),
         "ip-hash" => shallow(BalancingPolicy::IpHash),
         "deep-checks" => deep,
-        "consistent-hash" => VariantConfig { policy: BalancingPolicy::ConsistentHash, ..deep },
-        "tls-at-servers" => VariantConfig { tls_at_servers: true, ..deep },
+        "consistent-hash" => VariantConfig {
+            policy: BalancingPolicy::ConsistentHash,
+            ..deep
+        },
+        "tls-at-servers" => VariantConfig {
+            tls_at_servers: true,
+            ..deep
+        },
         "two-balancers" => VariantConfig { balancers: 2, ..deep },
         _ => unreachable!("the lesson has no variant `{variant}`"),
     }
@@ -135,7 +149,11 @@ impl LoadBalancer {
     fn time_to_overload_s(&self, per_s: f64) -> f64 {
         let capacity = self.slow_server_rates().1;
         let max_wait_s = self.timeout_s - self.slow_factor * self.work_s - 2.0 * self.network_s();
-        if per_s > capacity { (max_wait_s * capacity / (per_s - capacity)).max(0.0) } else { f64::INFINITY }
+        if per_s > capacity {
+            (max_wait_s * capacity / (per_s - capacity)).max(0.0)
+        } else {
+            f64::INFINITY
+        }
     }
 
     /// Returns an upper bound on the time that the slow server's queue takes to drain.
@@ -148,7 +166,10 @@ impl LoadBalancer {
 
     /// Returns the measurement window while a server is slow.
     fn slow_window_s(&self) -> (f64, f64) {
-        (SLOW_AT_S + self.slow_s / 2.0 - self.timeout_s / 2.0, SLOW_AT_S + self.slow_s - self.timeout_s)
+        (
+            SLOW_AT_S + self.slow_s / 2.0 - self.timeout_s / 2.0,
+            SLOW_AT_S + self.slow_s - self.timeout_s,
+        )
     }
 
     fn fails_at_s(&self) -> f64 {
@@ -161,7 +182,10 @@ impl LoadBalancer {
     }
 
     fn failing_window_s(&self) -> (f64, f64) {
-        (self.fails_at_s() + self.ejection_s(), self.fails_at_s() + self.failing_s - self.timeout_s)
+        (
+            self.fails_at_s() + self.ejection_s(),
+            self.fails_at_s() + self.failing_s - self.timeout_s,
+        )
     }
 
     fn leaves_at_s(&self) -> f64 {
@@ -201,8 +225,9 @@ impl LoadBalancer {
     /// Returns the fraction of clients that hash to `server`, or `None` if the policy does not hash.
     fn hashed_fraction(&self, policy: BalancingPolicy, server: usize) -> Option<f64> {
         let all = self.all_servers();
-        let assignments =
-            (0..self.clients).map(|client| policy.pick_by_address(client, &all)).collect::<Option<Vec<_>>>()?;
+        let assignments = (0..self.clients)
+            .map(|client| policy.pick_by_address(client, &all))
+            .collect::<Option<Vec<_>>>()?;
         let count = assignments.iter().filter(|picked| **picked == server).count();
         Some(count as f64 / f64::from(self.clients))
     }
@@ -281,8 +306,11 @@ impl LoadBalancer {
             }
             _ => "a client is affected if any of its requests goes to the slow server",
         };
-        let tolerance =
-            if affected == 0.0 { Absolute(2.0) } else { Tolerance::for_proportion(affected, f64::from(self.clients)) };
+        let tolerance = if affected == 0.0 {
+            Absolute(2.0)
+        } else {
+            Tolerance::for_proportion(affected, f64::from(self.clients))
+        };
         claims.add(CLIENTS_AFFECTED, name, (100.0 * affected, "%"), tolerance, rationale);
     }
 
@@ -316,14 +344,23 @@ impl LoadBalancer {
         // The phase of the health checks is random.
         let tolerance_width = Absolute(per_s * (self.check_interval_s / 2.0 + self.network_s()) + 0.15 * errors);
         let rationale = "the failing server's request rate x (required failed checks - 1/2) x check interval";
-        claims.add(ERRORS_UNTIL_EJECTED, name, (errors, "errors"), tolerance_width, rationale);
+        claims.add(
+            ERRORS_UNTIL_EJECTED,
+            name,
+            (errors, "errors"),
+            tolerance_width,
+            rationale,
+        );
     }
 
     /// Adds the predictions for a crash of the load balancer and for the surge.
     fn predict_balancer(&self, name: &'static str, config: &VariantConfig, claims: &mut Predictions) {
         let (served, rationale) = match config.balancers {
             1 => (0.0, "the load balancer is a single point of failure"),
-            _ => (100.0, "clients that cannot connect fail over to the other load balancer"),
+            _ => (
+                100.0,
+                "clients that cannot connect fail over to the other load balancer",
+            ),
         };
         claims.add(SERVED_BALANCER_DOWN, name, (served, "%"), Absolute(2.0), rationale);
         let capacity = self.capacity_per_s(config);
@@ -354,14 +391,23 @@ impl LessonModel for LoadBalancer {
         vec![
             ("tick_ms", 1.0..=self.latency_ms as f64),
             // Hashing may send one server 50 % more requests than another.
-            ("requests_per_s", 10.0..=(0.9 * capacity).min(0.7 * normal_capacity * (servers - 1.0)).min(500.0)),
+            (
+                "requests_per_s",
+                10.0..=(0.9 * capacity).min(0.7 * normal_capacity * (servers - 1.0)).min(500.0),
+            ),
             ("timeout_s", self.response_s(1.0) + 2.0 * self.network_s() + 0.1..=10.0),
-            ("connect_s", self.network_s()..=self.timeout_s - self.response_s(1.0) - 2.0 * self.network_s()),
+            (
+                "connect_s",
+                self.network_s()..=self.timeout_s - self.response_s(1.0) - 2.0 * self.network_s(),
+            ),
             ("slow_s", 3.0 * self.timeout_s..=30.0),
             ("fails_in_s", 0.0..=self.work_s),
             ("failing_s", self.ejection_s() + self.timeout_s + 1.0..=30.0),
             ("down_s", self.timeout_s + 2.0..=30.0),
-            ("surge_per_s", self.requests_per_s..=(0.8 * normal_capacity * servers).min(1000.0)),
+            (
+                "surge_per_s",
+                self.requests_per_s..=(0.8 * normal_capacity * servers).min(1000.0),
+            ),
             ("surge_s", WINDOW_S + 1.0..=60.0),
         ]
     }
@@ -387,12 +433,14 @@ impl LessonModel for LoadBalancer {
             self.predict_slow(name, config.policy, claims);
             self.predict_failing(name, config, claims);
             let (moved, rationale) = match (config.policy, self.remapped_fraction(config.policy)) {
-                (BalancingPolicy::RoundRobin, _) => {
-                    (Some(1.0 - 1.0 / f64::from(self.servers)), "round-robin has no client affinity")
-                }
-                (BalancingPolicy::IpHash, moved) => {
-                    (moved, "with n servers, only 1 / n of the addresses hash to the same server after one is removed")
-                }
+                (BalancingPolicy::RoundRobin, _) => (
+                    Some(1.0 - 1.0 / f64::from(self.servers)),
+                    "round-robin has no client affinity",
+                ),
+                (BalancingPolicy::IpHash, moved) => (
+                    moved,
+                    "with n servers, only 1 / n of the addresses hash to the same server after one is removed",
+                ),
                 (_, moved) => (moved, "only the clients of the removed server are remapped"),
             };
             if let Some(moved) = moved {
@@ -409,14 +457,28 @@ impl LessonModel for LoadBalancer {
     }
 
     fn faults(&self) -> Vec<Fault> {
-        vec![timed_fault(self.crashes_at_s(), self.down_s, blackhole(balancer_name(0)))]
+        vec![timed_fault(
+            self.crashes_at_s(),
+            self.down_s,
+            blackhole(balancer_name(0)),
+        )]
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(self, setup, self.tick_ms, self.surge_ends_s() + self.timeout_s + 1.0, self.latency_ms)
-            .hosts(self.servers as usize, server_name, Sim::server)
-            .hosts(variant_config(setup.variant).balancers, balancer_name, |sim, host, _| sim.balancer(host))
-            .host("clients", Sim::clients)
-            .run(Sim::measure, Sim::evidence)
+        Sim::deploy(
+            self,
+            setup,
+            self.tick_ms,
+            self.surge_ends_s() + self.timeout_s + 1.0,
+            self.latency_ms,
+        )
+        .hosts(self.servers as usize, server_name, Sim::server)
+        .hosts(
+            variant_config(setup.variant).balancers,
+            balancer_name,
+            |sim, host, _| sim.balancer(host),
+        )
+        .host("clients", Sim::clients)
+        .run(Sim::measure, Sim::evidence)
     }
 }

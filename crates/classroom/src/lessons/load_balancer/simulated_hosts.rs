@@ -60,7 +60,10 @@ impl Sim {
             }
             // Spawn a task, so that the work is done even if the client stops waiting.
             let work = host.spawn(self.clone().work(host.clone(), index, workers.clone()));
-            work.await.map_or(HttpResponse::from_status(StatusCode::INTERNAL_SERVER_ERROR), |()| HttpResponse::ok())
+            work.await
+                .map_or(HttpResponse::from_status(StatusCode::INTERNAL_SERVER_ERROR), |()| {
+                    HttpResponse::ok()
+                })
         })
         .await;
     }
@@ -69,8 +72,13 @@ impl Sim {
         let _permit = workers.acquire().await;
         let is_slow = index == SLOW_SERVER && is_during(&host, SLOW_AT_S, self.params.slow_s);
         let factor = if is_slow { self.params.slow_factor } else { 1.0 };
-        let tls_s = if variant_config(self.variant).tls_at_servers { self.params.tls_s } else { 0.0 };
-        host.sleep(Duration::from_secs_f64(factor * self.params.work_s + tls_s)).await;
+        let tls_s = if variant_config(self.variant).tls_at_servers {
+            self.params.tls_s
+        } else {
+            0.0
+        };
+        host.sleep(Duration::from_secs_f64(factor * self.params.work_s + tls_s))
+            .await;
     }
 
     /// Returns the servers that pass their health checks and are not in maintenance.
@@ -80,8 +88,16 @@ impl Sim {
     fn candidates(&self, host: &Host, picker: &ServerPicker) -> Vec<usize> {
         let present =
             self.params.servers as usize - usize::from(is_during(host, self.params.leaves_at_s(), MAINTENANCE_S));
-        let passed: Vec<usize> = picker.available(host).into_iter().filter(|server| *server < present).collect();
-        if passed.is_empty() { (0..present).collect() } else { passed }
+        let passed: Vec<usize> = picker
+            .available(host)
+            .into_iter()
+            .filter(|server| *server < present)
+            .collect();
+        if passed.is_empty() {
+            (0..present).collect()
+        } else {
+            passed
+        }
     }
 
     /// Runs a load balancer. For each request, it spends CPU time, picks a server, and relays the server's response.
@@ -89,10 +105,18 @@ impl Sim {
     pub(super) async fn balancer(self: Rc<Self>, host: Host) {
         let (config, queue) = (variant_config(self.variant), FifoQueue::default());
         let picker = Rc::new(ServerPicker::new(config.policy, self.params.servers as usize, 0));
-        let path = if config.has_deep_checks { DEEP_CHECK_PATH } else { SHALLOW_CHECK_PATH };
+        let path = if config.has_deep_checks {
+            DEEP_CHECK_PATH
+        } else {
+            SHALLOW_CHECK_PATH
+        };
         picker.start_checks(
             &host,
-            HealthCheck { path, interval_s: self.params.check_interval_s, failures: self.params.failed_checks },
+            HealthCheck {
+                path,
+                interval_s: self.params.check_interval_s,
+                failures: self.params.failed_checks,
+            },
         );
         serve(host, async move |host, path| {
             let [number, client] = parse_numbers(&path);
@@ -101,7 +125,9 @@ impl Sim {
             let _in_flight = InFlight(&picker, picked);
             self.detail(number as usize).server = Some(picked);
             let response = with_timeout(self.params.timeout_s, get(host, &server_name(picked), "/work")).await;
-            response.and_then(Result::ok).unwrap_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT))
+            response
+                .and_then(Result::ok)
+                .unwrap_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT))
         })
         .await;
     }
@@ -110,7 +136,9 @@ impl Sim {
         let balancers = ServerPicker::new(BalancingPolicy::RoundRobin, variant_config(self.variant).balancers, 0);
         self.offer(host, async move |sim, host, number| {
             let path = format!("/{number}/{}", sim.load[number].kind);
-            let reply = with_timeout(sim.params.timeout_s, sim.request(host, &balancers, &path)).await.flatten();
+            let reply = with_timeout(sim.params.timeout_s, sim.request(host, &balancers, &path))
+                .await
+                .flatten();
             let status = reply.map(|reply| reply.status);
             sim.detail(number).is_error = status == Some(StatusCode::INTERNAL_SERVER_ERROR);
             status == Some(StatusCode::OK)
@@ -123,7 +151,12 @@ impl Sim {
     async fn request(&self, host: &Host, balancers: &ServerPicker, path: &str) -> Option<HttpResponse> {
         for _ in 0..variant_config(self.variant).balancers {
             let chosen = balancers.pick(0, &balancers.available(host));
-            match with_timeout(self.params.connect_s, HttpConnection::open(host, &balancer_name(chosen))).await {
+            match with_timeout(
+                self.params.connect_s,
+                HttpConnection::open(host, &balancer_name(chosen)),
+            )
+            .await
+            {
                 Some(Ok(mut connection)) => return connection.get(path).await.ok(),
                 _ => balancers.exclude(chosen, host.now_ns() + secs_to_ns(self.params.down_s)),
             }
@@ -133,26 +166,40 @@ impl Sim {
 
     pub(super) fn measure(&self) -> Vec<Measurement> {
         let (p, requests) = (&self.params, self.requests());
-        let (slow, failing) = (requests.offered_in(p.slow_window_s()), requests.offered_in(p.failing_window_s()));
+        let (slow, failing) = (
+            requests.offered_in(p.slow_window_s()),
+            requests.offered_in(p.failing_window_s()),
+        );
         let affected: BTreeSet<u32> = slow.unserved().iter().map(|request| request.kind).collect();
         let incident = requests.offered_in((p.fails_at_s(), p.fails_at_s() + p.failing_s + p.timeout_s));
         let surge = requests.offered_in((p.surge_at_s(), p.surge_ends_s()));
         let first_timeout_ns = surge.unserved().iter().filter_map(|request| request.ended_ns).min();
         vec![
-            Measurement::new(SENT_TO_SLOW, slow.percent(|request| request.detail.server == Some(SLOW_SERVER))),
+            Measurement::new(
+                SENT_TO_SLOW,
+                slow.percent(|request| request.detail.server == Some(SLOW_SERVER)),
+            ),
             Measurement::new(SERVED_WHILE_SLOW, slow.percent_served()),
             Measurement::new(CLIENTS_AFFECTED, percent(affected.len(), p.clients as usize)),
             Measurement::new(ERROR_RATE, failing.percent(|request| request.detail.is_error)),
-            Measurement::new(ERRORS_UNTIL_EJECTED, incident.filter(|request| request.detail.is_error).count() as f64),
+            Measurement::new(
+                ERRORS_UNTIL_EJECTED,
+                incident.filter(|request| request.detail.is_error).count() as f64,
+            ),
             Measurement::new(CLIENTS_REMAPPED, self.percent_remapped()),
-            Measurement::new(SERVED_BALANCER_DOWN, requests.offered_in(p.down_window_s()).percent_served()),
+            Measurement::new(
+                SERVED_BALANCER_DOWN,
+                requests.offered_in(p.down_window_s()).percent_served(),
+            ),
             Measurement::new(
                 FIRST_TIMEOUT,
                 ns_to_secs_or_nan(first_timeout_ns.map(|ended_ns| ended_ns - secs_to_ns(p.surge_at_s()))),
             ),
             Measurement::new(
                 SERVED_IN_SURGE,
-                surge.offered_in((p.surge_ends_s() - WINDOW_S, p.surge_ends_s())).percent_served(),
+                surge
+                    .offered_in((p.surge_ends_s() - WINDOW_S, p.surge_ends_s()))
+                    .percent_served(),
             ),
         ]
     }
@@ -173,11 +220,23 @@ impl Sim {
     /// Builds a per-server table from the load balancer's log while one server is slow.
     pub(super) fn evidence(&self) -> Vec<EvidenceTable> {
         let (from_s, until_s) = self.params.slow_window_s();
-        let header = ["server", "checks", "requests", "served in time", "client timeouts", "median ms"];
-        let mut table = EvidenceTable::new(format!("load balancer log, seconds {from_s:.0} to {until_s:.0}"), &header);
+        let header = [
+            "server",
+            "checks",
+            "requests",
+            "served in time",
+            "client timeouts",
+            "median ms",
+        ];
+        let mut table = EvidenceTable::new(
+            format!("load balancer log, seconds {from_s:.0} to {until_s:.0}"),
+            &header,
+        );
         for index in self.params.all_servers() {
-            let sent =
-                self.requests().offered_in((from_s, until_s)).filter(|request| request.detail.server == Some(index));
+            let sent = self
+                .requests()
+                .offered_in((from_s, until_s))
+                .filter(|request| request.detail.server == Some(index));
             let (served, unserved) = (sent.served().count(), sent.unserved().count());
             table.push_cells(&[
                 &server_name(index),

@@ -41,12 +41,24 @@ async fn serve_connection<F>(
     F: Future<Output = ()> + 'static,
 {
     // GREASE uses the operating system's entropy, which would make runs nondeterministic.
-    let Ok(mut requests) = h3::server::builder().send_grease(false).build::<_, Bytes>(connection).await else { return };
+    let Ok(mut requests) = h3::server::builder()
+        .send_grease(false)
+        .build::<_, Bytes>(connection)
+        .await
+    else {
+        return;
+    };
     while let Ok(Some(request)) = requests.accept().await {
-        let (task_host, ready, chunk, packets) =
-            (host.clone(), ready.clone(), page_config.chunk(), page_config.packets_per_resource);
+        let (task_host, ready, chunk, packets) = (
+            host.clone(),
+            ready.clone(),
+            page_config.chunk(),
+            page_config.packets_per_resource,
+        );
         host.spawn(async move {
-            let Ok((request, mut stream)) = request.resolve_request().await else { return };
+            let Ok((request, mut stream)) = request.resolve_request().await else {
+                return;
+            };
             prepare_resource(&task_host, &request, &ready).await;
             let mut sent = stream.send_response(Response::new(())).await;
             for _ in 0..packets {
@@ -73,8 +85,11 @@ impl Http3Connection {
     pub(crate) async fn open(host: &Host, server: &str, page_config: &PageConfig) -> io::Result<Http3Connection> {
         let to = host.sim_state().host_by_name(server).ok_or(io::ErrorKind::NotFound)?;
         let connection = quic::connect(host, to, ALPN_ID, page_config.max_packet_bytes).await?;
-        let (mut driver, requests) =
-            h3::client::builder().send_grease(false).build(connection).await.map_err(io::Error::other)?;
+        let (mut driver, requests) = h3::client::builder()
+            .send_grease(false)
+            .build(connection)
+            .await
+            .map_err(io::Error::other)?;
         host.spawn(async move {
             // Connection errors are reported through the requests.
             let _ = driver.wait_idle().await;

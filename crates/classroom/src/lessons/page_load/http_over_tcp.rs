@@ -51,7 +51,11 @@ impl Body for ChunkedBody {
 }
 
 fn alpn_id(protocol: HttpVersion) -> Vec<u8> {
-    if protocol == HttpVersion::Http2 { b"h2".to_vec() } else { b"http/1.1".to_vec() }
+    if protocol == HttpVersion::Http2 {
+        b"h2".to_vec()
+    } else {
+        b"http/1.1".to_vec()
+    }
 }
 
 /// Serves resources forever.
@@ -91,8 +95,11 @@ async fn serve_connection<F>(
 {
     let (protocol, task_host) = (page_config.protocol, host.clone());
     let service = service_fn(move |request: Request<Incoming>| {
-        let (ready, chunk, remaining) =
-            (prepare_resource(&task_host, &request, &ready), page_config.chunk(), page_config.packets_per_resource);
+        let (ready, chunk, remaining) = (
+            prepare_resource(&task_host, &request, &ready),
+            page_config.chunk(),
+            page_config.packets_per_resource,
+        );
         async move {
             ready.await;
             Ok::<_, Infallible>(Response::new(ChunkedBody { chunk, remaining }))
@@ -101,10 +108,16 @@ async fn serve_connection<F>(
     // The `Date` header would expose the real time.
     if protocol == HttpVersion::Http2 {
         let mut builder = hyper::server::conn::http2::Builder::new(HostExecutor(host));
-        let _ = builder.auto_date_header(false).serve_connection(TokioIo::new(stream), service).await;
+        let _ = builder
+            .auto_date_header(false)
+            .serve_connection(TokioIo::new(stream), service)
+            .await;
     } else {
         let mut builder = hyper::server::conn::http1::Builder::new();
-        let _ = builder.auto_date_header(false).serve_connection(TokioIo::new(stream), service).await;
+        let _ = builder
+            .auto_date_header(false)
+            .serve_connection(TokioIo::new(stream), service)
+            .await;
     }
 }
 
@@ -117,11 +130,21 @@ async fn connect(
     config.alpn_protocols = vec![alpn_id(page_config.protocol)];
     let stream: Stream = host.connect(server, PORT).await?;
     let packets = PacketizedStream::new(stream, page_config.max_packet_bytes, Arc::new(|_| ()));
-    Ok(TokioIo::new(TlsConnector::from(Arc::new(config)).connect(tls::server_name(), packets).await?))
+    Ok(TokioIo::new(
+        TlsConnector::from(Arc::new(config))
+            .connect(tls::server_name(), packets)
+            .await?,
+    ))
 }
 
 async fn read_body_length(response: Response<Incoming>) -> io::Result<usize> {
-    Ok(response.into_body().collect().await.map_err(io::Error::other)?.to_bytes().len())
+    Ok(response
+        .into_body()
+        .collect()
+        .await
+        .map_err(io::Error::other)?
+        .to_bytes()
+        .len())
 }
 
 /// An HTTP/1.1 client connection.
@@ -148,8 +171,10 @@ impl Http1Connection {
     /// Returns an error if the connection closes first.
     pub(crate) async fn get(&mut self, path: &str) -> io::Result<usize> {
         self.0.ready().await.map_err(io::Error::other)?;
-        let request =
-            Request::get(path).header("host", tls::SERVER_NAME).body(Empty::new()).map_err(io::Error::other)?;
+        let request = Request::get(path)
+            .header("host", tls::SERVER_NAME)
+            .body(Empty::new())
+            .map_err(io::Error::other)?;
         read_body_length(self.0.send_request(request).await.map_err(io::Error::other)?).await
     }
 }
@@ -166,7 +191,9 @@ impl Http2Connection {
     pub(crate) async fn open(host: &Host, server: &str, page_config: &PageConfig) -> io::Result<Http2Connection> {
         let stream = connect(host, server, page_config).await?;
         let mut builder = http2::Builder::new(HostExecutor(host.clone()));
-        builder.initial_stream_window_size(WINDOW).initial_connection_window_size(WINDOW);
+        builder
+            .initial_stream_window_size(WINDOW)
+            .initial_connection_window_size(WINDOW);
         let (requests, connection) = builder.handshake(stream).await.map_err(io::Error::other)?;
         host.spawn(async move {
             // Connection errors are reported through the requests.

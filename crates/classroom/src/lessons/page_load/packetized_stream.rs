@@ -22,7 +22,12 @@ impl PacketizedStream {
     pub(crate) fn new(stream: Stream, max_packet_bytes: u16, on_sent: PacketCallback) -> PacketizedStream {
         // TCP merges the packets that wait for a full window, and they would then be lost together.
         stream.configure(|options| options.receive_buffer_bytes = usize::MAX);
-        PacketizedStream { stream, max_packet_bytes: usize::from(max_packet_bytes), buffer: Vec::new(), on_sent }
+        PacketizedStream {
+            stream,
+            max_packet_bytes: usize::from(max_packet_bytes),
+            buffer: Vec::new(),
+            on_sent,
+        }
     }
 
     /// Sends buffered data until fewer than `threshold` bytes remain.
@@ -105,7 +110,13 @@ mod tests {
             let log = receiver.clone();
             async move {
                 let mut all = Vec::new();
-                host.listen(1).unwrap().accept().await.read_to_end(&mut all).await.unwrap();
+                host.listen(1)
+                    .unwrap()
+                    .accept()
+                    .await
+                    .read_to_end(&mut all)
+                    .await
+                    .unwrap();
                 log.with(|(_, arrived)| *arrived = all.len());
                 std::future::pending().await
             }
@@ -117,8 +128,15 @@ mod tests {
     #[test]
     fn partial_packets_are_sent_on_flush() {
         assert_eq!(packetize(&[(10, false), (20, false), (5, true)]), (vec![35], 35));
-        assert_eq!(packetize(&[(2500, false), (10, true), (10, true)]), (vec![1000, 1000, 510, 10], 2520));
-        assert_eq!(packetize(&[(999, false), (1, false), (1, false)]), (vec![1000, 1], 1001), "shutdown must flush");
+        assert_eq!(
+            packetize(&[(2500, false), (10, true), (10, true)]),
+            (vec![1000, 1000, 510, 10], 2520)
+        );
+        assert_eq!(
+            packetize(&[(999, false), (1, false), (1, false)]),
+            (vec![1000, 1], 1001),
+            "shutdown must flush"
+        );
     }
 
     #[test]

@@ -81,9 +81,19 @@ impl QuicEndpoint {
         proto: quinn_proto::Endpoint,
         on_sent: super::DatagramCallback,
     ) -> io::Result<QuicEndpoint> {
-        let state = EndpointState { proto, connections: BTreeMap::new(), incoming: VecDeque::new(), accepting: None };
+        let state = EndpointState {
+            proto,
+            connections: BTreeMap::new(),
+            incoming: VecDeque::new(),
+            accepting: None,
+        };
         let socket = host.bind_datagram_socket(port)?;
-        let shared = Rc::new(SharedEndpoint { socket, on_sent, state: RefCell::new(state), changed: Notify::new() });
+        let shared = Rc::new(SharedEndpoint {
+            socket,
+            on_sent,
+            state: RefCell::new(state),
+            changed: Notify::new(),
+        });
         host.spawn(drive(shared.clone()));
         Ok(QuicEndpoint(shared))
     }
@@ -105,7 +115,10 @@ impl QuicEndpoint {
             state.add(connected)
         };
         self.0.changed.notify_one();
-        let connection = QuicConnection { shared: self.0.clone(), state: connection_state };
+        let connection = QuicConnection {
+            shared: self.0.clone(),
+            state: connection_state,
+        };
         connection.established().await?;
         Ok(connection)
     }
@@ -120,13 +133,21 @@ impl QuicEndpoint {
             state.accepting = Some(context.waker().clone());
             Poll::Pending
         });
-        QuicConnection { shared: self.0.clone(), state: connection_state.await }
+        QuicConnection {
+            shared: self.0.clone(),
+            state: connection_state.await,
+        }
     }
 }
 
 impl EndpointState {
     fn add(&mut self, (handle, proto): (ConnectionHandle, quinn_proto::Connection)) -> Rc<RefCell<ConnectionState>> {
-        let connection_state = ConnectionState { proto, is_established: false, lost: None, waiting: BTreeMap::new() };
+        let connection_state = ConnectionState {
+            proto,
+            is_established: false,
+            lost: None,
+            waiting: BTreeMap::new(),
+        };
         let connection_state = Rc::new(RefCell::new(connection_state));
         self.connections.insert(handle.0, connection_state.clone());
         connection_state
@@ -157,7 +178,10 @@ impl SharedEndpoint {
     fn handle_datagram(&self, Datagram { from, bytes, .. }: &Datagram) {
         let (mut state, mut buffer) = (self.state.borrow_mut(), Vec::new());
         let from = SocketAddr::from((host_address(from.0), from.1));
-        match state.proto.handle(now(), from, None, None, BytesMut::from(&bytes[..]), &mut buffer) {
+        match state
+            .proto
+            .handle(now(), from, None, None, BytesMut::from(&bytes[..]), &mut buffer)
+        {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
                 if let Some(connection_state) = state.connections.get(&handle.0) {
                     connection_state.borrow_mut().proto.handle_event(event);
@@ -170,7 +194,10 @@ impl SharedEndpoint {
                         state.incoming.push_back(connection_state);
                         state.accepting.take().into_iter().for_each(Waker::wake);
                     }
-                    Err(refused) => refused.response.iter().for_each(|response| self.send(response, &buffer)),
+                    Err(refused) => refused
+                        .response
+                        .iter()
+                        .for_each(|response| self.send(response, &buffer)),
                 }
             }
             Some(DatagramEvent::Response(response)) => self.send(&response, &buffer),
@@ -180,8 +207,11 @@ impl SharedEndpoint {
 
     fn send(&self, transmit: &Transmit, bytes: &[u8]) {
         (self.on_sent)(transmit.size);
-        let SocketAddr::V4(to) = transmit.destination else { unreachable!("quinn was given only IPv4 addresses") };
-        self.socket.send(&bytes[..transmit.size], (host_at_address(*to.ip()), to.port()));
+        let SocketAddr::V4(to) = transmit.destination else {
+            unreachable!("quinn was given only IPv4 addresses")
+        };
+        self.socket
+            .send(&bytes[..transmit.size], (host_at_address(*to.ip()), to.port()));
     }
 
     /// Processes the pending work of every connection, and returns the next timer deadline.
@@ -195,7 +225,10 @@ impl SharedEndpoint {
                 connection_state.proto.handle_timeout(now());
             }
             self.flush_connection(ConnectionHandle(*handle), proto, connection_state);
-            next_deadline = next_deadline.into_iter().chain(connection_state.proto.poll_timeout()).min();
+            next_deadline = next_deadline
+                .into_iter()
+                .chain(connection_state.proto.poll_timeout())
+                .min();
             !connection_state.proto.is_drained()
         });
         next_deadline
@@ -252,13 +285,20 @@ impl ConnectionState {
     }
 
     fn wake(&mut self, interest: Interest) {
-        self.waiting.remove(&interest).into_iter().flatten().for_each(Waker::wake);
+        self.waiting
+            .remove(&interest)
+            .into_iter()
+            .flatten()
+            .for_each(Waker::wake);
     }
 
     /// Marks the connection as lost and wakes all waiting tasks.
     fn mark_lost(&mut self, reason: ConnectionError) {
         self.lost.get_or_insert(reason);
-        std::mem::take(&mut self.waiting).into_values().flatten().for_each(Waker::wake);
+        std::mem::take(&mut self.waiting)
+            .into_values()
+            .flatten()
+            .for_each(Waker::wake);
     }
 }
 

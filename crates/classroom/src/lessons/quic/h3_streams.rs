@@ -30,39 +30,54 @@ pub(crate) struct DuplexStream<B: Buf> {
 }
 
 fn send_half<B: Buf>(connection: &QuicConnection, id: StreamId) -> SendHalf<B> {
-    SendHalf { connection: connection.clone(), id, pending: None }
+    SendHalf {
+        connection: connection.clone(),
+        id,
+        pending: None,
+    }
 }
 
 fn recv_half(connection: &QuicConnection, id: StreamId) -> RecvHalf {
-    RecvHalf { connection: connection.clone(), id, has_ended: false }
+    RecvHalf {
+        connection: connection.clone(),
+        id,
+        has_ended: false,
+    }
 }
 
 fn duplex_stream<B: Buf>(connection: &QuicConnection, id: StreamId) -> DuplexStream<B> {
-    DuplexStream { send: send_half(connection, id), recv: recv_half(connection, id) }
+    DuplexStream {
+        send: send_half(connection, id),
+        recv: recv_half(connection, id),
+    }
 }
 
 /// Converts a connection error to h3's type.
 fn to_h3_connection_error(error: ConnectionError) -> ConnectionErrorIncoming {
     match error {
-        ConnectionError::ApplicationClosed(close) => {
-            ConnectionErrorIncoming::ApplicationClose { error_code: close.error_code.into() }
-        }
+        ConnectionError::ApplicationClosed(close) => ConnectionErrorIncoming::ApplicationClose {
+            error_code: close.error_code.into(),
+        },
         ConnectionError::TimedOut => ConnectionErrorIncoming::Timeout,
         other => ConnectionErrorIncoming::Undefined(Arc::new(other)),
     }
 }
 
 fn to_h3_stream_error(error: ConnectionError) -> StreamErrorIncoming {
-    StreamErrorIncoming::ConnectionErrorIncoming { connection_error: to_h3_connection_error(error) }
+    StreamErrorIncoming::ConnectionErrorIncoming {
+        connection_error: to_h3_connection_error(error),
+    }
 }
 
 impl QuicConnection {
     fn poll_accept(&self, context: &Context<'_>, dir: Dir) -> Poll<Result<StreamId, ConnectionErrorIncoming>> {
-        self.poll(context, Interest::Accept(dir), |proto| proto.streams().accept(dir)).map_err(to_h3_connection_error)
+        self.poll(context, Interest::Accept(dir), |proto| proto.streams().accept(dir))
+            .map_err(to_h3_connection_error)
     }
 
     fn poll_open(&self, context: &Context<'_>, dir: Dir) -> Poll<Result<StreamId, StreamErrorIncoming>> {
-        self.poll(context, Interest::Open(dir), |proto| proto.streams().open(dir)).map_err(to_h3_stream_error)
+        self.poll(context, Interest::Open(dir), |proto| proto.streams().open(dir))
+            .map_err(to_h3_stream_error)
     }
 }
 
@@ -112,10 +127,16 @@ impl<B: Buf> quic::SendStream<B> for SendHalf<B> {
                     written => Some(written),
                 }
             });
-            rest.advance(ready!(poll_result).map_err(to_h3_stream_error)?.map_err(|error| match error {
-                WriteError::Stopped(code) => StreamErrorIncoming::StreamTerminated { error_code: code.into() },
-                other => StreamErrorIncoming::Unknown(Box::new(other)),
-            })?);
+            rest.advance(
+                ready!(poll_result)
+                    .map_err(to_h3_stream_error)?
+                    .map_err(|error| match error {
+                        WriteError::Stopped(code) => StreamErrorIncoming::StreamTerminated {
+                            error_code: code.into(),
+                        },
+                        other => StreamErrorIncoming::Unknown(Box::new(other)),
+                    })?,
+            );
         }
         self.pending = None;
         Poll::Ready(Ok(()))
@@ -134,7 +155,11 @@ impl<B: Buf> quic::SendStream<B> for SendHalf<B> {
 
     fn reset(&mut self, reset_code: u64) {
         // The stream may already be closed.
-        let _ = self.connection.proto().send_stream(self.id).reset(error_code(reset_code));
+        let _ = self
+            .connection
+            .proto()
+            .send_stream(self.id)
+            .reset(error_code(reset_code));
     }
 
     fn send_id(&self) -> quic::StreamId {
@@ -170,9 +195,9 @@ impl quic::RecvStream for RecvHalf {
             let _ = chunks.finalize();
             match next {
                 Err(ReadError::Blocked) => None,
-                Err(ReadError::Reset(code)) => {
-                    Some(Err(StreamErrorIncoming::StreamTerminated { error_code: code.into() }))
-                }
+                Err(ReadError::Reset(code)) => Some(Err(StreamErrorIncoming::StreamTerminated {
+                    error_code: code.into(),
+                })),
                 Ok(chunk) => Some(Ok(chunk.map(|chunk| chunk.bytes))),
             }
         });
@@ -250,5 +275,7 @@ impl<B: Buf> quic::BidiStream<B> for DuplexStream<B> {
 
 /// Converts a stream ID to h3's type.
 fn to_h3_stream_id(id: StreamId) -> quic::StreamId {
-    u64::from(id).try_into().expect("both crates number streams as in RFC 9000")
+    u64::from(id)
+        .try_into()
+        .expect("both crates number streams as in RFC 9000")
 }

@@ -31,7 +31,11 @@ pub(crate) struct QuicServerCrypto(pub Arc<rustls::ServerConfig>);
 /// Returns the provider's first cipher suite that supports QUIC.
 fn suite(provider: &rustls::crypto::CryptoProvider) -> Suite {
     let quic = |suite: &rustls::SupportedCipherSuite| suite.tls13().and_then(|suite| suite.quic_suite());
-    provider.cipher_suites.iter().find_map(quic).expect("the provider supports QUIC")
+    provider
+        .cipher_suites
+        .iter()
+        .find_map(quic)
+        .expect("the provider supports QUIC")
 }
 
 impl crypto::ClientConfig for QuicClientCrypto {
@@ -60,7 +64,11 @@ impl crypto::ClientConfig for QuicClientCrypto {
 impl crypto::ServerConfig for QuicServerCrypto {
     fn initial_keys(&self, version: u32, client: &ConnectionId) -> Result<Keys, UnsupportedVersion> {
         let suite = suite(self.0.crypto_provider());
-        if version == VERSION { Ok(initial_keys(suite, client, Side::Server)) } else { Err(UnsupportedVersion) }
+        if version == VERSION {
+            Ok(initial_keys(suite, client, Side::Server))
+        } else {
+            Err(UnsupportedVersion)
+        }
     }
 
     fn retry_tag(&self, _: u32, _: &ConnectionId, _: &[u8]) -> [u8; 16] {
@@ -99,8 +107,14 @@ fn keys(keys: TlsKeys) -> Keys {
     let split = |keys: DirectionalKeys| (HeaderProtection(keys.header), PacketProtection(keys.packet));
     let ((local_header, local_packet), (remote_header, remote_packet)) = (split(local), split(remote));
     Keys {
-        header: KeyPair { local: Box::new(local_header), remote: Box::new(remote_header) },
-        packet: KeyPair { local: Box::new(local_packet), remote: Box::new(remote_packet) },
+        header: KeyPair {
+            local: Box::new(local_header),
+            remote: Box::new(remote_header),
+        },
+        packet: KeyPair {
+            local: Box::new(local_packet),
+            remote: Box::new(remote_packet),
+        },
     }
 }
 
@@ -125,7 +139,12 @@ impl Session for TlsSession {
 
     fn peer_identity(&self) -> Option<Box<dyn Any>> {
         let certificates = self.inner.peer_certificates()?;
-        Some(Box::new(certificates.iter().map(|certificate| certificate.clone().into_owned()).collect::<Vec<_>>()))
+        Some(Box::new(
+            certificates
+                .iter()
+                .map(|certificate| certificate.clone().into_owned())
+                .collect::<Vec<_>>(),
+        ))
     }
 
     fn early_crypto(&self) -> Option<(Box<dyn HeaderKey>, Box<dyn crypto::PacketKey>)> {
@@ -140,7 +159,10 @@ impl Session for TlsSession {
         self.inner.is_handshaking()
     }
 
-    #[allow(deprecated, reason = "the replacement needs the encryption level, which quinn does not provide")]
+    #[allow(
+        deprecated,
+        reason = "the replacement needs the encryption level, which quinn does not provide"
+    )]
     fn read_handshake(&mut self, bytes: &[u8]) -> Result<bool, TransportError> {
         self.inner.read_hs(bytes).map_err(|error| match self.inner.alert() {
             Some(alert) => TransportError {
@@ -179,7 +201,10 @@ impl Session for TlsSession {
 
     fn next_1rtt_keys(&mut self) -> Option<KeyPair<Box<dyn crypto::PacketKey>>> {
         let next = self.next_secrets.as_mut()?.next_packet_keys();
-        Some(KeyPair { local: Box::new(PacketProtection(next.local)), remote: Box::new(PacketProtection(next.remote)) })
+        Some(KeyPair {
+            local: Box::new(PacketProtection(next.local)),
+            remote: Box::new(PacketProtection(next.remote)),
+        })
     }
 
     fn is_valid_retry(&self, _: &ConnectionId, _: &[u8], _: &[u8]) -> bool {
@@ -237,12 +262,18 @@ impl crypto::PacketKey for PacketProtection {
     fn encrypt(&self, number: u64, packet: &mut [u8], header: usize) {
         let (header, rest) = packet.split_at_mut(header);
         let (payload, tag_buffer) = rest.split_at_mut(rest.len() - self.0.tag_len());
-        let tag = self.0.encrypt_in_place(number, header, payload).expect("packet encryption succeeds");
+        let tag = self
+            .0
+            .encrypt_in_place(number, header, payload)
+            .expect("packet encryption succeeds");
         tag_buffer.copy_from_slice(tag.as_ref());
     }
 
     fn decrypt(&self, number: u64, header: &[u8], payload: &mut BytesMut) -> Result<(), CryptoError> {
-        let plaintext = self.0.decrypt_in_place(number, header, payload.as_mut()).map_err(|_| CryptoError)?;
+        let plaintext = self
+            .0
+            .decrypt_in_place(number, header, payload.as_mut())
+            .map_err(|_| CryptoError)?;
         let length = plaintext.len();
         payload.truncate(length);
         Ok(())
@@ -274,7 +305,11 @@ impl HmacKey for ResetKey {
     }
 
     fn verify(&self, data: &[u8], signature: &[u8]) -> Result<(), CryptoError> {
-        if self.mac(data) == signature { Ok(()) } else { Err(CryptoError) }
+        if self.mac(data) == signature {
+            Ok(())
+        } else {
+            Err(CryptoError)
+        }
     }
 }
 

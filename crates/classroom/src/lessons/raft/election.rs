@@ -42,9 +42,19 @@ impl LessonModel for RaftElection {
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in [SIMULTANEOUS, STAGGERED] {
             let (votes, leader, term) = if self.is_split(variant) { (2, 0, 3) } else { (3, 2, 2) };
-            claims.add_exact(VOTES, variant, votes, "each node votes for the first candidate that it hears from");
+            claims.add_exact(
+                VOTES,
+                variant,
+                votes,
+                "each node votes for the first candidate that it hears from",
+            );
             claims.add_exact(LEADER, variant, leader, "a candidate needs three of the five votes");
-            claims.add_exact(NEXT_TERM, variant, term, "after a split vote, the next timeout starts a new term");
+            claims.add_exact(
+                NEXT_TERM,
+                variant,
+                term,
+                "after a split vote, the next timeout starts a new term",
+            );
         }
     }
 

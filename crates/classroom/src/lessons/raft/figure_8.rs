@@ -36,7 +36,11 @@ pub(crate) struct RaftFigure8 {
 impl RaftFigure8 {
     /// Returns the number of nodes that store the entry of term 4 when `n1` crashes.
     fn copies(&self, variant: &str) -> u16 {
-        if variant == CURRENT_TERM { self.current_term_copies } else { 2 }
+        if variant == CURRENT_TERM {
+            self.current_term_copies
+        } else {
+            2
+        }
     }
 
     fn is_term_4_committed(&self, variant: &str) -> bool {
@@ -49,7 +53,10 @@ impl LessonModel for RaftFigure8 {
         for variant in [COUNTING, CORRECT, CURRENT_TERM] {
             let (is_committed, is_counting) = (self.is_term_4_committed(variant), variant == COUNTING);
             let (commit_index, rationale) = match (is_committed, is_counting) {
-                (true, _) => (3, "an entry of the current term is on a majority, which commits the earlier ones too"),
+                (true, _) => (
+                    3,
+                    "an entry of the current term is on a majority, which commits the earlier ones too",
+                ),
                 (false, true) => (2, "entry 2 is on a majority, and the leader does not check its term"),
                 (false, false) => (1, "entry 2 is on a majority, but it is not from the current term"),
             };

@@ -37,7 +37,12 @@ impl LessonModel for RaftIntro {
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in [LEADER_DOWN, MORE_DOWN] {
             let has_majority = NODES - self.crashed_nodes(variant) >= majority(NODES);
-            claims.add_exact(IS_ELECTED, variant, has_majority.into(), "a candidate needs two of the three votes");
+            claims.add_exact(
+                IS_ELECTED,
+                variant,
+                has_majority.into(),
+                "a candidate needs two of the three votes",
+            );
             claims.add_exact(HAS_WRITE, variant, 1, "no node deletes a committed entry");
         }
     }
@@ -53,8 +58,15 @@ impl LessonModel for RaftIntro {
         (script.question_ms, script.end_ms) = (CRASH_MS + LOCAL_MS, END_MS);
         let (candidate_ms, leader_ms) = (ELECTION_MIN_MS + LOCAL_MS / 2, ELECTION_MIN_MS + ELECTED_MS);
         let stored_ms = WRITE_MS + 3 * LOCAL_MS + LOCAL_MS / 2;
-        script.paragraph_ms =
-            vec![0, 0, candidate_ms, leader_ms, stored_ms, stored_ms + 2 * LOCAL_MS, script.question_ms];
+        script.paragraph_ms = vec![
+            0,
+            0,
+            candidate_ms,
+            leader_ms,
+            stored_ms,
+            stored_ms + 2 * LOCAL_MS,
+            script.question_ms,
+        ];
         Some(script)
     }
 
@@ -62,7 +74,10 @@ impl LessonModel for RaftIntro {
         run_script(self, setup, |run| {
             vec![
                 Measurement::new(IS_ELECTED, indicator(leader_of(&run.trace, 2).is_some())),
-                Measurement::new(HAS_WRITE, indicator(states_at(&run.trace, END_MS)[1].log.starts_with(&[1, 1]))),
+                Measurement::new(
+                    HAS_WRITE,
+                    indicator(states_at(&run.trace, END_MS)[1].log.starts_with(&[1, 1])),
+                ),
             ]
         })
     }

@@ -78,15 +78,27 @@ impl RaftLogRepair {
 
 /// Returns the number of entries of `log` from the first one that `other` does not have.
 fn divergent_entries(log: &[u64], other: &[u64]) -> u64 {
-    (log.len() - log.iter().zip(other).take_while(|(ours, theirs)| ours == theirs).count()) as u64
+    (log.len()
+        - log
+            .iter()
+            .zip(other)
+            .take_while(|(ours, theirs)| ours == theirs)
+            .count()) as u64
 }
 
 impl LessonModel for RaftLogRepair {
     fn add_predictions(&self, claims: &mut Predictions) {
         let candidate = FIGURE_7[usize::from(self.candidate) - 1];
-        let votes =
-            FIGURE_7.iter().filter(|log| (log.last(), log.len()) <= (candidate.last(), candidate.len())).count();
-        claims.add_exact(IS_FIGURE_7, VARIANT, 1, "a node has the entries that leaders sent while they could reach it");
+        let votes = FIGURE_7
+            .iter()
+            .filter(|log| (log.last(), log.len()) <= (candidate.last(), candidate.len()))
+            .count();
+        claims.add_exact(
+            IS_FIGURE_7,
+            VARIANT,
+            1,
+            "a node has the entries that leaders sent while they could reach it",
+        );
         claims.add_exact(
             VOTES,
             VARIANT,
@@ -95,8 +107,17 @@ impl LessonModel for RaftLogRepair {
         );
         let is_elected = votes >= majority(NODES).into();
         for (claim, node) in DELETED {
-            let deleted = if is_elected { divergent_entries(FIGURE_7[node - 1], candidate) } else { 0 };
-            claims.add_exact(claim, VARIANT, deleted, "a leader replaces everything after the last entry that matches");
+            let deleted = if is_elected {
+                divergent_entries(FIGURE_7[node - 1], candidate)
+            } else {
+                0
+            };
+            claims.add_exact(
+                claim,
+                VARIANT,
+                deleted,
+                "a leader replaces everything after the last entry that matches",
+            );
         }
     }
 

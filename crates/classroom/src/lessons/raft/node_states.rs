@@ -21,7 +21,9 @@ pub(super) struct NodeState {
 pub(super) fn states_at(trace: &Trace, at_ms: u64) -> Vec<NodeState> {
     let mut states = vec![NodeState::default(); trace.nodes];
     for event in trace.events.iter().take_while(|event| event.t_ns <= at_ms * 1_000_000) {
-        let Some(state) = states.get_mut(event.host.index().wrapping_sub(1)) else { continue };
+        let Some(state) = states.get_mut(event.host.index().wrapping_sub(1)) else {
+            continue;
+        };
         match event.kind {
             EventKind::Role { role, term, .. } => (state.role, state.term) = (Some(role), term),
             EventKind::Crash => state.role = None,
@@ -38,11 +40,19 @@ pub(super) fn states_at(trace: &Trace, at_ms: u64) -> Vec<NodeState> {
 /// Returns the node that became leader of `term`, if any.
 pub(super) fn leader_of(trace: &Trace, term: u64) -> Option<HostId> {
     let is_win = |kind: EventKind| matches!(kind, EventKind::Role { role: Role::Leader, term: won, .. } if won == term);
-    trace.events.iter().find(|event| is_win(event.kind)).map(|event| event.host)
+    trace
+        .events
+        .iter()
+        .find(|event| is_win(event.kind))
+        .map(|event| event.host)
 }
 
 /// Returns the number of nodes that voted for node number `candidate` in `term`, including the candidate itself.
 pub(super) fn count_votes(trace: &Trace, term: u64, candidate: u16) -> f64 {
-    let vote = EventKind::Vote { term, candidate: HostId(candidate), committed: false };
+    let vote = EventKind::Vote {
+        term,
+        candidate: HostId(candidate),
+        committed: false,
+    };
     trace.events.iter().filter(|event| event.kind == vote).count() as f64
 }

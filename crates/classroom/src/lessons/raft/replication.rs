@@ -35,7 +35,11 @@ pub(crate) struct RaftReplication {
 impl RaftReplication {
     /// Returns the number of nodes on the leader's side of the partition.
     fn leader_side(&self, variant: &str) -> u16 {
-        if variant == MAJORITY { majority(NODES) } else { 1 + self.reachable_followers }
+        if variant == MAJORITY {
+            majority(NODES)
+        } else {
+            1 + self.reachable_followers
+        }
     }
 }
 
@@ -49,10 +53,29 @@ fn follower_commit_index(trace: &Trace) -> Option<u64> {
 impl LessonModel for RaftReplication {
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in [PARTITIONED, MAJORITY] {
-            let commit_index = if self.leader_side(variant) >= majority(NODES) { INDEX } else { INDEX - 1 };
-            claims.add_exact(LEADER_COMMIT, variant, commit_index, "an entry is committed once three nodes store it");
-            claims.add_exact(FOLLOWER_COMMIT, variant, INDEX - 1, "followers learn of a commit from a later message");
-            claims.add_exact(COPIES, variant, NODES.into(), "the leader retries until every follower has the entry");
+            let commit_index = if self.leader_side(variant) >= majority(NODES) {
+                INDEX
+            } else {
+                INDEX - 1
+            };
+            claims.add_exact(
+                LEADER_COMMIT,
+                variant,
+                commit_index,
+                "an entry is committed once three nodes store it",
+            );
+            claims.add_exact(
+                FOLLOWER_COMMIT,
+                variant,
+                INDEX - 1,
+                "followers learn of a commit from a later message",
+            );
+            claims.add_exact(
+                COPIES,
+                variant,
+                NODES.into(),
+                "the leader retries until every follower has the entry",
+            );
         }
     }
 
@@ -70,7 +93,9 @@ impl LessonModel for RaftReplication {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let copies = states_at(&run.trace, END_MS).into_iter().filter(|state| state.log.len() as u64 >= INDEX);
+            let copies = states_at(&run.trace, END_MS)
+                .into_iter()
+                .filter(|state| state.log.len() as u64 >= INDEX);
             vec![
                 Measurement::new(LEADER_COMMIT, states_at(&run.trace, HEALED_MS)[0].commit_index as f64),
                 Measurement::new(

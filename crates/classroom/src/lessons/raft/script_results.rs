@@ -30,10 +30,15 @@ pub(super) fn run_script(
 
 fn state_table(trace: &Trace, at_ms: u64) -> EvidenceTable {
     let states = states_at(trace, at_ms);
-    let title = format!("the nodes at {:.2} s, with the term of each log entry", at_ms as f64 / 1000.0);
+    let title = format!(
+        "the nodes at {:.2} s, with the term of each log entry",
+        at_ms as f64 / 1000.0
+    );
     let mut table = EvidenceTable::new(title, &["node", "role", "term", "vote", "commit"]);
     let length = states.iter().map(|state| state.log.len()).max().unwrap_or(0);
-    table.header.extend((1..=length).map(|index| if index == 1 { "log 1".into() } else { index.to_string() }));
+    table
+        .header
+        .extend((1..=length).map(|index| if index == 1 { "log 1".into() } else { index.to_string() }));
     for (node, state) in trace.node_ids().zip(states) {
         let role = match state.role {
             Some(Role::Leader) => "leader",
@@ -42,7 +47,13 @@ fn state_table(trace: &Trace, at_ms: u64) -> EvidenceTable {
             None => "crashed",
         };
         let vote = state.voted_for.map_or("-".into(), |candidate| candidate.to_string());
-        let cells = [node.to_string(), role.into(), state.term.to_string(), vote, state.commit_index.to_string()];
+        let cells = [
+            node.to_string(),
+            role.into(),
+            state.term.to_string(),
+            vote,
+            state.commit_index.to_string(),
+        ];
         let log = (0..length).map(|index| state.log.get(index).map_or(String::new(), u64::to_string));
         table.push_row(cells.into_iter().chain(log));
     }

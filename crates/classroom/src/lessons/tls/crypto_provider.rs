@@ -119,7 +119,9 @@ struct HmacSha;
 
 impl rustls_hmac::Hmac for HmacSha {
     fn with_key(&self, key: &[u8]) -> Box<dyn rustls_hmac::Key> {
-        Box::new(HmacKey(Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length")))
+        Box::new(HmacKey(
+            Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length"),
+        ))
     }
 
     fn hash_output_len(&self) -> usize {
@@ -132,7 +134,11 @@ struct HmacKey(Hmac<Sha256>);
 impl rustls_hmac::Key for HmacKey {
     fn sign_concat(&self, first: &[u8], middle: &[&[u8]], last: &[u8]) -> rustls_hmac::Tag {
         let mut mac = self.0.clone();
-        [first].iter().chain(middle).chain(&[last]).for_each(|part| mac.update(part));
+        [first]
+            .iter()
+            .chain(middle)
+            .chain(&[last])
+            .for_each(|part| mac.update(part));
         rustls_hmac::Tag::new(&mac.finalize().into_bytes())
     }
 
@@ -191,7 +197,8 @@ impl SignatureVerificationAlgorithm for Ed25519 {
         }
         let key = VerifyingKey::from_bytes(key.try_into().map_err(|_| InvalidSignature)?);
         let signature = ed25519_dalek::Signature::from_slice(signature).map_err(|_| InvalidSignature)?;
-        key.and_then(|key| key.verify_strict(message, &signature)).map_err(|_| InvalidSignature)?;
+        key.and_then(|key| key.verify_strict(message, &signature))
+            .map_err(|_| InvalidSignature)?;
         FIRST_VALID.get_or_init(|| inputs.map(Vec::from));
         Ok(())
     }
@@ -211,7 +218,9 @@ pub(crate) struct PrivateKey(pub ed25519_dalek::SigningKey);
 
 impl SigningKey for PrivateKey {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
-        offered.contains(&SignatureScheme::ED25519).then(|| Box::new(self.clone()) as Box<dyn Signer>)
+        offered
+            .contains(&SignatureScheme::ED25519)
+            .then(|| Box::new(self.clone()) as Box<dyn Signer>)
     }
 
     fn algorithm(&self) -> SignatureAlgorithm {
@@ -258,9 +267,15 @@ impl MessageEncrypter for RecordCipher {
         let mut payload = PrefixedPayload::with_capacity(length);
         payload.extend_from_chunks(&message.payload);
         payload.extend_from_slice(&message.typ.to_array());
-        let tag = self.0.encrypt_in_place(number, &make_tls13_aad(length), payload.as_mut())?;
+        let tag = self
+            .0
+            .encrypt_in_place(number, &make_tls13_aad(length), payload.as_mut())?;
         payload.extend_from_slice(tag.as_ref());
-        Ok(OutboundOpaqueMessage::new(ContentType::ApplicationData, ProtocolVersion::TLSv1_2, payload))
+        Ok(OutboundOpaqueMessage::new(
+            ContentType::ApplicationData,
+            ProtocolVersion::TLSv1_2,
+            payload,
+        ))
     }
 
     fn encrypted_payload_len(&self, length: usize) -> usize {

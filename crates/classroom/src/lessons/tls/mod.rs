@@ -52,7 +52,9 @@ struct SimulatedClock;
 
 impl TimeProvider for SimulatedClock {
     fn current_time(&self) -> Option<UnixTime> {
-        Some(UnixTime::since_unix_epoch(START_TIME + Duration::from_nanos(current_host().now_ns())))
+        Some(UnixTime::since_unix_epoch(
+            START_TIME + Duration::from_nanos(current_host().now_ns()),
+        ))
     }
 }
 
@@ -81,7 +83,10 @@ impl rcgen::SigningKey for Issuer {
 /// The certificate and private key that all servers use.
 static CERTIFICATE_AND_KEY: LazyLock<(CertificateDer<'static>, PrivateKey)> = LazyLock::new(|| {
     let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
-    let issuer = Issuer { public: key.verifying_key().to_bytes(), key: key.clone() };
+    let issuer = Issuer {
+        public: key.verifying_key().to_bytes(),
+        key: key.clone(),
+    };
     let mut params = CertificateParams::new([SERVER_NAME.to_string()]).expect("the server name is a valid DNS name");
     params.serial_number = Some(SerialNumber::from(1));
     params.key_identifier_method = KeyIdMethod::PreSpecified(vec![1]);
@@ -99,7 +104,10 @@ pub(crate) struct TicketKey {
 impl TicketKey {
     /// Creates a ticket key from the given key material.
     pub(crate) fn new(key: u128) -> Arc<TicketKey> {
-        Arc::new(TicketKey { key: key.to_le_bytes(), issued: AtomicU64::new(0) })
+        Arc::new(TicketKey {
+            key: key.to_le_bytes(),
+            issued: AtomicU64::new(0),
+        })
     }
 
     fn cipher(&self) -> Aes128Gcm {
@@ -134,8 +142,12 @@ pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
     let (certificate, key) = &*CERTIFICATE_AND_KEY;
     let certified = CertifiedKey::new(vec![certificate.clone()], Arc::new(key.clone()));
     let builder = ServerConfig::builder_with_details(Arc::new(provider()), Arc::new(SimulatedClock));
-    let versions = builder.with_protocol_versions(&[&rustls::version::TLS13]).expect("the provider supports TLS 1.3");
-    let mut config = versions.with_no_client_auth().with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+    let versions = builder
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .expect("the provider supports TLS 1.3");
+    let mut config = versions
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     match tickets {
         Some(tickets) => {
@@ -150,11 +162,19 @@ pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
 /// Returns a client configuration that trusts the certificate and, if `enable_resumption` is set, caches one session.
 pub(crate) fn client_config(enable_resumption: bool) -> ClientConfig {
     let mut roots = RootCertStore::empty();
-    roots.add(CERTIFICATE_AND_KEY.0.clone()).expect("the certificate is a valid trust anchor");
+    roots
+        .add(CERTIFICATE_AND_KEY.0.clone())
+        .expect("the certificate is a valid trust anchor");
     let builder = ClientConfig::builder_with_details(Arc::new(provider()), Arc::new(SimulatedClock));
-    let versions = builder.with_protocol_versions(&[&rustls::version::TLS13]).expect("the provider supports TLS 1.3");
+    let versions = builder
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .expect("the provider supports TLS 1.3");
     let mut config = versions.with_root_certificates(roots).with_no_client_auth();
-    config.resumption = if enable_resumption { Resumption::in_memory_sessions(1) } else { Resumption::disabled() };
+    config.resumption = if enable_resumption {
+        Resumption::in_memory_sessions(1)
+    } else {
+        Resumption::disabled()
+    };
     config
 }
 
@@ -236,7 +256,10 @@ impl HandshakeTraffic {
     /// Returns whether the server resumed a session, or `None` if the `ServerHello` is incomplete.
     pub(crate) fn is_resumed(&self) -> Option<bool> {
         let read_u16 = |offset: usize| {
-            Some(usize::from(u16::from_be_bytes([*self.hello.get(offset)?, *self.hello.get(offset + 1)?])))
+            Some(usize::from(u16::from_be_bytes([
+                *self.hello.get(offset)?,
+                *self.hello.get(offset + 1)?,
+            ])))
         };
         // Layout: record header (5 bytes), message header (4), version (2), random (32), length-prefixed session ID.
         let (record, message) = (self.hello.first()?, self.hello.get(5)?);
@@ -268,7 +291,10 @@ pub(crate) struct TappedStream<S> {
 impl<S> TappedStream<S> {
     /// Wraps a stream.
     pub(crate) fn new(stream: S) -> TappedStream<S> {
-        TappedStream { stream, traffic: HandshakeTraffic::default() }
+        TappedStream {
+            stream,
+            traffic: HandshakeTraffic::default(),
+        }
     }
 }
 
@@ -280,7 +306,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for TappedStream<S> {
         let received = &buffer.filled()[before..];
         this.traffic.bytes_received += received.len() as u64;
         let room = MAX_HELLO_LEN - this.traffic.hello.len();
-        this.traffic.hello.extend_from_slice(&received[..received.len().min(room)]);
+        this.traffic
+            .hello
+            .extend_from_slice(&received[..received.len().min(room)]);
         polled
     }
 }
@@ -333,7 +361,11 @@ mod tests {
                         };
                         let mut connection = accept(&mut stream, config, work).await.unwrap();
                         let resumed = connection.handshake_kind() == Some(HandshakeKind::Resumed);
-                        assert_eq!(reported.get(), Some(resumed), "`work` must receive whether the session is resumed");
+                        assert_eq!(
+                            reported.get(),
+                            Some(resumed),
+                            "`work` must receive whether the session is resumed"
+                        );
                         send(&mut stream, &mut connection, b"welcome").await.unwrap();
                     });
                 }
@@ -346,7 +378,10 @@ mod tests {
                 let connector = TlsConnector::from(Arc::new(client_config(true)));
                 for number in 0..connections {
                     let stream = host.connect(&format!("server-{}", number % 2), 443).await.unwrap();
-                    let mut stream = connector.connect(server_name(), TappedStream::new(stream)).await.unwrap();
+                    let mut stream = connector
+                        .connect(server_name(), TappedStream::new(stream))
+                        .await
+                        .unwrap();
                     let mut response = vec![0; 7];
                     stream.read_exact(&mut response).await.unwrap();
                     let (tapped, connection) = stream.into_inner();
@@ -381,7 +416,10 @@ mod tests {
             }
             // A resumed handshake omits the certificate and the signature.
             if keys == [Some(1), Some(1)] {
-                assert!(handshakes[1].0.bytes_received + 300 < handshakes[0].0.bytes_received, "{handshakes:?}");
+                assert!(
+                    handshakes[1].0.bytes_received + 300 < handshakes[0].0.bytes_received,
+                    "{handshakes:?}"
+                );
             }
         }
     }
@@ -391,7 +429,11 @@ mod tests {
         let keys = [Some(1), Some(1)];
         let (first, _) = run_handshakes(3, keys, 4);
         assert_eq!(first, run_handshakes(3, keys, 4).0);
-        assert_ne!(first, run_handshakes(4, keys, 4).0, "random bytes must depend on the seed");
+        assert_ne!(
+            first,
+            run_handshakes(4, keys, 4).0,
+            "random bytes must depend on the seed"
+        );
     }
 
     #[test]
@@ -399,7 +441,10 @@ mod tests {
         let (_, handshakes) = run_handshakes(3, [Some(1), Some(1)], 1);
         let complete = handshakes[0].0.clone();
         for length in [0, 4, 43, 60, 90] {
-            let truncated = HandshakeTraffic { hello: complete.hello[..length].to_vec(), ..complete.clone() };
+            let truncated = HandshakeTraffic {
+                hello: complete.hello[..length].to_vec(),
+                ..complete.clone()
+            };
             assert_eq!(truncated.is_resumed(), None, "{length} bytes");
         }
     }

@@ -36,7 +36,10 @@ pub(super) struct PacketCipher(pub Aes128Gcm, pub Iv);
 impl PacketKey for PacketCipher {
     fn encrypt_in_place(&self, number: u64, header: &[u8], payload: &mut [u8]) -> Result<Tag, Error> {
         let nonce = Nonce::new(&self.1, number).0.into();
-        let tag = self.0.encrypt_inout_detached(&nonce, header, payload.into()).map_err(|_| Error::EncryptError)?;
+        let tag = self
+            .0
+            .encrypt_inout_detached(&nonce, header, payload.into())
+            .map_err(|_| Error::EncryptError)?;
         Ok(Tag::from(tag.as_slice()))
     }
 
@@ -45,7 +48,9 @@ impl PacketKey for PacketCipher {
         let length = payload.len().checked_sub(TAG_LEN).ok_or(Error::DecryptError)?;
         let (plain, tag) = payload.split_at_mut(length);
         let tag = (&*tag).try_into().map_err(|_| Error::DecryptError)?;
-        self.0.decrypt_inout_detached(&nonce, header, plain.into(), tag).map_err(|_| Error::DecryptError)?;
+        self.0
+            .decrypt_inout_detached(&nonce, header, plain.into(), tag)
+            .map_err(|_| Error::DecryptError)?;
         Ok(plain)
     }
 
@@ -67,14 +72,19 @@ struct HeaderCipher(Aes128);
 impl HeaderCipher {
     /// Masks or unmasks a header (RFC 9001, section 5.4.1).
     fn mask(&self, sample: &[u8], first: &mut u8, number: &mut [u8], is_masked: bool) -> Result<(), Error> {
-        let mut mask: [u8; SAMPLE_LEN] =
-            sample.try_into().map_err(|_| Error::General(format!("invalid sample length {}", sample.len())))?;
+        let mut mask: [u8; SAMPLE_LEN] = sample
+            .try_into()
+            .map_err(|_| Error::General(format!("invalid sample length {}", sample.len())))?;
         self.0.encrypt_block((&mut mask).into());
         let hidden = mask[0] & if *first & 0x80 == 0x80 { 0x0f } else { 0x1f };
         let plain = if is_masked { *first ^ hidden } else { *first };
         let length = usize::from(plain & 0x03) + 1;
         *first ^= hidden;
-        number.iter_mut().zip(&mask[1..]).take(length).for_each(|(byte, mask)| *byte ^= mask);
+        number
+            .iter_mut()
+            .zip(&mask[1..])
+            .take(length)
+            .for_each(|(byte, mask)| *byte ^= mask);
         Ok(())
     }
 }
@@ -100,7 +110,10 @@ mod tests {
     use rustls::quic::{Keys, Version};
 
     fn hex(text: &str) -> Vec<u8> {
-        (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+        (0..text.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
+            .collect()
     }
 
     /// Uses the server Initial packet from RFC 9001, appendix A.3.
@@ -121,15 +134,30 @@ mod tests {
         payload.extend_from_slice(tag.as_ref());
         let mut sent = header.clone();
         let (first, rest) = sent.split_at_mut(1);
-        server.local.header.encrypt_in_place(&payload[2..18], &mut first[0], &mut rest[17..19]).unwrap();
+        server
+            .local
+            .header
+            .encrypt_in_place(&payload[2..18], &mut first[0], &mut rest[17..19])
+            .unwrap();
         assert_eq!(sent, hex("cf000000010008f067a5502a4262b5004075c0d9"));
         assert!(payload.starts_with(&hex("5a482cd0991cd25b0aac406a5816b6394100f37a1c69797554780bb38cc5a99f")));
 
         let client = keys(Side::Client);
         let (first, rest) = sent.split_at_mut(1);
-        client.remote.header.decrypt_in_place(&payload[2..18], &mut first[0], &mut rest[17..19]).unwrap();
+        client
+            .remote
+            .header
+            .decrypt_in_place(&payload[2..18], &mut first[0], &mut rest[17..19])
+            .unwrap();
         assert_eq!(sent, header);
-        assert_eq!(client.remote.packet.decrypt_in_place(1, &header, &mut payload.clone()).unwrap(), plain);
+        assert_eq!(
+            client
+                .remote
+                .packet
+                .decrypt_in_place(1, &header, &mut payload.clone())
+                .unwrap(),
+            plain
+        );
         payload[0] ^= 1;
         assert!(client.remote.packet.decrypt_in_place(1, &header, &mut payload).is_err());
     }

@@ -18,7 +18,13 @@ const ONE_NODE: &str = include_str!("../../../../node-protocol/tests/nodes/one-n
 /// Runs a key-value program in this process.
 fn run_program(scenario: &str, command: &str, seed: u64) -> CompletedRun {
     let scenario = Scenario::parse("a test", scenario).unwrap();
-    run(&scenario, schism_node_protocol::program(command), seed, &RunOptions::default()).unwrap()
+    run(
+        &scenario,
+        schism_node_protocol::program(command),
+        seed,
+        &RunOptions::default(),
+    )
+    .unwrap()
 }
 
 /// Writes a Python program and the node library to a temporary directory. Returns the directory and the command line.
@@ -26,14 +32,20 @@ fn write_python_program(code: &str) -> (TempDir, String) {
     let dir = tempfile::tempdir().unwrap();
     std::fs::copy(example_path("python/node.py"), dir.path().join("node.py")).unwrap();
     let file = dir.path().join("program.py");
-    std::fs::write(&file, format!("import itertools, sys\nfrom node import Node\nnode = Node()\n{code}\n")).unwrap();
+    std::fs::write(
+        &file,
+        format!("import itertools, sys\nfrom node import Node\nnode = Node()\n{code}\n"),
+    )
+    .unwrap();
     (dir, format!("python3 '{}'", file.display()))
 }
 
 /// Returns the IDs of the processes whose command line contains `text`.
 fn find_processes(text: &str) -> Vec<String> {
     let all = std::fs::read_dir("/proc").expect("cannot read /proc").flatten();
-    let pids = all.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| name.parse::<u32>().is_ok());
+    let pids = all
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .filter(|name| name.parse::<u32>().is_ok());
     let is_match = |pid: &String| {
         let command = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         String::from_utf8_lossy(&command).contains(text)
@@ -43,7 +55,11 @@ fn find_processes(text: &str) -> Vec<String> {
 
 /// Sends a signal to a process. Returns `true` if the process exists.
 fn send_signal(pid: &str, signal: Signal) -> bool {
-    kill_process(pid.parse().ok().and_then(Pid::from_raw).expect("invalid process ID"), signal).is_ok()
+    kill_process(
+        pid.parse().ok().and_then(Pid::from_raw).expect("invalid process ID"),
+        signal,
+    )
+    .is_ok()
 }
 
 /// Returns `true` if `condition` holds within 30 seconds.
@@ -66,16 +82,24 @@ fn looping_program_aborts_the_run_and_is_killed() {
     std::fs::write(&file, ONE_NODE).expect("cannot write the file");
     let schism = || {
         let mut schism = Command::new(env!("CARGO_BIN_EXE_schism"));
-        schism.current_dir(dir.path()).args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
+        schism
+            .current_dir(dir.path())
+            .args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
         schism.env("SCHISM_NODES_TIMEOUT", "1");
         schism
     };
     let output = schism().output().expect("cannot start the command");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(70), "{stderr}");
-    assert!(stderr.contains("n1: did not respond within 1 s") && output.stdout.is_empty(), "{stderr}");
+    assert!(
+        stderr.contains("n1: did not respond within 1 s") && output.stdout.is_empty(),
+        "{stderr}"
+    );
     let program = dir.path().join("program.py").display().to_string();
-    assert!(eventually(|| find_processes(&program).is_empty()), "a process outlived its run");
+    assert!(
+        eventually(|| find_processes(&program).is_empty()),
+        "a process outlived its run"
+    );
 }
 
 /// Starts a run in which the program and its child process both loop forever from the first event, so that neither
@@ -85,14 +109,24 @@ fn looping_program_aborts_the_run_and_is_killed() {
 fn start_looping_run(dir: &Path, command: &str) -> (KillOnDrop, String) {
     std::fs::write(dir.join("one-node.toml"), ONE_NODE).expect("cannot write the file");
     let mut schism = Command::new(env!("CARGO_BIN_EXE_schism"));
-    schism.current_dir(dir).args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
+    schism
+        .current_dir(dir)
+        .args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
     schism.env("SCHISM_NODES_TIMEOUT", "3600");
-    let running = schism.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("cannot start the command");
+    let running = schism
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("cannot start the command");
     let program = dir.join("program.py").display().to_string();
     // Match the child specifically, because the command lines of the simulator and of Python launchers also contain the
     // path.
     let child = format!("while True: pass\0{program}");
-    assert!(eventually(|| find_processes(&child).len() == 1), "{:?}", find_processes(&program));
+    assert!(
+        eventually(|| find_processes(&child).len() == 1),
+        "{:?}",
+        find_processes(&program)
+    );
     (KillOnDrop(running), program)
 }
 
@@ -125,7 +159,10 @@ fn killing_the_simulator_kills_its_nodes() {
     let (dir, command) = write_python_program(LOOPING_PROGRAM);
     let (mut schism, program) = start_looping_run(dir.path(), &command);
     schism.kill();
-    assert!(eventually(|| find_processes(&program).is_empty()), "a process outlived its simulator");
+    assert!(
+        eventually(|| find_processes(&program).is_empty()),
+        "a process outlived its simulator"
+    );
 }
 
 /// The control for the previous test. Nodes survive without the guard process, which shows that the guard is what kills
@@ -135,7 +172,10 @@ fn nodes_outlive_a_killed_simulator_without_the_guard() {
     let (dir, command) = write_python_program(LOOPING_PROGRAM);
     let (mut schism, program) = start_looping_run(dir.path(), &command);
     let is_from_this_run = |pid: &String| parent_pid(pid) == Some(schism.0.id().to_string());
-    let guards: Vec<String> = find_processes("schism-guard").into_iter().filter(is_from_this_run).collect();
+    let guards: Vec<String> = find_processes("schism-guard")
+        .into_iter()
+        .filter(is_from_this_run)
+        .collect();
     assert_eq!(guards.len(), 1, "expected one guard per simulator");
     let kill = |pid: &str| assert!(send_signal(pid, Signal::KILL));
     kill(&guards[0]);
@@ -159,9 +199,16 @@ fn children_of_a_crashed_program_are_killed() {
         .iter()
         .find(|violation| violation.check == CheckName::Panic)
         .expect("the crash was not reported");
-    assert!(panic.certificate.to_string().contains("RuntimeError: enough"), "{}", panic.certificate);
+    assert!(
+        panic.certificate.to_string().contains("RuntimeError: enough"),
+        "{}",
+        panic.certificate
+    );
     let program = dir.path().join("program.py").display().to_string();
-    assert!(eventually(|| find_processes(&program).is_empty()), "a child outlived its program");
+    assert!(
+        eventually(|| find_processes(&program).is_empty()),
+        "a child outlived its program"
+    );
 }
 
 /// Returns the parent process ID of `pid`.
@@ -174,10 +221,13 @@ fn parent_pid(pid: &str) -> Option<String> {
 fn pause_randomly(program: &str, stop: &AtomicBool) {
     let mut state = 1_u64;
     while !stop.load(Ordering::Relaxed) {
-        for pid in
-            find_processes(program).into_iter().filter(|pid| parent_pid(pid) == Some(std::process::id().to_string()))
+        for pid in find_processes(program)
+            .into_iter()
+            .filter(|pid| parent_pid(pid) == Some(std::process::id().to_string()))
         {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
             if state >> 62 == 0 {
                 send_signal(&pid, Signal::STOP);
                 std::thread::sleep(Duration::from_millis(state >> 40 & 15));
@@ -192,7 +242,9 @@ fn pause_randomly(program: &str, stop: &AtomicBool) {
 /// `SCHISM_NODES_TIMEOUT=3600`.
 #[test]
 fn digest_does_not_depend_on_machine_speed() {
-    let runs = std::env::var("SCHISM_NODES_RUNS").ok().and_then(|text| text.parse::<u32>().ok());
+    let runs = std::env::var("SCHISM_NODES_RUNS")
+        .ok()
+        .and_then(|text| text.parse::<u32>().ok());
     // Use a copy so that the processes of other tests are not disturbed.
     let dir = tempfile::tempdir().expect("cannot create the directory");
     for file in ["node.py", "dual_primary.py"] {

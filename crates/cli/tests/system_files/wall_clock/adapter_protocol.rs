@@ -19,7 +19,10 @@ workload = { operations = 120, start_ms = 100, keys = 2, get = 4, put = 3, delet
 /// Returns a command that runs the fake store on the wall clock.
 fn prepare(bug: &str, prelude: &str, scenario: &str) -> (Command, TempDir) {
     let dir = write_store(bug, prelude, scenario);
-    (command(&dir, "real calm.toml --system store/fake.toml --seed 1 --format json"), dir)
+    (
+        command(&dir, "real calm.toml --system store/fake.toml --seed 1 --format json"),
+        dir,
+    )
 }
 
 fn run(bug: &str, prelude: &str, scenario: &str) -> Output {
@@ -38,7 +41,10 @@ fn outcome(bug: &str) -> Value {
 
 /// Returns the scenario with a recovery deadline of 4 s.
 fn with_short_deadline() -> String {
-    SCENARIO.replace("duration_ms", "election_min_ms = 300, election_max_ms = 400, duration_ms")
+    SCENARIO.replace(
+        "duration_ms",
+        "election_min_ms = 300, election_max_ms = 400, duration_ms",
+    )
 }
 
 #[test]
@@ -46,9 +52,15 @@ fn with_short_deadline() -> String {
 fn correct_store_passes_and_lossy_store_fails() {
     let correct = outcome("none");
     assert_eq!(correct["verdict"], "pass");
-    assert!(correct["system_version"].as_str().unwrap().starts_with("Python 3."), "{correct}");
+    assert!(
+        correct["system_version"].as_str().unwrap().starts_with("Python 3."),
+        "{correct}"
+    );
     let broken = outcome("loses-writes");
-    assert!(broken["verdict"] == "violation" && broken["lost_acked_writes"] != 0, "{broken}");
+    assert!(
+        broken["verdict"] == "violation" && broken["lost_acked_writes"] != 0,
+        "{broken}"
+    );
 }
 
 #[test]
@@ -73,7 +85,11 @@ fn failed_adapter_ends_the_run_without_a_verdict() {
         ("exits", "", "ValueError: a bug in the adapter"),
         ("hangs", "", "did not respond to \"ping\""),
         ("prints-garbage", "", "printed `garbage`"),
-        ("none", "import fake_client", "'fake_client' Install its dependencies with: pip install fake-client==1.0"),
+        (
+            "none",
+            "import fake_client",
+            "'fake_client' Install its dependencies with: pip install fake-client==1.0",
+        ),
     ];
     for (bug, prelude, message) in cases {
         let output = run(bug, prelude, SCENARIO);
@@ -94,7 +110,11 @@ fn node_that_cannot_start_is_reported_with_its_error() {
     for verb in ["start", "restart"] {
         let output = run(&format!("cannot-{verb}"), "", &scenario);
         let is_reported = stderr_text(&output).contains(&format!("n1 could not {verb}: {error}"));
-        assert!(output.status.code() == Some(70) && is_reported, "{}", stderr_text(&output));
+        assert!(
+            output.status.code() == Some(70) && is_reported,
+            "{}",
+            stderr_text(&output)
+        );
     }
 }
 
@@ -116,5 +136,9 @@ fn missed_recovery_deadline_is_a_violation_unless_the_run_was_suspended() {
     signal("-CONT");
     let output = child.wait_with_output().unwrap();
     let outcome = parse_outcome(&output);
-    assert_eq!((output.status.code(), &outcome["overloaded"]), (Some(2), &true.into()), "{outcome}");
+    assert_eq!(
+        (output.status.code(), &outcome["overloaded"]),
+        (Some(2), &true.into()),
+        "{outcome}"
+    );
 }

@@ -25,13 +25,19 @@ impl LogTable {
     /// Returns the table for a violation, or `None` if the system records no log.
     pub(super) fn new(context: &ViolationContext) -> Option<LogTable> {
         let trace = &context.run.trace;
-        if !trace.events.iter().any(|event| matches!(event.kind, EventKind::Append { .. })) {
+        if !trace
+            .events
+            .iter()
+            .any(|event| matches!(event.kind, EventKind::Append { .. }))
+        {
             return None;
         }
 
         // A crash clears a node's memory, so a panic is shown with the state that caused it.
         let events = context.earlier_events;
-        let panic = events.iter().position(|event| event.kind == EventKind::Panic && event.t_ns == context.at_ns);
+        let panic = events
+            .iter()
+            .position(|event| event.kind == EventKind::Panic && event.t_ns == context.at_ns);
         let summaries = summarize_nodes(&events[..panic.unwrap_or(events.len())], trace.node_ids().collect());
 
         let mut nodes: Vec<_> = summaries.into_iter().collect();
@@ -40,8 +46,11 @@ impl LogTable {
         nodes.sort_by_key(|(id, _)| *id);
 
         let columns = NodeColumns { context, nodes };
-        let shown =
-            if trace.nodes > MAX_NODES { format!(" of {MAX_NODES} of {} nodes", trace.nodes) } else { String::new() };
+        let shown = if trace.nodes > MAX_NODES {
+            format!(" of {MAX_NODES} of {} nodes", trace.nodes)
+        } else {
+            String::new()
+        };
         Some(LogTable {
             caption: format!(
                 "logs{shown} just before the violation at {} (T is the term)",
@@ -67,11 +76,23 @@ impl NodeColumns<'_> {
 
     fn state_rows(&self) -> Vec<Vec<String>> {
         let mut names = vec!["node".to_owned()];
-        names.extend(self.nodes.iter().map(|(id, node)| format!("{id} {}", describe_role(node))));
+        names.extend(
+            self.nodes
+                .iter()
+                .map(|(id, node)| format!("{id} {}", describe_role(node))),
+        );
 
-        let mut rows = vec![names, self.row("vote", describe_vote), self.row("commit", describe_commit_index)];
+        let mut rows = vec![
+            names,
+            self.row("vote", describe_vote),
+            self.row("commit", describe_commit_index),
+        ];
         let all_nodes = self.context.run.plan.spec.topology.all_nodes();
-        if self.nodes.iter().any(|(_, node)| node.voters.is_some_and(|voters| voters != all_nodes)) {
+        if self
+            .nodes
+            .iter()
+            .any(|(_, node)| node.voters.is_some_and(|voters| voters != all_nodes))
+        {
             rows.push(self.row("voters", |node| Some(node.voters?.to_string().replace(", ", ","))));
         }
         rows
@@ -86,7 +107,9 @@ impl NodeColumns<'_> {
         let indices: Vec<u64> = indices.into_iter().collect();
 
         let is_long = indices.len() > MAX_ENTRY_ROWS;
-        let groups: Vec<&[u64]> = indices.chunk_by(|left, right| is_long && self.are_similar(*left, *right)).collect();
+        let groups: Vec<&[u64]> = indices
+            .chunk_by(|left, right| is_long && self.are_similar(*left, *right))
+            .collect();
 
         let mut rows = Vec::new();
         for group in &groups[groups.len().saturating_sub(MAX_ENTRY_ROWS)..] {
@@ -132,7 +155,11 @@ impl NodeColumns<'_> {
     fn describe_content(&self, entry: &StoredEntry) -> Option<String> {
         self.context.run.trace.events.iter().find_map(|event| match event.kind {
             EventKind::Members { at, .. } if at == entry.at => Some("members".into()),
-            EventKind::Append { at, payload, command: Some(request_id) } if StoredEntry { at, payload } == *entry => {
+            EventKind::Append {
+                at,
+                payload,
+                command: Some(request_id),
+            } if StoredEntry { at, payload } == *entry => {
                 let operation = self.context.operations.get(&request_id)?;
                 Some(if self.context.run.plan.is_probe(operation) {
                     "probe".into()

@@ -39,7 +39,13 @@ impl<'a> Explanation<'a> {
         let violation = run.outcome.violations.first()?;
         let context = ViolationContext::new(run, violation);
         let (steps, omitted) = steps::select(&context);
-        Some(Explanation { violation, rule: violation.check.rule(), steps, omitted, logs: LogTable::new(&context) })
+        Some(Explanation {
+            violation,
+            rule: violation.check.rule(),
+            steps,
+            omitted,
+            logs: LogTable::new(&context),
+        })
     }
 }
 
@@ -67,10 +73,15 @@ impl<'a> ViolationContext<'a> {
         let end = position.unwrap_or_else(|| events.partition_point(|event| event.t_ns <= at_ns));
 
         let history = &run.history.operations;
-        let cited: Vec<_> = history.iter().filter(|operation| certificate.operations.contains(&operation.id)).collect();
+        let cited: Vec<_> = history
+            .iter()
+            .filter(|operation| certificate.operations.contains(&operation.id))
+            .collect();
 
         let all_nodes: HostSet = run.trace.node_ids().collect();
-        let acknowledgers = cited.iter().filter_map(|operation| Some(operation.acknowledger()?.node));
+        let acknowledgers = cited
+            .iter()
+            .filter_map(|operation| Some(operation.acknowledger()?.node));
         let named: HostSet = certificate.nodes.iter().copied().chain(acknowledgers).collect();
         let named = named.intersection(all_nodes);
 
@@ -81,7 +92,10 @@ impl<'a> ViolationContext<'a> {
             violating_event: position.map(|position| &events[position]),
             cited,
             nodes: if named.is_empty() { all_nodes } else { named },
-            operations: history.iter().map(|operation| (operation.request_id, operation)).collect(),
+            operations: history
+                .iter()
+                .map(|operation| (operation.request_id, operation))
+                .collect(),
         }
     }
 

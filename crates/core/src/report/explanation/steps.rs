@@ -110,7 +110,10 @@ impl ViolationContext<'_> {
     fn evidence(&self) -> Vec<Step> {
         let cited = last(&self.cited, MAX_CITED_OPERATIONS);
         let mut steps: Vec<Step> = cited.iter().map(|operation| self.operation_step(operation)).collect();
-        steps.extend(self.violating_event.map(|event| self.event_step(self.earlier_events.len(), event)));
+        steps.extend(
+            self.violating_event
+                .map(|event| self.event_step(self.earlier_events.len(), event)),
+        );
 
         for step in &mut steps {
             step.is_evidence = true;
@@ -149,7 +152,11 @@ impl ViolationContext<'_> {
     fn elections(&self) -> Vec<Step> {
         let mut leaders = BTreeSet::new();
         self.latest_events(MAX_STEPS, |event| match event.kind {
-            EventKind::Role { role: Role::Leader, scope, .. } => {
+            EventKind::Role {
+                role: Role::Leader,
+                scope,
+                ..
+            } => {
                 leaders.insert((event.host, scope));
                 true
             }
@@ -169,7 +176,12 @@ impl ViolationContext<'_> {
             EventKind::Members { at, .. } => configurations.insert(at) && at.index > 0,
             _ if event.t_ns == 0 || !self.nodes.contains(event.host) => false,
             // A fault that starts with a crash already says so.
-            EventKind::Crash => self.run.plan.faults().iter().all(|fault| fault.at_ms * 1_000_000 != event.t_ns),
+            EventKind::Crash => self
+                .run
+                .plan
+                .faults()
+                .iter()
+                .all(|fault| fault.at_ms * 1_000_000 != event.t_ns),
             EventKind::Panic
             | EventKind::Wipe
             | EventKind::PowerOff { .. }
@@ -184,7 +196,11 @@ impl ViolationContext<'_> {
     fn cited_reads(&self) -> Vec<Step> {
         let reads = self.cited.iter().filter(|operation| !operation.op.is_write());
         let mut requests: Vec<_> = reads.map(|read| read.request_id).collect();
-        if let Some(Event { kind: EventKind::Acknowledge { request_id, .. }, .. }) = self.violating_event {
+        if let Some(Event {
+            kind: EventKind::Acknowledge { request_id, .. },
+            ..
+        }) = self.violating_event
+        {
             requests.push(*request_id);
         }
 
@@ -198,7 +214,11 @@ impl ViolationContext<'_> {
 
     fn message_faults(&self) -> Vec<Step> {
         self.latest_events(MAX_DETAILS, |event| match event.kind {
-            EventKind::Drop { to, reason: DropReason::Loss, .. }
+            EventKind::Drop {
+                to,
+                reason: DropReason::Loss,
+                ..
+            }
             | EventKind::Delay { to, .. }
             | EventKind::Duplicate { to, .. } => self.nodes.contains(event.host) || self.nodes.contains(to),
             _ => false,
@@ -219,7 +239,10 @@ impl ViolationContext<'_> {
 
         let mut operations: Vec<&Operation> = self.run.history.operations.iter().filter(is_relevant).collect();
         operations.sort_by_key(|operation| operation.end_ns);
-        last(&operations, MAX_DETAILS).iter().map(|operation| self.operation_step(operation)).collect()
+        last(&operations, MAX_DETAILS)
+            .iter()
+            .map(|operation| self.operation_step(operation))
+            .collect()
     }
 
     fn storage_writes(&self) -> Vec<Step> {
@@ -240,7 +263,9 @@ impl ViolationContext<'_> {
     fn received_messages(&self) -> Vec<Step> {
         use MessageKind::{AppendEntries, AppendEntriesReply, InstallSnapshot, Vote, VoteReply};
 
-        let receivers = self.violating_event.map_or(self.nodes, |event| HostSet::singleton(event.host));
+        let receivers = self
+            .violating_event
+            .map_or(self.nodes, |event| HostSet::singleton(event.host));
         self.latest_events(MAX_DETAILS, |event| match event.kind {
             EventKind::Deliver {
                 class: AppendEntries | AppendEntriesReply | Vote | VoteReply | InstallSnapshot,
@@ -252,8 +277,16 @@ impl ViolationContext<'_> {
 
     /// Passes each earlier event to `is_wanted` in order, and returns the last `count` that it accepts.
     fn latest_events(&self, count: usize, mut is_wanted: impl FnMut(&Event) -> bool) -> Vec<Step> {
-        let events: Vec<_> = self.earlier_events.iter().enumerate().filter(|(_, event)| is_wanted(event)).collect();
-        last(&events, count).iter().map(|(position, event)| self.event_step(*position, event)).collect()
+        let events: Vec<_> = self
+            .earlier_events
+            .iter()
+            .enumerate()
+            .filter(|(_, event)| is_wanted(event))
+            .collect();
+        last(&events, count)
+            .iter()
+            .map(|(position, event)| self.event_step(*position, event))
+            .collect()
     }
 
     fn event_step(&self, position: usize, event: &Event) -> Step {
@@ -274,18 +307,41 @@ impl ViolationContext<'_> {
 
         // The IDs of messages are omitted, because no other step refers to them.
         match event.kind {
-            EventKind::Role { role: Role::Leader, term, .. } => text + &describe_votes(earlier, event.host, term),
-            EventKind::Vote { term, candidate, committed: true } => text + &describe_votes(earlier, candidate, term),
-            EventKind::Deliver { message, class, from, .. } => {
-                format!("handles {class} from {}{}", trace.name(from), describe_sending(earlier, message))
+            EventKind::Role {
+                role: Role::Leader,
+                term,
+                ..
+            } => text + &describe_votes(earlier, event.host, term),
+            EventKind::Vote {
+                term,
+                candidate,
+                committed: true,
+            } => text + &describe_votes(earlier, candidate, term),
+            EventKind::Deliver {
+                message, class, from, ..
+            } => {
+                format!(
+                    "handles {class} from {}{}",
+                    trace.name(from),
+                    describe_sending(earlier, message)
+                )
             }
             EventKind::Drop { class, to, .. } => format!("loses {class} to {}", trace.name(to)),
             EventKind::Delay { message, to, by_ns } => {
-                format!("delays {} to {} by {}", class_of(message), trace.name(to), format_seconds(by_ns))
+                format!(
+                    "delays {} to {} by {}",
+                    class_of(message),
+                    trace.name(to),
+                    format_seconds(by_ns)
+                )
             }
             EventKind::Duplicate { message, to, by_ns } => {
                 let delay = format_seconds(by_ns);
-                format!("duplicates {} to {}, the copy {delay} later", class_of(message), trace.name(to))
+                format!(
+                    "duplicates {} to {}, the copy {delay} later",
+                    class_of(message),
+                    trace.name(to)
+                )
             }
             _ => text,
         }
@@ -312,19 +368,37 @@ impl ViolationContext<'_> {
         }
 
         // An operation that was in flight at the end of the run has no end time.
-        let t_ns = if operation.end_ns >= MAX_TIME_NS { operation.start_ns } else { operation.end_ns };
+        let t_ns = if operation.end_ns >= MAX_TIME_NS {
+            operation.start_ns
+        } else {
+            operation.end_ns
+        };
         let order = StepOrder::Operation(operation.start_ns, operation.id);
-        Step { t_ns, actor: format!("client {}", operation.client), text, is_evidence: false, order }
+        Step {
+            t_ns,
+            actor: format!("client {}", operation.client),
+            text,
+            is_evidence: false,
+            order,
+        }
     }
 
     fn describe_result(&self, operation: &Operation) -> String {
-        let last_attempt = self.run.attempts.iter().rfind(|attempt| attempt.operation == operation.id);
-        let node = operation.acknowledger().map(|by| by.node).or(last_attempt.map(|attempt| attempt.node));
+        let last_attempt = self
+            .run
+            .attempts
+            .iter()
+            .rfind(|attempt| attempt.operation == operation.id);
+        let node = operation
+            .acknowledger()
+            .map(|by| by.node)
+            .or(last_attempt.map(|attempt| attempt.node));
 
         let result = match operation.status {
-            OperationStatus::Ok { outcome, .. } => {
-                self.run.describe_model_response(operation).map_or_else(|| outcome.to_string(), str::to_owned)
-            }
+            OperationStatus::Ok { outcome, .. } => self
+                .run
+                .describe_model_response(operation)
+                .map_or_else(|| outcome.to_string(), str::to_owned),
             OperationStatus::Fail => "refused".to_owned(),
             OperationStatus::Info => return "outcome unknown".to_owned(),
         };
@@ -337,25 +411,46 @@ impl ViolationContext<'_> {
 
 /// Lists the nodes that have saved a vote for `leader` in `leader_term`. Empty if there are none.
 fn describe_votes(events: &[Event], leader: HostId, leader_term: u64) -> String {
-    let vote = EventKind::Vote { term: leader_term, candidate: leader, committed: false };
-    let voters: HostSet = events.iter().filter(|event| event.kind == vote).map(|event| event.host).collect();
-    if voters.is_empty() { String::new() } else { format!(" (votes: {voters})") }
+    let vote = EventKind::Vote {
+        term: leader_term,
+        candidate: leader,
+        committed: false,
+    };
+    let voters: HostSet = events
+        .iter()
+        .filter(|event| event.kind == vote)
+        .map(|event| event.host)
+        .collect();
+    if voters.is_empty() {
+        String::new()
+    } else {
+        format!(" (votes: {voters})")
+    }
 }
 
 /// Returns the position of the event that sent `wanted`, and the kind of that message.
 fn find_sending(events: &[Event], wanted: MessageId) -> Option<(usize, MessageKind)> {
-    events.iter().enumerate().find_map(|(position, event)| match event.kind {
-        EventKind::Send { message, class, .. } if message == wanted => Some((position, class)),
-        _ => None,
-    })
+    events
+        .iter()
+        .enumerate()
+        .find_map(|(position, event)| match event.kind {
+            EventKind::Send { message, class, .. } if message == wanted => Some((position, class)),
+            _ => None,
+        })
 }
 
 /// Describes when `message` was sent, and the term that its sender had saved by then.
 fn describe_sending(events: &[Event], message: MessageId) -> String {
-    let Some((position, _)) = find_sending(events, message) else { return String::new() };
+    let Some((position, _)) = find_sending(events, message) else {
+        return String::new();
+    };
     let term = events[..position].iter().rev().find_map(|event| match event.kind {
         EventKind::Vote { term, .. } if event.host == message.host => Some(format!(", term {term}")),
         _ => None,
     });
-    format!(" (sent {}{})", format_seconds(events[position].t_ns), term.unwrap_or_default())
+    format!(
+        " (sent {}{})",
+        format_seconds(events[position].t_ns),
+        term.unwrap_or_default()
+    )
 }

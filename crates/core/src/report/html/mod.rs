@@ -12,7 +12,12 @@ use crate::run::{CompletedRun, SystemComparison};
 pub fn render_html_report(runs: &[CompletedRun], comparison: Option<&SystemComparison>, command: &str) -> String {
     let title = runs.first().map_or_else(String::new, |run| {
         let systems: Vec<&str> = runs.iter().map(|run| run.outcome.system.as_str()).collect();
-        format!("{}, seed {}: {}", run.outcome.scenario, run.outcome.seed, systems.join(" and "))
+        format!(
+            "{}, seed {}: {}",
+            run.outcome.scenario,
+            run.outcome.seed,
+            systems.join(" and ")
+        )
     });
     schism_viewer::html_page::render_viewer(
         &title,

@@ -11,7 +11,9 @@ use schism_viewer::terminal_style::pluralize;
 
 /// Renders the header and one card per run.
 pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemComparison>, command: &str) -> String {
-    let Some(first) = runs.first() else { return String::new() };
+    let Some(first) = runs.first() else {
+        return String::new();
+    };
     let (scenario, outcome) = (&first.spec, &first.outcome);
     let cards: String = runs.iter().map(render_card).collect();
     let paragraphs: String = scenario
@@ -29,7 +31,12 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
     let compared = runs.iter().filter(|run| comparison.is_some() && has_expectation(run));
     let notes: String = compared
         .flat_map(|run| unmet_expectations(&run.spec.settings, &run.outcome))
-        .map(|reason| format!("<p class=\"note\">{}</p>", escape_html(&format!("Not as expected: {reason}"))))
+        .map(|reason| {
+            format!(
+                "<p class=\"note\">{}</p>",
+                escape_html(&format!("Not as expected: {reason}"))
+            )
+        })
         .collect();
     format!(
         "<header><p class=\"where\"><b>{}</b> <span>seed {}</span> \
@@ -40,7 +47,11 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
         escape_html(&outcome.scenario),
         outcome.seed,
         &outcome.schedule_digest.to_string()[..12],
-        escape_html(if scenario.settings.title.is_empty() { &outcome.scenario } else { &scenario.settings.title }),
+        escape_html(if scenario.settings.title.is_empty() {
+            &outcome.scenario
+        } else {
+            &scenario.settings.title
+        }),
         escape_html(command),
         schedule = outcome.schedule_digest,
     )
@@ -60,8 +71,17 @@ fn render_card(run: &CompletedRun) -> String {
         _ if unmet_expectations(&run.spec.settings, outcome).is_empty() => ", as expected",
         _ => ", not as expected",
     };
-    let because = run.spec.settings.expect.get(&outcome.system).map_or("", |expectation| expectation.because.as_str());
-    let because = if because.is_empty() { String::new() } else { format!("<p>{}</p>", escape_html(because)) };
+    let because = run
+        .spec
+        .settings
+        .expect
+        .get(&outcome.system)
+        .map_or("", |expectation| expectation.because.as_str());
+    let because = if because.is_empty() {
+        String::new()
+    } else {
+        format!("<p>{}</p>", escape_html(because))
+    };
     // A card with a safety violation needs the room for its witness.
     let availability = if outcome.violations.iter().any(|violation| violation.check.is_safety()) {
         String::new()
@@ -72,7 +92,13 @@ fn render_card(run: &CompletedRun) -> String {
         format!(
             "<blockquote><b>Witness ({}).</b> {}.</blockquote>",
             violation.check.name().replace('_', " "),
-            escape_html(run.spec.settings.names.substitute(&violation.certificate.to_string()).trim_end_matches('.'))
+            escape_html(
+                run.spec
+                    .settings
+                    .names
+                    .substitute(&violation.certificate.to_string())
+                    .trim_end_matches('.')
+            )
         )
     });
     format!(
@@ -129,7 +155,10 @@ fn summarize(outcome: &RunOutcome) -> String {
             problems.join(" ")
         }
         Verdict::Violation => {
-            format!("Violated checks: {}.", CheckName::join(&outcome.failed_checks()).replace('_', " "))
+            format!(
+                "Violated checks: {}.",
+                CheckName::join(&outcome.failed_checks()).replace('_', " ")
+            )
         }
     }
 }
@@ -147,6 +176,10 @@ fn describe_availability(run: &CompletedRun) -> String {
         .map(|entry| format!("{}, {}", describe_site(run, &entry.site), format_served(entry.served)))
         .collect();
     let total = format_served(run.outcome.operation_counts("run"));
-    let (period, sites, definition) = (describe_period(run, period), sites.join("; "), availability::definition(run));
+    let (period, sites, definition) = (
+        describe_period(run, period),
+        sites.join("; "),
+        availability::definition(run),
+    );
     format!("Availability {period}: {sites}. All sites in the whole run: {total}. {definition}")
 }

@@ -49,8 +49,10 @@ pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>)
 pub fn compress_to_base64(text: &str) -> String {
     // The best compression takes six times as long, and saves about a tenth.
     let mut compressed = ZlibEncoder::new(Vec::new(), Compression::new(3));
-    let compressed =
-        compressed.write_all(text.as_bytes()).and_then(|()| compressed.finish()).expect("writing to a Vec cannot fail");
+    let compressed = compressed
+        .write_all(text.as_bytes())
+        .and_then(|()| compressed.finish())
+        .expect("writing to a Vec cannot fail");
     STANDARD.encode(compressed)
 }
 
@@ -85,7 +87,13 @@ fn difference_to_json(difference: &OperationDifference) -> Value {
 
 fn sites_to_json(settings: &RunSettings, topology: &Topology) -> Vec<Value> {
     let client_sites = settings.client_sites();
-    let clients = |index| client_sites.iter().enumerate().filter(move |(_, site)| **site == index).map(|(id, _)| id);
+    let clients = |index| {
+        client_sites
+            .iter()
+            .enumerate()
+            .filter(move |(_, site)| **site == index)
+            .map(|(id, _)| id)
+    };
     let site = |(index, site): (usize, &crate::fault::topology::SiteHosts)| {
         json!({
             "name": site.name,
@@ -126,7 +134,11 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
 
 /// Returns the directed links that a partition blocks, or an empty list for other kinds of fault.
 fn blocked_links(kind: &FaultKind, topology: &Topology, role_holders: RoleHolders) -> Vec<(HostId, HostId)> {
-    if kind.is_partition() { affected_links(kind, topology, role_holders) } else { Vec::new() }
+    if kind.is_partition() {
+        affected_links(kind, topology, role_holders)
+    } else {
+        Vec::new()
+    }
 }
 
 fn run_to_json(run: &CompletedRun) -> Value {
@@ -162,9 +174,18 @@ fn run_to_json(run: &CompletedRun) -> Value {
 /// Returns `true` if a split-brain certificate refers to `overlap`, or if several of its leaders acknowledged writes at
 /// the same time. Certificates alone would miss overlaps, because there is at most one for each key.
 fn is_split_brain(run: &CompletedRun, overlap: &LeaderOverlap) -> bool {
-    let violations = run.outcome.violations.iter().filter(|violation| violation.check == CheckName::SplitBrain);
+    let violations = run
+        .outcome
+        .violations
+        .iter()
+        .filter(|violation| violation.check == CheckName::SplitBrain);
     let is_certified = violations.map(|violation| &violation.certificate).any(|certificate| {
-        let cited = || run.history.operations.iter().filter(|operation| certificate.operations.contains(&operation.id));
+        let cited = || {
+            run.history
+                .operations
+                .iter()
+                .filter(|operation| certificate.operations.contains(&operation.id))
+        };
         certificate.nodes.iter().all(|node| overlap.nodes.contains(*node))
             && cited().any(|operation| operation.start_ns < overlap.until_ns)
             && cited().any(|operation| operation.end_ns >= overlap.from_ns)
@@ -194,7 +215,9 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
             fields["fields"] = json.as_str().into();
         }
         let template = event_template(&event.kind);
-        let kind = kinds.iter().position(|known| (known.0.as_str(), known.1) == (&name, template));
+        let kind = kinds
+            .iter()
+            .position(|known| (known.0.as_str(), known.1) == (&name, template));
         let kind = kind.unwrap_or_else(|| {
             kinds.push((name.clone(), template));
             kinds.len() - 1
@@ -202,7 +225,10 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
         kind_indices.push(kind);
         tables.entry(name).or_default().push(&fields);
     }
-    let tables: BTreeMap<_, _> = tables.iter().map(|(name, table)| (name, table.encode(hashes))).collect();
+    let tables: BTreeMap<_, _> = tables
+        .iter()
+        .map(|(name, table)| (name, table.encode(hashes)))
+        .collect();
     json!({
         "unit_ns": unit_ns,
         "t": delta_encode(events.iter().map(|event| Some((event.t_ns / unit_ns) as i64))),

@@ -22,7 +22,9 @@ pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirem
         requirements.faults == FaultRule::Exercised || fault.cause().is_none_or(Cause::is_lack_of_support)
     };
     let faults: Vec<&FaultResult> = faults.iter().filter(is_relevant).collect();
-    let is_any_tested = faults.iter().any(|fault| fault.origin != Origin::Background && fault.cause().is_none());
+    let is_any_tested = faults
+        .iter()
+        .any(|fault| fault.origin != Origin::Background && fault.cause().is_none());
 
     let mut unmet = faults.clone();
     unmet.retain(|fault| is_required(fault, requirements, is_any_tested));
@@ -41,7 +43,10 @@ pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirem
     }
 
     if requirements.needs_fault && !is_any_tested && reasons.is_empty() {
-        reasons.push(InconclusiveReason::new(UnmetRequirement::FaultExercised, NO_FAULT_MESSAGE.into()));
+        reasons.push(InconclusiveReason::new(
+            UnmetRequirement::FaultExercised,
+            NO_FAULT_MESSAGE.into(),
+        ));
     }
     reasons
 }
@@ -68,13 +73,17 @@ fn is_required(fault: &FaultResult, requirements: &Requirements, is_any_tested: 
 /// fault, and it lists the kinds that no seed has tested.
 fn is_left_to_other_seeds(faults: &[&FaultResult], requirements: &Requirements) -> bool {
     let is_unsupported = |fault: &&FaultResult| fault.cause().is_some_and(Cause::is_lack_of_support);
-    let has_drawn_unsupported = faults.iter().any(|fault| fault.origin == Origin::Generated && is_unsupported(fault));
+    let has_drawn_unsupported = faults
+        .iter()
+        .any(|fault| fault.origin == Origin::Generated && is_unsupported(fault));
 
     !requirements.needs_fault && has_drawn_unsupported && !faults.iter().all(is_unsupported)
 }
 
 fn to_reason(fault: &FaultResult) -> Option<InconclusiveReason> {
-    let FaultStatus::Untested(cause, message) = &fault.status else { return None };
+    let FaultStatus::Untested(cause, message) = &fault.status else {
+        return None;
+    };
     let requirement = match cause {
         Cause::UnreportedLeader | Cause::Leaderless => UnmetRequirement::RoleReported,
         Cause::Unsupported | Cause::UnusedDisk => UnmetRequirement::FaultEffective,
@@ -101,8 +110,14 @@ mod tests {
     fn assert_rows(requirements: &Requirements, rows: &[Row<'_>]) {
         for (faults, expected) in rows {
             let result = |&(origin, cause): &(Origin, Option<Cause>)| {
-                let status = cause.map_or(FaultStatus::Exercised, |cause| FaultStatus::Untested(cause, String::new()));
-                FaultResult { kind: FaultKindId::Crash, origin, status }
+                let status = cause.map_or(FaultStatus::Exercised, |cause| {
+                    FaultStatus::Untested(cause, String::new())
+                });
+                FaultResult {
+                    kind: FaultKindId::Crash,
+                    origin,
+                    status,
+                }
             };
             let results: Vec<FaultResult> = faults.iter().map(result).collect();
 
@@ -126,7 +141,10 @@ mod tests {
             (&[(Generated, TESTED), (Generated, Some(NeverStarted))], &[]),
             (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[]),
             (&[(Generated, TESTED), (Generated, Some(Leaderless))], &[]),
-            (&[(Generated, Some(TooShort)), (Generated, Some(NoEffect))], &[FaultExercised]),
+            (
+                &[(Generated, Some(TooShort)), (Generated, Some(NoEffect))],
+                &[FaultExercised],
+            ),
             (&[(Listed, TESTED), (Generated, Some(NeverStarted))], &[FaultExercised]),
             (&[(Background, TESTED), (Generated, Some(TooShort))], &[FaultExercised]),
             (&[(Generated, Some(Unsupported))], &[FaultEffective]),
@@ -135,7 +153,10 @@ mod tests {
             (&[(Background, TESTED), (Generated, Some(Unsupported))], &[]),
             (&[(Listed, TESTED), (Listed, Some(VacantRole))], &[]),
             (&[(Listed, Some(VacantRole))], &[FaultExercised]),
-            (&[(Generated, TESTED), (Generated, Some(UnreportedLeader))], &[RoleReported]),
+            (
+                &[(Generated, TESTED), (Generated, Some(UnreportedLeader))],
+                &[RoleReported],
+            ),
             (&[(Generated, TESTED), (Generated, Some(UnusedDisk))], &[FaultEffective]),
         ];
         assert_rows(&Requirements::for_listed_faults(), rows);
@@ -145,12 +166,19 @@ mod tests {
     fn need_for_a_fault_and_for_the_use_of_disks_are_requirements() {
         let rows: &[Row<'_>] = &[
             (&[], &[FaultExercised]),
-            (&[(Background, TESTED), (Generated, Some(Unsupported))], &[FaultEffective]),
+            (
+                &[(Background, TESTED), (Generated, Some(Unsupported))],
+                &[FaultEffective],
+            ),
             (&[(Background, TESTED)], &[FaultExercised]),
             (&[(Generated, TESTED), (Generated, Some(UnusedDisk))], &[]),
         ];
         assert_rows(
-            &Requirements { needs_fault: true, needs_disk_use: false, ..Requirements::for_listed_faults() },
+            &Requirements {
+                needs_fault: true,
+                needs_disk_use: false,
+                ..Requirements::for_listed_faults()
+            },
             rows,
         );
     }
@@ -161,7 +189,10 @@ mod tests {
             (&[(Listed, Some(NeverStarted))], &[]),
             (&[(Listed, TESTED), (Listed, Some(Unsupported))], &[FaultEffective]),
             (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[]),
-            (&[(Generated, Some(NeverStarted)), (Generated, Some(Unsupported))], &[FaultEffective]),
+            (
+                &[(Generated, Some(NeverStarted)), (Generated, Some(Unsupported))],
+                &[FaultEffective],
+            ),
         ];
         let mut requirements = Requirements::for_listed_faults();
         requirements.relax_for_violation();
@@ -171,10 +202,22 @@ mod tests {
     #[test]
     fn minimized_and_enumerated_runs_need_support_for_every_fault() {
         let rows: &[Row<'_>] = &[
-            (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[FaultEffective]),
-            (&[(Enumerated, TESTED), (Enumerated, Some(Unsupported))], &[FaultEffective]),
+            (
+                &[(Generated, TESTED), (Generated, Some(Unsupported))],
+                &[FaultEffective],
+            ),
+            (
+                &[(Enumerated, TESTED), (Enumerated, Some(Unsupported))],
+                &[FaultEffective],
+            ),
             (&[(Background, Some(Unsupported))], &[]),
         ];
-        assert_rows(&Requirements { faults: FaultRule::AllSupported, ..Requirements::for_listed_faults() }, rows);
+        assert_rows(
+            &Requirements {
+                faults: FaultRule::AllSupported,
+                ..Requirements::for_listed_faults()
+            },
+            rows,
+        );
     }
 }

@@ -57,7 +57,10 @@ pub(crate) enum Cause {
 impl Cause {
     /// Returns `true` if the cause lies in the system, rather than in the timing of this run.
     pub(super) fn is_lack_of_support(self) -> bool {
-        matches!(self, Cause::Unsupported | Cause::UnreportedLeader | Cause::Leaderless | Cause::UnusedDisk)
+        matches!(
+            self,
+            Cause::Unsupported | Cause::UnreportedLeader | Cause::Leaderless | Cause::UnusedDisk
+        )
     }
 
     /// Returns the advice for a kind of fault that is untested for this cause.
@@ -105,28 +108,51 @@ impl FaultEvidence<'_> {
 
         // Comparing the effects of overlapping faults is costly, and a shrinker has no use for it.
         let examines_effects = self.spec.requirements.faults == FaultRule::Exercised;
-        let mut without_effect = if examines_effects { no_effect_faults::find(self) } else { BTreeMap::new() };
+        let mut without_effect = if examines_effects {
+            no_effect_faults::find(self)
+        } else {
+            BTreeMap::new()
+        };
 
         let mut results = Vec::new();
         for (index, fault) in self.spec.faults.iter().enumerate() {
-            let status = match self.reported_status(index).or_else(|| features.unsupported_status(&fault.kind)) {
+            let status = match self
+                .reported_status(index)
+                .or_else(|| features.unsupported_status(&fault.kind))
+            {
                 Some(unsupported) => unsupported,
                 None if examines_effects => without_effect.remove(&index).unwrap_or_else(|| exercise.status(fault)),
                 None => FaultStatus::Supported,
             };
-            results.push(FaultResult { kind: fault.kind.id(), origin: fault.origin, status });
+            results.push(FaultResult {
+                kind: fault.kind.id(),
+                origin: fault.origin,
+                status,
+            });
         }
 
         for SkippedFault { kind, origin, reason } in self.spec.skipped_faults.iter().cloned() {
-            results.push(FaultResult { kind, origin, status: FaultStatus::Untested(Cause::NeverStarted, reason) });
+            results.push(FaultResult {
+                kind,
+                origin,
+                status: FaultStatus::Untested(Cause::NeverStarted, reason),
+            });
         }
 
         if let Some(status) = features.unsupported_chaos_status(&self.spec.settings.messages) {
             // The message faults of the whole run are only a background if other faults are generated.
             let has_generated =
                 self.spec.requirements.needs_fault || results.iter().any(|result| result.origin == Origin::Generated);
-            let origin = if has_generated { Origin::Background } else { Origin::Listed };
-            results.push(FaultResult { kind: FaultKindId::Messages, origin, status });
+            let origin = if has_generated {
+                Origin::Background
+            } else {
+                Origin::Listed
+            };
+            results.push(FaultResult {
+                kind: FaultKindId::Messages,
+                origin,
+                status,
+            });
         }
         results
     }
@@ -151,13 +177,21 @@ impl FaultEvidence<'_> {
 pub(crate) fn skipped_faults(output: &SimOutput) -> Vec<SkippedFault> {
     let mut skipped = Vec::new();
     for fault in &output.untriggered {
-        skipped.push(SkippedFault { kind: fault.kind.id(), origin: fault.origin, reason: describe_untriggered(fault) });
+        skipped.push(SkippedFault {
+            kind: fault.kind.id(),
+            origin: fault.origin,
+            reason: describe_untriggered(fault),
+        });
     }
 
     for report in &output.ineffective {
         // A search adds only patterns that the system supports, so the scenario has listed this one.
         if let FaultSubject::Pattern(kind) = report.subject {
-            skipped.push(SkippedFault { kind, origin: Origin::Listed, reason: report.reason.clone() });
+            skipped.push(SkippedFault {
+                kind,
+                origin: Origin::Listed,
+                reason: report.reason.clone(),
+            });
         }
     }
     skipped
@@ -179,7 +213,9 @@ pub(crate) fn untested_kinds(results: &[FaultResult]) -> BTreeMap<FaultKindId, S
     let mut untested = BTreeMap::new();
     for result in results {
         if let FaultStatus::Untested(cause, reason) = &result.status {
-            untested.entry(result.kind).or_insert_with(|| format!("{reason}; {}", cause.remedy()));
+            untested
+                .entry(result.kind)
+                .or_insert_with(|| format!("{reason}; {}", cause.remedy()));
         }
     }
 

@@ -61,8 +61,13 @@ impl<'a> ObservedFeatures<'a> {
                     features.has_roles = true;
                     features.has_leader |= role == Role::Leader;
                 }
-                EventKind::FaultStart { fault, resolved: Some(_) } => {
-                    features.has_leader |= evidence.spec.faults[fault as usize].kind.targets_role(TargetRole::Leader);
+                EventKind::FaultStart {
+                    fault,
+                    resolved: Some(_),
+                } => {
+                    features.has_leader |= evidence.spec.faults[fault as usize]
+                        .kind
+                        .targets_role(TargetRole::Leader);
                 }
                 EventKind::Sync { .. } => features.has_disk = true,
                 // The node writes to its disk but never syncs.
@@ -80,7 +85,9 @@ impl<'a> ObservedFeatures<'a> {
         {
             return Some(status);
         }
-        self.missing_role(fault).or_else(|| self.missing_disk(fault)).or_else(|| self.missing_traffic(fault))
+        self.missing_role(fault)
+            .or_else(|| self.missing_disk(fault))
+            .or_else(|| self.missing_traffic(fault))
     }
 
     /// Returns the status of message faults that could not have had an effect.
@@ -96,12 +103,28 @@ impl<'a> ObservedFeatures<'a> {
         }
 
         // Without roles, the last writer is the leader. The fault may just have started while there was none.
-        let FaultEvidence { history, capabilities, uses_node_protocol, .. } = *self.evidence;
+        let FaultEvidence {
+            history,
+            capabilities,
+            uses_node_protocol,
+            ..
+        } = *self.evidence;
         let infers_leader = !self.has_roles && history.operations.iter().any(Operation::is_acknowledged_write);
-        let cause = if capabilities.leader && !infers_leader { Cause::UnreportedLeader } else { Cause::Leaderless };
+        let cause = if capabilities.leader && !infers_leader {
+            Cause::UnreportedLeader
+        } else {
+            Cause::Leaderless
+        };
 
-        let help = if uses_node_protocol { EXTERNAL_ROLE_HELP } else { ROLE_HELP };
-        let message = format!("{} cannot target {role}: no node reported itself as leader; {help}", fault.name());
+        let help = if uses_node_protocol {
+            EXTERNAL_ROLE_HELP
+        } else {
+            ROLE_HELP
+        };
+        let message = format!(
+            "{} cannot target {role}: no node reported itself as leader; {help}",
+            fault.name()
+        );
         Some(FaultStatus::Untested(cause, message))
     }
 
@@ -113,9 +136,20 @@ impl<'a> ObservedFeatures<'a> {
             return None;
         }
 
-        let cause = if self.evidence.capabilities.disks { Cause::UnusedDisk } else { Cause::Unsupported };
-        let help = if self.evidence.uses_node_protocol { "`save`" } else { "its data directory, or Host::disk" };
-        let message = format!("{} has no effect: no node stores data on its host's disk ({help})", fault.name());
+        let cause = if self.evidence.capabilities.disks {
+            Cause::UnusedDisk
+        } else {
+            Cause::Unsupported
+        };
+        let help = if self.evidence.uses_node_protocol {
+            "`save`"
+        } else {
+            "its data directory, or Host::disk"
+        };
+        let message = format!(
+            "{} has no effect: no node stores data on its host's disk ({help})",
+            fault.name()
+        );
         Some(FaultStatus::Untested(cause, message))
     }
 
@@ -140,6 +174,10 @@ impl<'a> ObservedFeatures<'a> {
     fn link_class(&self, from: HostId, to: HostId) -> LinkClass {
         let nodes = 1..=self.evidence.simulation.topology.node_count;
         let is_between_nodes = nodes.contains(&from.index()) && nodes.contains(&to.index());
-        if is_between_nodes { LinkClass::BetweenNodes } else { LinkClass::WithClient }
+        if is_between_nodes {
+            LinkClass::BetweenNodes
+        } else {
+            LinkClass::WithClient
+        }
     }
 }

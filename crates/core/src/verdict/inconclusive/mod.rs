@@ -46,7 +46,10 @@ pub(super) struct CheckInput<'a> {
 impl CheckInput<'_> {
     /// Returns the property against which the history is checked.
     pub(super) fn model_property(&self) -> CheckName {
-        self.target.checker.as_ref().map_or(CheckName::Linearizability, |checker| checker.property())
+        self.target
+            .checker
+            .as_ref()
+            .map_or(CheckName::Linearizability, |checker| checker.property())
     }
 
     pub(super) fn fault_evidence(&self) -> FaultEvidence<'_> {
@@ -76,7 +79,12 @@ impl CheckInput<'_> {
 
     /// Returns a reason for each way in which the responses to the clients are too few.
     fn find_missing_responses(&self) -> Vec<InconclusiveReason> {
-        let RunSpec { script, faults, requirements, .. } = self.spec;
+        let RunSpec {
+            script,
+            faults,
+            requirements,
+            ..
+        } = self.spec;
         let required = match requirements.acknowledgements {
             AckScope::None => return Vec::new(),
             AckScope::SentOnly => 0,
@@ -97,7 +105,10 @@ impl CheckInput<'_> {
         if self.properties.consistency != PromisedConsistency::Linearizable && !self.plan.spec.schedule.all_faults_end()
         {
             let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
-            reasons.push(InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Convergence), message.into()));
+            reasons.push(InconclusiveReason::new(
+                UnmetRequirement::Evidence(CheckName::Convergence),
+                message.into(),
+            ));
         }
 
         if requirements.acknowledgements != AckScope::SentOnly {
@@ -115,7 +126,9 @@ impl CheckInput<'_> {
 
         // An external program reports these itself, under the names of its requests.
         if !self.uses_node_protocol() {
-            untested.extend(too_few_acks::find_unacknowledged_kinds(self.history, &|op| cluster.operation_name(op)));
+            untested.extend(too_few_acks::find_unacknowledged_kinds(self.history, &|op| {
+                cluster.operation_name(op)
+            }));
         }
         untested
     }
@@ -123,8 +136,11 @@ impl CheckInput<'_> {
     /// Returns a reason if a node does not serve because it is still outside the cluster. The command that should add it
     /// may be wrong, so that is not a violation.
     fn find_absent_node(&self) -> Option<InconclusiveReason> {
-        let (node, _) =
-            self.clients.unserving_nodes.iter().find(|(node, _)| self.clients.absent_nodes.contains(*node))?;
+        let (node, _) = self
+            .clients
+            .unserving_nodes
+            .iter()
+            .find(|(node, _)| self.clients.absent_nodes.contains(*node))?;
         let message =
             format!("{node} was not added to the cluster again, so its recovery was not tested; --log shows why");
         Some(InconclusiveReason::new(UnmetRequirement::FaultEffective, message))
@@ -147,14 +163,21 @@ pub(super) fn find_reasons(
 
     let mut reasons = Vec::new();
     if !is_checked {
-        reasons.push(InconclusiveReason::new(UnmetRequirement::CheckerBudget, BUDGET_EXHAUSTED_MESSAGE.into()));
+        reasons.push(InconclusiveReason::new(
+            UnmetRequirement::CheckerBudget,
+            BUDGET_EXHAUSTED_MESSAGE.into(),
+        ));
     }
     reasons.extend(input.find_missing_responses());
     reasons.extend(fault_policy::unmet_requirements(faults, requirements));
     reasons.extend(required_leader::check(input).or_else(|| required_leader::check_replay(input)));
     reasons.extend(input.find_absent_node());
 
-    for point in requirements.coverage.iter().filter(|point| coverage.get(*point).is_none_or(|hits| *hits == 0)) {
+    for point in requirements
+        .coverage
+        .iter()
+        .filter(|point| coverage.get(*point).is_none_or(|hits| *hits == 0))
+    {
         let message = format!("required coverage point {} was not hit", point.name());
         reasons.push(InconclusiveReason::new(UnmetRequirement::Coverage(*point), message));
     }

@@ -15,11 +15,20 @@ pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
         return None;
     }
 
-    let at_ns = fault_spans(&input.output.trace).values().map(|span| span.from_ns).min()?;
-    let resolver = TargetResolver { topology: &input.plan.spec.topology, role_holders: Default::default() };
+    let at_ns = fault_spans(&input.output.trace)
+        .values()
+        .map(|span| span.from_ns)
+        .min()?;
+    let resolver = TargetResolver {
+        topology: &input.plan.spec.topology,
+        role_holders: Default::default(),
+    };
     let leaders = leaders_at(input, at_ns);
     leaders.intersection(resolver.resolve(required)).is_empty().then(|| {
-        let actual = leaders.iter().next().map_or("no node".to_owned(), |leader| leader.to_string());
+        let actual = leaders
+            .iter()
+            .next()
+            .map_or("no node".to_owned(), |leader| leader.to_string());
         let message = format!(
             "the scenario requires the leader to be {}, but {actual} was the leader when the first fault started at {}",
             required.0,
@@ -56,7 +65,9 @@ pub(crate) fn reported_leaders(faults: &[Fault], trace: &Trace, until_ns: u64) -
     let tenures = leader_tenures::tenures(trace);
     let leader = |fault: &Fault| {
         let at_ns = Some(fault.at_ms * 1_000_000).filter(|at_ns| *at_ns <= until_ns && fault.kind.role().is_none())?;
-        let current = tenures.iter().filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
+        let current = tenures
+            .iter()
+            .filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
         Some(current.max_by_key(|tenure| tenure.from_ns)?.node.to_string())
     };
     faults.iter().map(|fault| leader(fault).unwrap_or_default()).collect()
@@ -66,10 +77,22 @@ pub(crate) fn reported_leaders(faults: &[Fault], trace: &Trace, until_ns: u64) -
 fn leaders_at(input: &CheckInput<'_>, at_ns: u64) -> HostSet {
     let tenures = leader_tenures::tenures(&input.output.trace);
     if tenures.is_empty() {
-        let writes = input.history.operations.iter().filter(|operation| operation.is_acknowledged_write());
-        let last = writes.filter(|write| write.end_ns <= at_ns).max_by_key(|write| write.end_ns);
-        return last.and_then(|write| write.acknowledger()).map(|by| by.node).into_iter().collect();
+        let writes = input
+            .history
+            .operations
+            .iter()
+            .filter(|operation| operation.is_acknowledged_write());
+        let last = writes
+            .filter(|write| write.end_ns <= at_ns)
+            .max_by_key(|write| write.end_ns);
+        return last
+            .and_then(|write| write.acknowledger())
+            .map(|by| by.node)
+            .into_iter()
+            .collect();
     }
-    let current = tenures.iter().filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
+    let current = tenures
+        .iter()
+        .filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
     current.map(|tenure| tenure.node).collect()
 }

@@ -49,21 +49,44 @@ struct KeyActivity {
 
 impl<'a> ExerciseCheck<'a> {
     pub(super) fn new(evidence: &FaultEvidence<'a>) -> ExerciseCheck<'a> {
-        let FaultEvidence { spec, history, is_key_value, .. } = *evidence;
+        let FaultEvidence {
+            spec,
+            history,
+            is_key_value,
+            ..
+        } = *evidence;
 
         let mut first_write_ns = BTreeMap::new();
-        for operation in history.operations.iter().filter(|operation| operation.op.written_value().is_some()) {
+        for operation in history
+            .operations
+            .iter()
+            .filter(|operation| operation.op.written_value().is_some())
+        {
             first_write_ns.entry(operation.key()).or_insert(operation.start_ns);
         }
 
         let has_multiple_clients = spec.settings.client_sites().len() > 1;
-        ExerciseCheck { timing: &spec.settings.timing, history, is_key_value, has_multiple_clients, first_write_ns }
+        ExerciseCheck {
+            timing: &spec.settings.timing,
+            history,
+            is_key_value,
+            has_multiple_clients,
+            first_write_ns,
+        }
     }
 
     /// Returns the status of a fault that has taken effect.
     pub(super) fn status(&self, fault: &Fault) -> FaultStatus {
-        let TimingConfig { heartbeat_ms, election_min_ms, election_max_ms, .. } = self.timing;
-        let (at_ms, ends_ms) = (fault.at_ms, fault.end_ms().unwrap_or(u64::MAX).min(self.timing.duration_ms));
+        let TimingConfig {
+            heartbeat_ms,
+            election_min_ms,
+            election_max_ms,
+            ..
+        } = self.timing;
+        let (at_ms, ends_ms) = (
+            fault.at_ms,
+            fault.end_ms().unwrap_or(u64::MAX).min(self.timing.duration_ms),
+        );
         // A link fault is exposed only if responses from different nodes contradict each other. A node fault can be
         // exposed by any operation.
         let affects_links = fault.kind.descriptor().family.affects_links();
@@ -79,17 +102,29 @@ impl<'a> ExerciseCheck<'a> {
             return FaultStatus::Untested(Cause::TooShort, message);
         }
         // The effects of a crash can last for up to one election timeout after the restart.
-        let until_ms = if is_immediate { ends_ms + election_max_ms } else { ends_ms };
+        let until_ms = if is_immediate {
+            ends_ms + election_max_ms
+        } else {
+            ends_ms
+        };
         let (from_ns, until_ns) = (at_ms * 1_000_000, until_ms * 1_000_000);
         let mut keys: BTreeMap<Key, KeyActivity> = BTreeMap::new();
         let (mut count, mut is_read) = (0, !self.is_key_value);
-        let is_exercised =
-            self.history.operations.iter().filter(|operation| operation.end_ns > from_ns).any(|operation| {
+        let is_exercised = self
+            .history
+            .operations
+            .iter()
+            .filter(|operation| operation.end_ns > from_ns)
+            .any(|operation| {
                 let activity = keys.entry(operation.key()).or_default();
                 self.record_operation(activity, operation, until_ns);
                 count += usize::from(operation.start_ns < until_ns);
                 is_read |= activity.is_read;
-                if affects_links { self.may_contradict(activity) } else { count > 1 && is_read }
+                if affects_links {
+                    self.may_contradict(activity)
+                } else {
+                    count > 1 && is_read
+                }
             });
         if is_exercised {
             return FaultStatus::Exercised;
@@ -100,7 +135,11 @@ impl<'a> ExerciseCheck<'a> {
             (_, true) => ", of which none could contradict another",
             (_, false) => ", but no written value was read",
         };
-        let activity = if count == 1 { "1 operation".to_owned() } else { format!("{count} operations") };
+        let activity = if count == 1 {
+            "1 operation".to_owned()
+        } else {
+            format!("{count} operations")
+        };
         FaultStatus::Untested(
             Cause::Unobserved,
             format!("not exercised: {fault}: the fault overlapped {activity}{message}"),
@@ -110,10 +149,19 @@ impl<'a> ExerciseCheck<'a> {
     /// Adds an operation to the activity of its key. Operations must be added in order of start time. The fault's
     /// effects end at `until_ns`.
     fn record_operation(&self, activity: &mut KeyActivity, operation: &Operation, until_ns: u64) {
-        let Operation { op, start_ns, end_ns, client, .. } = *operation;
+        let Operation {
+            op,
+            start_ns,
+            end_ns,
+            client,
+            ..
+        } = *operation;
         // An operation cannot observe its own write.
         let by_ns = if op.is_write() { start_ns } else { end_ns };
-        let may_hold_value = self.first_write_ns.get(&op.key()).is_some_and(|since_ns| *since_ns < by_ns);
+        let may_hold_value = self
+            .first_write_ns
+            .get(&op.key())
+            .is_some_and(|since_ns| *since_ns < by_ns);
         if matches!(op, Op::Get { .. } | Op::Cas { .. }) && activity.overwritten_ns.is_none_or(|ns| start_ns < ns) {
             activity.is_read |= may_hold_value;
             if activity.is_changed {
@@ -132,7 +180,11 @@ impl<'a> ExerciseCheck<'a> {
 
     /// Returns `true` if one operation on the key could reveal that another's response was wrong.
     fn may_contradict(&self, activity: &KeyActivity) -> bool {
-        let is_observed = if self.is_key_value { activity.is_change_read } else { activity.count > 1 };
+        let is_observed = if self.is_key_value {
+            activity.is_change_read
+        } else {
+            activity.count > 1
+        };
         is_observed && (activity.clients.len() > 1 || !self.has_multiple_clients)
     }
 }
@@ -146,8 +198,16 @@ mod tests {
 
     /// Returns the reasons for a history of (client, key, is write, start in seconds) tuples.
     fn reasons(faults: &str, operations: &[(u32, u32, bool, u64)]) -> String {
-        let op = |key, is_write| if is_write { Op::Put { key, value: 1 } } else { Op::Get { key } };
-        let ops = operations.iter().map(|(client, key, is_write, s)| (*client, op(Key(*key), *is_write), *s));
+        let op = |key, is_write| {
+            if is_write {
+                Op::Put { key, value: 1 }
+            } else {
+                Op::Get { key }
+            }
+        };
+        let ops = operations
+            .iter()
+            .map(|(client, key, is_write, s)| (*client, op(Key(*key), *is_write), *s));
         reasons_for_ops(faults, &ops.collect::<Vec<_>>())
     }
 
@@ -155,12 +215,19 @@ mod tests {
     fn reasons_for_ops(faults: &str, operations: &[(u32, Op, u64)]) -> String {
         let run = HandwrittenRun::new(faults).with_operations(operations);
         let check = ExerciseCheck::new(&run.evidence());
-        let result =
-            |fault: &Fault| FaultResult { kind: fault.kind.id(), origin: fault.origin, status: check.status(fault) };
+        let result = |fault: &Fault| FaultResult {
+            kind: fault.kind.id(),
+            origin: fault.origin,
+            status: check.status(fault),
+        };
         let results: Vec<FaultResult> = run.spec.faults.iter().map(result).collect();
 
         let reasons = unmet_requirements(&results, &run.spec.requirements);
-        reasons.into_iter().map(|reason| reason.message).collect::<Vec<_>>().join("; ")
+        reasons
+            .into_iter()
+            .map(|reason| reason.message)
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 
     fn partition(at_ms: u64, for_ms: u64) -> String {
@@ -186,7 +253,10 @@ mod tests {
             &[(0, 1, true, 4), (1, 1, false, 9)],
         ];
         for operations in too_little {
-            assert!(reasons_for(operations).contains("none could contradict"), "{operations:?}");
+            assert!(
+                reasons_for(operations).contains("none could contradict"),
+                "{operations:?}"
+            );
         }
     }
 
@@ -194,10 +264,18 @@ mod tests {
     fn fault_is_not_exercised_unless_a_write_is_read() {
         let key = Key(1);
         let (put, get, delete) = (Op::Put { key, value: 1 }, Op::Get { key }, Op::Delete { key });
-        let cas = Op::Cas { key, expected: None, new: 2 };
+        let cas = Op::Cas {
+            key,
+            expected: None,
+            new: 2,
+        };
         let crash = r#"faults = [{ at_ms = 5000, for_ms = 12000, fault = "crash", target = "n1" }]"#;
-        let both_reasons =
-            |ops: &[(u32, Op, u64)]| (reasons_for_ops(&partition(5000, 12_000), ops), reasons_for_ops(crash, ops));
+        let both_reasons = |ops: &[(u32, Op, u64)]| {
+            (
+                reasons_for_ops(&partition(5000, 12_000), ops),
+                reasons_for_ops(crash, ops),
+            )
+        };
         let exercised: [&[(u32, Op, u64)]; 4] = [
             &[(0, put, 6), (1, put, 7), (0, get, 20)],
             &[(0, put, 1), (0, delete, 6), (1, get, 7)],
@@ -218,7 +296,10 @@ mod tests {
                 partitioned.ends_with("2 operations, of which none could contradict another"),
                 "{operations:?}: {partitioned}"
             );
-            assert!(crash.ends_with("2 operations, but no written value was read"), "{operations:?}: {crash}");
+            assert!(
+                crash.ends_with("2 operations, but no written value was read"),
+                "{operations:?}: {crash}"
+            );
         }
     }
 
@@ -233,12 +314,19 @@ mod tests {
         assert!(reasons(&partition(29_900, 100), &busy).starts_with("too short to be detected"));
         let flaps = |down_ms: u64, up_ms: u64| {
             let flaps = format!(r#"fault = "flapping", down_ms = {down_ms}, up_ms = {up_ms}, groups"#);
-            reasons(&partition(5000, 12_000).replace(r#"fault = "partition", groups"#, &flaps), &busy)
+            reasons(
+                &partition(5000, 12_000).replace(r#"fault = "partition", groups"#, &flaps),
+                &busy,
+            )
         };
         assert!(flaps(599, 1000).starts_with("too short to be detected"));
         assert_eq!((flaps(600, 1000), flaps(599, 199)), (String::new(), String::new()));
         let crash = r#"faults = [{ at_ms = 4500, for_ms = 1, fault = "crash", target = "n1" }]"#;
-        assert_eq!(reasons(crash, &busy), "", "operations shortly after a crash exercise it");
+        assert_eq!(
+            reasons(crash, &busy),
+            "",
+            "operations shortly after a crash exercise it"
+        );
         assert_eq!(
             reasons(crash, &[(0, 1, true, 5), (0, 2, true, 5), (0, 1, false, 9)]),
             "",
@@ -254,6 +342,10 @@ mod tests {
     fn one_exercised_nemesis_fault_is_enough() {
         let nemesis = "[nemesis]\nfaults = 9\nstart_ms = 4000\nuntil_ms = 25000\nmin_ms = 1000\nmax_ms = 3000";
         assert_eq!(reasons(nemesis, &[(0, 1, true, 5), (1, 1, false, 5)]), "");
-        assert_eq!(reasons(nemesis, &[]).matches("not exercised").count(), 1, "only one fault should be reported");
+        assert_eq!(
+            reasons(nemesis, &[]).matches("not exercised").count(),
+            1,
+            "only one fault should be reported"
+        );
     }
 }

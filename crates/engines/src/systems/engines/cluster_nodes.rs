@@ -25,7 +25,12 @@ pub(crate) struct ClusterNodes<E: EngineTypes> {
 impl<E: EngineTypes + 'static> ClusterNodes<E> {
     /// Creates the nodes of `deployment`. No process is started.
     pub(crate) fn new(deployment: &Deployment) -> ClusterNodes<E> {
-        ClusterNodes { state_machines: deployment.nodes().map(|node| (node, StateMachineSlot::default())).collect() }
+        ClusterNodes {
+            state_machines: deployment
+                .nodes()
+                .map(|node| (node, StateMachineSlot::default()))
+                .collect(),
+        }
     }
 
     /// Returns a process that drives the engine created by `start`. `tick` is the tick interval and `call_timeout` is
@@ -37,9 +42,12 @@ impl<E: EngineTypes + 'static> ClusterNodes<E> {
         start: impl Fn(&Host, &StateMachineSlot<E>) -> Result<D, Box<dyn Error>> + 'static,
     ) -> ProcessFuture {
         let latest = self.state_machines[&host.id()].clone();
-        Box::pin(node_supervisor::supervise(host, async move |host: &Host| -> Result<_, Box<dyn Error>> {
-            Ok(EngineNode::new(host, tick, call_timeout, start(host, &latest)?))
-        }))
+        Box::pin(node_supervisor::supervise(
+            host,
+            async move |host: &Host| -> Result<_, Box<dyn Error>> {
+                Ok(EngineNode::new(host, tick, call_timeout, start(host, &latest)?))
+            },
+        ))
     }
 
     /// Returns the current key-value map of `node`, even if its process is not running.

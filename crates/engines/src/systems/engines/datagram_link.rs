@@ -22,14 +22,23 @@ impl DatagramLink {
     /// Binds the socket and starts passing datagrams to the process's RPC handler. Each is handled completely before
     /// the next is received, so the trace shows the effects of a message directly after its delivery.
     pub(crate) fn start(host: &Host) -> Rc<DatagramLink> {
-        let socket = host.bind_datagram_socket(Some(PORT)).expect("the node's port should be free");
-        let link = Rc::new(DatagramLink { host: host.clone(), socket, received: Cell::new(None) });
+        let socket = host
+            .bind_datagram_socket(Some(PORT))
+            .expect("the node's port should be free");
+        let link = Rc::new(DatagramLink {
+            host: host.clone(),
+            socket,
+            received: Cell::new(None),
+        });
         let this = link.clone();
         host.spawn(async move {
             loop {
                 let datagram = this.socket.receive().await;
                 this.received.set(Some(datagram.message));
-                this.host.transport().call_local(MessageKind::Other, datagram.bytes).await;
+                this.host
+                    .transport()
+                    .call_local(MessageKind::Other, datagram.bytes)
+                    .await;
             }
         });
         link
@@ -38,8 +47,18 @@ impl DatagramLink {
     /// Sends `message`.
     pub(crate) fn send(&self, message: OutgoingMessage) {
         message.describe(&self.host);
-        let OutgoingMessage { to, kind, is_response, bytes, .. } = message;
-        let (kind, cause) = if is_response { (kind.reply(), self.received.get()) } else { (kind, None) };
+        let OutgoingMessage {
+            to,
+            kind,
+            is_response,
+            bytes,
+            ..
+        } = message;
+        let (kind, cause) = if is_response {
+            (kind.reply(), self.received.get())
+        } else {
+            (kind, None)
+        };
         self.socket.send_as(kind, cause, &bytes, (to, PORT));
     }
 }

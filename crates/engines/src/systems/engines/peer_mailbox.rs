@@ -79,7 +79,14 @@ impl Mailbox {
     /// Creates the mailbox for a process on `host`.
     pub(crate) fn new(host: Host, call_timeout: Duration) -> Rc<Mailbox> {
         let (inputs, callers) = Default::default();
-        Rc::new(Mailbox { host, call_timeout, inputs, callers, wake: Notify::new(), is_closed: Cell::new(false) })
+        Rc::new(Mailbox {
+            host,
+            call_timeout,
+            inputs,
+            callers,
+            wake: Notify::new(),
+            is_closed: Cell::new(false),
+        })
     }
 
     /// Waits until the engine has work to do.
@@ -111,15 +118,27 @@ impl Mailbox {
             return None;
         }
         let (reply, response) = oneshot::channel();
-        self.callers.borrow_mut().push(Caller { peer: incoming.from, reply });
-        self.inputs.borrow_mut().push(NetworkInput::Message { from: incoming.from, bytes: incoming.payload });
+        self.callers.borrow_mut().push(Caller {
+            peer: incoming.from,
+            reply,
+        });
+        self.inputs.borrow_mut().push(NetworkInput::Message {
+            from: incoming.from,
+            bytes: incoming.payload,
+        });
         self.wake();
         response.await.ok()
     }
 
     /// Takes the queued inputs, together with the calls that await a response.
     pub(crate) fn take_batch(&self) -> (Vec<NetworkInput>, ResponseBatch) {
-        (self.inputs.take(), ResponseBatch { callers: self.callers.take(), responses: BTreeMap::new() })
+        (
+            self.inputs.take(),
+            ResponseBatch {
+                callers: self.callers.take(),
+                responses: BTreeMap::new(),
+            },
+        )
     }
 
     /// Sends `message` as a request and queues the response as input.
@@ -127,14 +146,27 @@ impl Mailbox {
         message.describe(&self.host);
         let (this, OutgoingMessage { to, kind, bytes, .. }) = (self.clone(), message);
         self.host.spawn(async move {
-            let reply = this.host.transport().call(to, kind, bytes, this.call_timeout, None).await;
+            let reply = this
+                .host
+                .transport()
+                .call(to, kind, bytes, this.call_timeout, None)
+                .await;
             if this.is_closed() {
                 return;
             }
             let messages: Option<Vec<Vec<u8>>> = reply.ok().and_then(|reply| decode(&reply));
             let mut inputs = this.inputs.borrow_mut();
-            inputs.push(NetworkInput::CallCompleted { peer: to, kind, has_response: messages.is_some() });
-            inputs.extend(messages.into_iter().flatten().map(|bytes| NetworkInput::Message { from: to, bytes }));
+            inputs.push(NetworkInput::CallCompleted {
+                peer: to,
+                kind,
+                has_response: messages.is_some(),
+            });
+            inputs.extend(
+                messages
+                    .into_iter()
+                    .flatten()
+                    .map(|bytes| NetworkInput::Message { from: to, bytes }),
+            );
             this.wake();
         });
     }
@@ -163,7 +195,10 @@ impl ResponseBatch {
         for Caller { peer, reply } in self.callers {
             let responses = self.responses.remove(&peer).unwrap_or_default();
             let payload = encode(&responses.iter().map(|response| &response.bytes).collect::<Vec<_>>());
-            let fields: Vec<&str> = responses.iter().filter_map(|response| response.fields.as_deref()).collect();
+            let fields: Vec<&str> = responses
+                .iter()
+                .filter_map(|response| response.fields.as_deref())
+                .collect();
             match fields[..] {
                 [] => {}
                 [only] => host.describe_message(&payload, || only.to_owned()),

@@ -46,7 +46,10 @@ pub(crate) struct PendingProposals {
 impl PendingProposals {
     /// Registers a request whose command was passed to the engine.
     pub(crate) fn insert(&mut self, request: PendingRequest) {
-        self.proposed.entry(request.command.request_id).or_default().push(request);
+        self.proposed
+            .entry(request.command.request_id)
+            .or_default()
+            .push(request);
     }
 
     /// Responds to the requests for `command`, which was applied in `term`.
@@ -66,12 +69,19 @@ impl PendingProposals {
     /// Passes every pending request to `respond`. Called when the node loses leadership and can no longer learn the
     /// outcomes.
     pub(crate) fn abandon(&mut self, respond: fn(PendingRequest)) {
-        std::mem::take(&mut self.proposed).into_values().flatten().for_each(respond);
+        std::mem::take(&mut self.proposed)
+            .into_values()
+            .flatten()
+            .for_each(respond);
     }
 }
 
 /// Records the acknowledgement of `command` and returns the reply.
 pub(crate) fn acknowledge(host: &Host, command: &Command, outcome: Response, term: u64) -> ClientReply {
     host.record_acknowledge(command.request_id, command.op.key(), term);
-    ClientReply::Ok { outcome, acknowledged_by: host.id(), term }
+    ClientReply::Ok {
+        outcome,
+        acknowledged_by: host.id(),
+        term,
+    }
 }

@@ -21,8 +21,14 @@ pub(crate) fn open<E: EngineTypes>(
 ) -> Result<Database, DatabaseOpenError> {
     let options = match bug {
         Bug::BlankStart => return open_or_empty::<E>(host),
-        Bug::WrittenBehindTorn => row_database::JournalOptions { overwrites_torn_record: false, ..correct },
-        Bug::HeaderBeforeRows => row_database::JournalOptions { syncs_rows_before_header: false, ..correct },
+        Bug::WrittenBehindTorn => row_database::JournalOptions {
+            overwrites_torn_record: false,
+            ..correct
+        },
+        Bug::HeaderBeforeRows => row_database::JournalOptions {
+            syncs_rows_before_header: false,
+            ..correct
+        },
         _ => correct,
     };
     Database::open_with_options(host.disk(), E::FORMAT, options)

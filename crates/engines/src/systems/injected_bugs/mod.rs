@@ -253,14 +253,24 @@ impl Bug {
 
     /// Creates the system that has this bug.
     fn build_system(self) -> System {
-        let BugInfo { name, description, base, .. } = self.info();
-        super::system_with_bug(name, description, base.system().name(), move |_, deployment| match base {
-            BaseSystem::Raft => raft::BuggyRaftCluster::new(deployment, self).into(),
-            BaseSystem::PrimaryBackupSync => {
-                primary_backup::buggy_cluster(deployment, ReplicationPolicy::Synchronous, self).into()
-            }
-            BaseSystem::Lease => primary_backup::buggy_cluster(deployment, ReplicationPolicy::Lease, self).into(),
-        })
+        let BugInfo {
+            name,
+            description,
+            base,
+            ..
+        } = self.info();
+        super::system_with_bug(
+            name,
+            description,
+            base.system().name(),
+            move |_, deployment| match base {
+                BaseSystem::Raft => raft::BuggyRaftCluster::new(deployment, self).into(),
+                BaseSystem::PrimaryBackupSync => {
+                    primary_backup::buggy_cluster(deployment, ReplicationPolicy::Synchronous, self).into()
+                }
+                BaseSystem::Lease => primary_backup::buggy_cluster(deployment, ReplicationPolicy::Lease, self).into(),
+            },
+        )
     }
 }
 

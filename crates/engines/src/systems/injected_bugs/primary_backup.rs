@@ -30,19 +30,35 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn now_ns(&self, host: &Host) -> u64 {
-        if self.0 == Bug::LeaseByWallClock { host.wall_ns() } else { CorrectRules.now_ns(host) }
+        if self.0 == Bug::LeaseByWallClock {
+            host.wall_ns()
+        } else {
+            CorrectRules.now_ns(host)
+        }
     }
 
     fn leased_from_ns(&self, sent_ns: u64, now_ns: u64) -> u64 {
-        if self.0 == Bug::RenewedFromAnswer { now_ns } else { sent_ns }
+        if self.0 == Bug::RenewedFromAnswer {
+            now_ns
+        } else {
+            sent_ns
+        }
     }
 
     fn first_grant_after_restart_ns(&self, now_ns: u64, lease_ns: u64) -> u64 {
-        if self.0 == Bug::GrantForgotten { 0 } else { CorrectRules.first_grant_after_restart_ns(now_ns, lease_ns) }
+        if self.0 == Bug::GrantForgotten {
+            0
+        } else {
+            CorrectRules.first_grant_after_restart_ns(now_ns, lease_ns)
+        }
     }
 
     fn next_grant_ns(&self, until_ns: u64, lease_ns: u64) -> u64 {
-        if self.0 == Bug::EarlyTakeover { until_ns.saturating_sub(lease_ns / 2) } else { until_ns }
+        if self.0 == Bug::EarlyTakeover {
+            until_ns.saturating_sub(lease_ns / 2)
+        } else {
+            until_ns
+        }
     }
 
     fn needs_own_grant(&self) -> bool {
@@ -54,7 +70,11 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn visible_value(&self, before: Option<Option<Value>>, latest: Option<Value>) -> Option<Value> {
-        if self.0 == Bug::UnconfirmedShown { latest } else { CorrectRules.visible_value(before, latest) }
+        if self.0 == Bug::UnconfirmedShown {
+            latest
+        } else {
+            CorrectRules.visible_value(before, latest)
+        }
     }
 
     fn waits_for_duplicate(&self) -> bool {
@@ -68,7 +88,9 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn apply(&self, replica: &mut Replica, update: &Update) -> Vec<RowChange> {
-        let is_older = replica.timestamp(update.key).is_some_and(|stamp| update.timestamp < stamp);
+        let is_older = replica
+            .timestamp(update.key)
+            .is_some_and(|stamp| update.timestamp < stamp);
         if self.0 == Bug::LastWriterWins && is_older {
             return replica.apply(&Update { write: None, ..*update });
         }
@@ -76,6 +98,10 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn apply_late(&self, replica: &mut Replica, update: &Update) -> Option<RowChange> {
-        if self.0 == Bug::LateDuplicateApplied { replica.write(update) } else { None }
+        if self.0 == Bug::LateDuplicateApplied {
+            replica.write(update)
+        } else {
+            None
+        }
     }
 }

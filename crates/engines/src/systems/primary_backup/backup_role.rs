@@ -14,7 +14,12 @@ impl PrimaryBackupNode {
     /// Handles a peer's message and responds once its effects are durable.
     pub(crate) async fn handle_message(self: &Rc<Self>, from: HostId, message: PeerRequest) -> Option<PeerResponse> {
         let response = match message {
-            PeerRequest::Append { epoch, start, previous, updates } => {
+            PeerRequest::Append {
+                epoch,
+                start,
+                previous,
+                updates,
+            } => {
                 if !self.accept_primary(from, epoch) {
                     return Some(PeerResponse::Refused(self.promised()));
                 }
@@ -146,7 +151,13 @@ impl PrimaryBackupNode {
         let is_known = last == to && (recorded_ns..recorded_ns + step_ns).contains(&until_ns);
         if requested || !is_known {
             volatile.recorded_lease = (to, until_ns);
-            self.host.record(EventKind::Lease { to, term, requested, local_ns: self.host.local_ns(), until_ns });
+            self.host.record(EventKind::Lease {
+                to,
+                term,
+                requested,
+                local_ns: self.host.local_ns(),
+                until_ns,
+            });
         }
     }
 
@@ -165,21 +176,35 @@ impl PrimaryBackupNode {
             }
             _ => return,
         };
-        extended.into_iter().for_each(|(by, until_ns)| self.host.record(EventKind::Leased { by, local_ns, until_ns }));
+        extended
+            .into_iter()
+            .for_each(|(by, until_ns)| self.host.record(EventKind::Leased { by, local_ns, until_ns }));
     }
 
     /// Records a state digest at fixed log indexes, so that nodes can be compared.
     pub(crate) fn record_state(&self, replica: &Replica) {
-        let UpdatePosition { epoch: Epoch { round: term, node: leader }, index } = replica.progress.position;
+        let UpdatePosition {
+            epoch: Epoch {
+                round: term,
+                node: leader,
+            },
+            index,
+        } = replica.progress.position;
         if index.is_multiple_of(STATE_DIGEST_INTERVAL) {
-            self.host.record(EventKind::State { at: LogPosition { term, leader, index }, state: replica.digest() });
+            self.host.record(EventKind::State {
+                at: LogPosition { term, leader, index },
+                state: replica.digest(),
+            });
         }
     }
 
     fn append(&self, epoch: Epoch, start: u64, previous: UpdatePosition, updates: &[Update]) {
         let mut replica = self.replica.borrow_mut();
         let current = replica.progress.position;
-        let known_count = updates.iter().position(|update| update.position == current).map(|index| index + 1);
+        let known_count = updates
+            .iter()
+            .position(|update| update.position == current)
+            .map(|index| index + 1);
         let skip = if previous == current { Some(0) } else { known_count };
         let late = updates.iter().filter(|update| update.position.index <= current.index);
         let rows = late.filter_map(|update| self.config.rules.apply_late(&mut replica, update));
@@ -214,7 +239,12 @@ impl PrimaryBackupNode {
         let promised = replica.progress.promised;
         *replica = state;
         (replica.progress.promised, replica.progress.synced_epoch) = (promised, epoch);
-        replica.snapshot_changes().into_iter().for_each(|row| self.queue.push(row));
-        replica.commands().for_each(|(request_id, key)| self.host.record_apply(request_id, key));
+        replica
+            .snapshot_changes()
+            .into_iter()
+            .for_each(|row| self.queue.push(row));
+        replica
+            .commands()
+            .for_each(|(request_id, key)| self.host.record_apply(request_id, key));
     }
 }

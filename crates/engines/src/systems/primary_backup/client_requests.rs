@@ -15,19 +15,35 @@ impl PrimaryBackupNode {
             return ClientReply::Refused { hint };
         };
         let (key, is_write) = (command.op.key(), command.op.is_write());
-        let outcome = if is_write { self.write(&command, epoch).await } else { self.read(key, epoch).await };
+        let outcome = if is_write {
+            self.write(&command, epoch).await
+        } else {
+            self.read(key, epoch).await
+        };
         let Some(outcome) = outcome else {
             // An incomplete read has no effect, so it is always safe to refuse.
-            return if is_write { ClientReply::Unknown } else { ClientReply::Refused { hint: None } };
+            return if is_write {
+                ClientReply::Unknown
+            } else {
+                ClientReply::Refused { hint: None }
+            };
         };
         self.host.record_acknowledge(command.request_id, key, epoch.round);
-        ClientReply::Ok { outcome, acknowledged_by: self.id(), term: epoch.round }
+        ClientReply::Ok {
+            outcome,
+            acknowledged_by: self.id(),
+            term: epoch.round,
+        }
     }
 
     /// Returns the current epoch if this node may act as primary.
     fn serving_epoch(&self) -> Option<Epoch> {
         self.serving_round()?;
-        self.volatile.borrow().primary_state.as_ref().map(|primary_state| primary_state.epoch)
+        self.volatile
+            .borrow()
+            .primary_state
+            .as_ref()
+            .map(|primary_state| primary_state.epoch)
     }
 
     /// Reads the confirmed value from local state, without contacting other nodes.
@@ -94,7 +110,13 @@ impl PrimaryBackupNode {
 
     /// Starts flushing the first `up_to` updates, unless they are already durable.
     fn make_durable(self: &Rc<Self>, epoch: Epoch, up_to: u64) {
-        if self.volatile.borrow().primary_state.as_ref().is_none_or(|primary_state| primary_state.durable >= up_to) {
+        if self
+            .volatile
+            .borrow()
+            .primary_state
+            .as_ref()
+            .is_none_or(|primary_state| primary_state.durable >= up_to)
+        {
             return;
         }
         let node = self.clone();
@@ -103,8 +125,10 @@ impl PrimaryBackupNode {
                 return;
             }
             let mut volatile = node.volatile.borrow_mut();
-            if let Some(primary_state) =
-                volatile.primary_state.as_mut().filter(|primary_state| primary_state.epoch == epoch)
+            if let Some(primary_state) = volatile
+                .primary_state
+                .as_mut()
+                .filter(|primary_state| primary_state.epoch == epoch)
             {
                 primary_state.durable = primary_state.durable.max(up_to);
             }
@@ -116,7 +140,9 @@ impl PrimaryBackupNode {
     /// Returns the number of updates that are confirmed under the policy.
     fn confirmed_count(&self) -> u64 {
         let volatile = self.volatile.borrow();
-        let Some(primary_state) = &volatile.primary_state else { return 0 };
+        let Some(primary_state) = &volatile.primary_state else {
+            return 0;
+        };
         self.config.rules.confirmed_count(self.config.policy, primary_state)
     }
 }

@@ -97,8 +97,17 @@ impl PrimaryBackupCluster {
         let nodes: Vec<HostId> = deployment.nodes().collect();
         let states = NodeStates::new(&nodes);
         let (heartbeat, takeover_timeout) = (deployment.heartbeat, deployment.takeover_after);
-        let config = ClusterConfig { nodes, policy, rules: Box::new(rules), heartbeat, takeover_timeout };
-        PrimaryBackupCluster { config: Rc::new(config), states }
+        let config = ClusterConfig {
+            nodes,
+            policy,
+            rules: Box::new(rules),
+            heartbeat,
+            takeover_timeout,
+        };
+        PrimaryBackupCluster {
+            config: Rc::new(config),
+            states,
+        }
     }
 }
 
@@ -116,7 +125,10 @@ impl Cluster for PrimaryBackupCluster {
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,
-            capabilities: SystemCapabilities { members: false, ..SystemCapabilities::ALL },
+            capabilities: SystemCapabilities {
+                members: false,
+                ..SystemCapabilities::ALL
+            },
             observability: Observability::Events,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
@@ -126,9 +138,10 @@ impl Cluster for PrimaryBackupCluster {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
-        self.states.process(host, STORAGE_FORMAT, move |host, database, replica| {
-            PrimaryBackupNode::new(host, config.clone(), database, replica)
-        })
+        self.states
+            .process(host, STORAGE_FORMAT, move |host, database, replica| {
+                PrimaryBackupNode::new(host, config.clone(), database, replica)
+            })
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
@@ -139,6 +152,9 @@ impl Cluster for PrimaryBackupCluster {
 impl SystemUnderTest for PrimaryBackupCluster {
     /// A lease has no margin for drift.
     fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
-        schism_core::systems::FaultAssumptions { max_drift_ppm: 0, ..Default::default() }
+        schism_core::systems::FaultAssumptions {
+            max_drift_ppm: 0,
+            ..Default::default()
+        }
     }
 }

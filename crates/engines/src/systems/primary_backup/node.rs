@@ -68,7 +68,11 @@ impl PrimaryBackupNode {
         let is_blank = *replica.borrow() == Replica::default();
         // A restarted node does not know which lease it granted before.
         let lease_ns = config.takeover_timeout.as_nanos() as u64;
-        let granted_until_ns = if is_blank { 0 } else { config.rules.first_grant_after_restart_ns(now_ns, lease_ns) };
+        let granted_until_ns = if is_blank {
+            0
+        } else {
+            config.rules.first_grant_after_restart_ns(now_ns, lease_ns)
+        };
         if !is_blank && config.policy == ReplicationPolicy::Lease {
             let to = HostId::WORLD;
             host.record(EventKind::Lease {

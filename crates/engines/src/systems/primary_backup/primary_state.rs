@@ -84,7 +84,9 @@ impl PrimaryState {
     /// update.
     pub fn value_before_unconfirmed(&self, key: Key, confirmed: u64) -> Option<Option<Value>> {
         let mut unconfirmed = self.unconfirmed.iter();
-        unconfirmed.find(|(index, other, _)| *index > confirmed && *other == key).map(|(_, _, before)| *before)
+        unconfirmed
+            .find(|(index, other, _)| *index > confirmed && *other == key)
+            .map(|(_, _, before)| *before)
     }
 
     /// Returns `true` if the retained history contains `position`.
@@ -93,7 +95,11 @@ impl PrimaryState {
         let matches_position =
             |own: UpdatePosition| own == position || (!self.compares_epochs && own.index == position.index);
         matches_position(self.base)
-            || offset.is_some_and(|offset| self.log.get(offset as usize).is_some_and(|u| matches_position(u.position)))
+            || offset.is_some_and(|offset| {
+                self.log
+                    .get(offset as usize)
+                    .is_some_and(|u| matches_position(u.position))
+            })
     }
 
     fn end(&self) -> UpdatePosition {
@@ -140,7 +146,9 @@ impl PrimaryState {
     /// Records the progress that a backup reported when accepting a message.
     pub fn record_progress(&mut self, backup: HostId, progress: &ReplicaProgress) {
         let is_in_history = self.contains(progress.position);
-        let Some(known) = self.backups.get_mut(&backup) else { return };
+        let Some(known) = self.backups.get_mut(&backup) else {
+            return;
+        };
         if is_in_history {
             known.acked = known.acked.max(progress.position.index);
         }
@@ -149,7 +157,12 @@ impl PrimaryState {
 
     /// Returns the number of updates that all nodes hold durably.
     pub(crate) fn held_by_all(&self) -> u64 {
-        self.backups.values().map(|backup| backup.acked).chain([self.durable]).min().unwrap_or(0)
+        self.backups
+            .values()
+            .map(|backup| backup.acked)
+            .chain([self.durable])
+            .min()
+            .unwrap_or(0)
     }
 
     /// Returns the number of updates that a majority holds durably.
@@ -167,7 +180,12 @@ impl PrimaryState {
     /// # Panics
     /// Panics if `nodes` is zero or exceeds the size of the cluster.
     pub fn updates_held_by(&self, nodes: usize) -> u64 {
-        let mut held: Vec<u64> = self.backups.values().map(|backup| backup.acked).chain([self.durable]).collect();
+        let mut held: Vec<u64> = self
+            .backups
+            .values()
+            .map(|backup| backup.acked)
+            .chain([self.durable])
+            .collect();
         held.sort_unstable();
         held[held.len() - nodes]
     }
@@ -175,7 +193,11 @@ impl PrimaryState {
     /// Returns the time on this node's clock at which the majority's lease expires. The primary's own grant never
     /// expires.
     pub(crate) fn leased_until_ns(&self) -> u64 {
-        let grants = self.backups.values().map(|backup| backup.granted_until_ns).chain([u64::MAX]);
+        let grants = self
+            .backups
+            .values()
+            .map(|backup| backup.granted_until_ns)
+            .chain([u64::MAX]);
         let mut grants: Vec<u64> = grants.collect();
         grants.sort_unstable();
         grants[(grants.len() - 1) / 2]

@@ -24,7 +24,10 @@ pub struct Epoch {
 
 impl Epoch {
     /// The epoch before any node was primary.
-    pub const NONE: Epoch = Epoch { round: 0, node: HostId::WORLD };
+    pub const NONE: Epoch = Epoch {
+        round: 0,
+        node: HostId::WORLD,
+    };
 }
 
 /// A position in the update history. An epoch has only one primary, so equal positions hold equal updates.
@@ -117,9 +120,20 @@ pub enum RowKey {
 
 impl Default for Replica {
     fn default() -> Replica {
-        let position = UpdatePosition { epoch: Epoch::NONE, index: 0 };
-        let progress = ReplicaProgress { promised: Epoch::NONE, synced_epoch: Epoch::NONE, position };
-        Replica { progress, records: BTreeMap::new(), sessions: BTreeMap::new() }
+        let position = UpdatePosition {
+            epoch: Epoch::NONE,
+            index: 0,
+        };
+        let progress = ReplicaProgress {
+            promised: Epoch::NONE,
+            synced_epoch: Epoch::NONE,
+            position,
+        };
+        Replica {
+            progress,
+            records: BTreeMap::new(),
+            sessions: BTreeMap::new(),
+        }
     }
 }
 
@@ -139,17 +153,30 @@ impl RowBackedState for Replica {
     }
 
     fn values(&self) -> BTreeMap<Key, Value> {
-        self.records.iter().filter_map(|(key, record)| Some((*key, record.value?))).collect()
+        self.records
+            .iter()
+            .filter_map(|(key, record)| Some((*key, record.value?)))
+            .collect()
     }
 }
 
 impl Replica {
     /// Returns the changes that replace a disk's contents with this state.
     pub fn snapshot_changes(&self) -> Vec<RowChange> {
-        let records = self.records.iter().map(|(key, record)| RowChange::set(&RowKey::Key(*key), record));
-        let sessions = self.sessions.iter().map(|(id, session)| RowChange::set(&RowKey::Session(*id), session));
+        let records = self
+            .records
+            .iter()
+            .map(|(key, record)| RowChange::set(&RowKey::Key(*key), record));
+        let sessions = self
+            .sessions
+            .iter()
+            .map(|(id, session)| RowChange::set(&RowKey::Session(*id), session));
         let progress = RowChange::set(&RowKey::Progress, &self.progress);
-        [RowChange::Clear, progress].into_iter().chain(records).chain(sessions).collect()
+        [RowChange::Clear, progress]
+            .into_iter()
+            .chain(records)
+            .chain(sessions)
+            .collect()
     }
 
     /// Returns the value of a key.
@@ -174,15 +201,31 @@ impl Replica {
         }
         let key = command.op.key();
         let (outcome, write) = command.op.evaluate(self.get(key));
-        let position = UpdatePosition { epoch, index: self.progress.position.index + 1 };
-        ExecutionResult::Fresh(Update { position, request_id, key, write, outcome, timestamp })
+        let position = UpdatePosition {
+            epoch,
+            index: self.progress.position.index + 1,
+        };
+        ExecutionResult::Fresh(Update {
+            position,
+            request_id,
+            key,
+            write,
+            outcome,
+            timestamp,
+        })
     }
 
     /// Applies the next update and returns the changes to write to disk.
     pub fn apply(&mut self, update: &Update) -> Vec<RowChange> {
         self.progress.position = update.position;
-        let session = ClientSession { last: update.request_id.sequence, outcome: update.outcome };
-        let last = SessionRecord { session, key: update.key };
+        let session = ClientSession {
+            last: update.request_id.sequence,
+            outcome: update.outcome,
+        };
+        let last = SessionRecord {
+            session,
+            key: update.key,
+        };
         self.sessions.insert(update.request_id.session, last);
         let session = RowChange::set(&RowKey::Session(update.request_id.session), &last);
         let write = self.write(update);
@@ -191,7 +234,11 @@ impl Replica {
 
     /// Writes an update's value, regardless of its position, and returns the change to write to disk.
     pub fn write(&mut self, update: &Update) -> Option<RowChange> {
-        let record = KeyRecord { value: update.write?, timestamp: update.timestamp, request_id: update.request_id };
+        let record = KeyRecord {
+            value: update.write?,
+            timestamp: update.timestamp,
+            request_id: update.request_id,
+        };
         self.records.insert(update.key, record);
         Some(RowChange::set(&RowKey::Key(update.key), &record))
     }
@@ -200,7 +247,13 @@ impl Replica {
     /// and the last command on each key.
     pub fn commands(&self) -> impl Iterator<Item = (RequestId, Key)> + '_ {
         let last_of_session = |(session, last): (&u64, &SessionRecord)| {
-            (RequestId { session: *session, sequence: last.session.last }, last.key)
+            (
+                RequestId {
+                    session: *session,
+                    sequence: last.session.last,
+                },
+                last.key,
+            )
         };
         self.sessions
             .iter()

@@ -14,7 +14,9 @@ impl PrimaryBackupNode {
         let mut due_ns = 0;
         while !self.has_failed() {
             let update_added = self.update_added.notified();
-            let Some(message) = self.message_for(peer, epoch) else { return };
+            let Some(message) = self.message_for(peer, epoch) else {
+                return;
+            };
             let now_ns = self.host.local_ns();
             let is_idle = matches!(&message, PeerRequest::Append { updates, .. } if updates.is_empty());
             if is_idle && now_ns < due_ns {
@@ -34,12 +36,21 @@ impl PrimaryBackupNode {
 
     fn message_for(&self, peer: HostId, epoch: Epoch) -> Option<PeerRequest> {
         let volatile = self.volatile.borrow();
-        let primary_state = volatile.primary_state.as_ref().filter(|primary_state| primary_state.epoch == epoch)?;
+        let primary_state = volatile
+            .primary_state
+            .as_ref()
+            .filter(|primary_state| primary_state.epoch == epoch)?;
         Some(match primary_state.catch_up_plan(peer) {
-            CatchUpPlan::Updates(previous, updates) => {
-                PeerRequest::Append { epoch, start: primary_state.start, previous, updates }
-            }
-            CatchUpPlan::FullState => PeerRequest::Install { epoch, state: self.replica.borrow().clone() },
+            CatchUpPlan::Updates(previous, updates) => PeerRequest::Append {
+                epoch,
+                start: primary_state.start,
+                previous,
+                updates,
+            },
+            CatchUpPlan::FullState => PeerRequest::Install {
+                epoch,
+                state: self.replica.borrow().clone(),
+            },
         })
     }
 
@@ -51,8 +62,10 @@ impl PrimaryBackupNode {
                 let from_ns = self.config.rules.leased_from_ns(sent_ns, self.host.local_ns());
                 {
                     let mut volatile = self.volatile.borrow_mut();
-                    let primary_state =
-                        volatile.primary_state.as_mut().filter(|primary_state| primary_state.epoch == epoch)?;
+                    let primary_state = volatile
+                        .primary_state
+                        .as_mut()
+                        .filter(|primary_state| primary_state.epoch == epoch)?;
                     primary_state.record_grant(peer, from_ns + self.config.takeover_timeout.as_nanos() as u64);
                     primary_state.record_progress(peer, &progress);
                 }

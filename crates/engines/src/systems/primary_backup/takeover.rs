@@ -41,7 +41,11 @@ impl PrimaryBackupNode {
         match &self.volatile.borrow().primary_state {
             Some(primary_state) if self.config.policy == ReplicationPolicy::Lease => {
                 let remaining_ns = primary_state.leased_until_ns().saturating_sub(self.host.local_ns());
-                if remaining_ns == 0 { interval } else { interval.min(Duration::from_nanos(remaining_ns)) }
+                if remaining_ns == 0 {
+                    interval
+                } else {
+                    interval.min(Duration::from_nanos(remaining_ns))
+                }
             }
             _ => interval,
         }
@@ -100,7 +104,9 @@ impl PrimaryBackupNode {
         }
         let progress = self.replica.borrow().progress;
         let mut primary_state = PrimaryState::new(&progress, self.peers(), self.config.rules.compares_epochs());
-        grants.iter().for_each(|(peer, until_ns)| primary_state.record_grant(*peer, *until_ns));
+        grants
+            .iter()
+            .for_each(|(peer, until_ns)| primary_state.record_grant(*peer, *until_ns));
         let leased_until_ns = primary_state.leased_until_ns();
         {
             let mut volatile = self.volatile.borrow_mut();
@@ -167,7 +173,10 @@ impl PrimaryBackupNode {
         self.broadcast_release(epoch);
         let random = self.host.with_rng(rand::Rng::next_u64);
         self.host
-            .sleep(Duration::from_nanos(rng::scale_below(random, self.config.takeover_timeout.as_nanos() as u64)))
+            .sleep(Duration::from_nanos(rng::scale_below(
+                random,
+                self.config.takeover_timeout.as_nanos() as u64,
+            )))
             .await;
     }
 
@@ -175,14 +184,19 @@ impl PrimaryBackupNode {
     pub(crate) fn broadcast_release(self: &Rc<Self>, epoch: Epoch) {
         for peer in self.peers() {
             let node = self.clone();
-            self.host.spawn(async move { node.call_peer(peer, &PeerRequest::Release { epoch }).await });
+            self.host
+                .spawn(async move { node.call_peer(peer, &PeerRequest::Release { epoch }).await });
         }
     }
 
     /// Sends one message and waits for the response.
     pub(super) async fn call_peer(&self, peer: HostId, message: &PeerRequest) -> Option<PeerResponse> {
         let timeout = self.config.takeover_timeout / 4;
-        let response = self.host.transport().call(peer, message.kind(), encode(message), timeout, None).await;
+        let response = self
+            .host
+            .transport()
+            .call(peer, message.kind(), encode(message), timeout, None)
+            .await;
         decode(&response.ok()?)
     }
 }

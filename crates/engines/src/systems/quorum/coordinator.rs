@@ -24,7 +24,9 @@ impl QuorumNode {
         let command = request.command;
         let refused = ClientReply::Refused { hint: None };
         // Nothing has taken effect yet, because a claim alone changes no value.
-        let Some(read) = self.query(&command).await else { return refused };
+        let Some(read) = self.query(&command).await else {
+            return refused;
+        };
         let key = command.op.key();
         if !read.is_claimed {
             return self.complete_claimed(&command, read.newest).await;
@@ -35,7 +37,13 @@ impl QuorumNode {
         let returned = match (written, read.newest) {
             (Some(value), newest) => {
                 let counter = newest.map_or(0, |record| record.version.counter) + 1;
-                let record = VersionedValue { version: Version { counter, writer: command.request_id }, value };
+                let record = VersionedValue {
+                    version: Version {
+                        counter,
+                        writer: command.request_id,
+                    },
+                    value,
+                };
                 if !self.store_at_majority(key, record).await {
                     return ClientReply::Unknown;
                 }
@@ -62,18 +70,35 @@ impl QuorumNode {
         if !self.store_at_majority(command.op.key(), record).await {
             return ClientReply::Unknown;
         }
-        let outcome = if let Op::Cas { .. } = command.op { Response::Swapped } else { Response::Done };
+        let outcome = if let Op::Cas { .. } = command.op {
+            Response::Swapped
+        } else {
+            Response::Done
+        };
         self.acknowledge(command, outcome, Some(record))
     }
 
     /// Records the acknowledgement and the version that was read or written, and builds the reply.
     fn acknowledge(&self, command: &Command, outcome: Response, returned: Option<VersionedValue>) -> ClientReply {
         let key = command.op.key();
-        if let Some(VersionedValue { version: Version { counter, writer }, .. }) = returned {
-            self.host.record(EventKind::Version { key, counter, writer, returned: true });
+        if let Some(VersionedValue {
+            version: Version { counter, writer },
+            ..
+        }) = returned
+        {
+            self.host.record(EventKind::Version {
+                key,
+                counter,
+                writer,
+                returned: true,
+            });
         }
         self.host.record_acknowledge(command.request_id, key, 0);
-        ClientReply::Ok { outcome, acknowledged_by: self.host.id(), term: 0 }
+        ClientReply::Ok {
+            outcome,
+            acknowledged_by: self.host.id(),
+            term: 0,
+        }
     }
 
     /// Returns the size of a majority.
@@ -86,11 +111,18 @@ impl QuorumNode {
         let (response_tx, response_rx) = mpsc::unbounded_channel();
         for peer in self.peers() {
             let (node, response_tx, message) = (self.clone(), response_tx.clone(), message.clone());
-            self.host.spawn(async move { node.call(peer, &message).await.map(|response| response_tx.send(response)) });
+            self.host.spawn(async move {
+                node.call(peer, &message)
+                    .await
+                    .map(|response| response_tx.send(response))
+            });
         }
         let node = self.clone();
-        self.host
-            .spawn(async move { node.handle_peer_request(message).await.map(|response| response_tx.send(response)) });
+        self.host.spawn(async move {
+            node.handle_peer_request(message)
+                .await
+                .map(|response| response_tx.send(response))
+        });
         response_rx
     }
 
@@ -100,7 +132,13 @@ impl QuorumNode {
         let (key, request_id) = (command.op.key(), command.request_id);
         let claim = command.op.is_write().then(|| {
             let attempt = self.host.with_rng(rand::Rng::next_u64);
-            (request_id.session, CommandClaim { sequence: request_id.sequence, attempt })
+            (
+                request_id.session,
+                CommandClaim {
+                    sequence: request_id.sequence,
+                    attempt,
+                },
+            )
         });
         let mut response_rx = self.broadcast(ReplicaRequest::Query { key, claim });
         let mut responses: Vec<QueryResult> = Vec::new();
@@ -117,10 +155,17 @@ impl QuorumNode {
         if responses.len() < self.majority() {
             return None;
         }
-        let newest = responses.iter().filter_map(|result| result.record).max_by_key(|record| record.version);
+        let newest = responses
+            .iter()
+            .filter_map(|result| result.record)
+            .max_by_key(|record| record.version);
         let holders = responses.iter().filter(|result| result.record == newest).count();
         let claimed = responses.iter().filter(|result| result.is_claimed).count();
-        Some(QuorumRead { newest, is_stored: holders >= self.majority(), is_claimed: claimed >= self.majority() })
+        Some(QuorumRead {
+            newest,
+            is_stored: holders >= self.majority(),
+            is_claimed: claimed >= self.majority(),
+        })
     }
 
     /// Stores a version of a key on a majority. Returns `false` if no majority responds.

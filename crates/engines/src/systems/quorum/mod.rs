@@ -75,7 +75,15 @@ impl QuorumCluster {
         let nodes: Vec<HostId> = deployment.nodes().collect();
         let states = NodeStates::new(&nodes);
         let (rpc_timeout, exchange_interval) = (deployment.takeover_after / 3, deployment.heartbeat * 2);
-        QuorumCluster { config: Rc::new(QuorumConfig { rules, nodes, rpc_timeout, exchange_interval }), states }
+        QuorumCluster {
+            config: Rc::new(QuorumConfig {
+                rules,
+                nodes,
+                rpc_timeout,
+                exchange_interval,
+            }),
+            states,
+        }
     }
 }
 
@@ -90,7 +98,11 @@ impl Cluster for QuorumCluster {
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,
-            capabilities: SystemCapabilities { disks: true, members: false, leader: false },
+            capabilities: SystemCapabilities {
+                disks: true,
+                members: false,
+                leader: false,
+            },
             observability: Observability::Events,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
@@ -100,9 +112,10 @@ impl Cluster for QuorumCluster {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
-        self.states.process(host, STORAGE_FORMAT, move |host, database, replica| {
-            QuorumNode::new(host, config.clone(), database, replica)
-        })
+        self.states
+            .process(host, STORAGE_FORMAT, move |host, database, replica| {
+                QuorumNode::new(host, config.clone(), database, replica)
+            })
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

@@ -65,7 +65,10 @@ impl QuorumNode {
             ReplicaRequest::Query { key, claim } => {
                 let is_claimed = claim.is_none_or(|(session, claim)| self.claim(session, claim));
                 (
-                    ReplicaResponse::Found(QueryResult { record: self.replica.borrow().record(key), is_claimed }),
+                    ReplicaResponse::Found(QueryResult {
+                        record: self.replica.borrow().record(key),
+                        is_claimed,
+                    }),
                     Some(key),
                 )
             }
@@ -80,23 +83,40 @@ impl QuorumNode {
         };
         let version = accessed_key.map(|key| (key, self.version(key)));
         self.wait_until_durable().await?;
-        version.into_iter().for_each(|(key, version)| self.record_version(key, version));
+        version
+            .into_iter()
+            .for_each(|(key, version)| self.record_version(key, version));
         Some(response)
     }
 
     /// Returns this node's version of a key, or version 0 if it has none.
     fn version(&self, key: Key) -> Version {
-        let none = Version { counter: 0, writer: RequestId { session: 0, sequence: 0 } };
+        let none = Version {
+            counter: 0,
+            writer: RequestId {
+                session: 0,
+                sequence: 0,
+            },
+        };
         self.replica.borrow().record(key).map_or(none, |record| record.version)
     }
 
     /// Records a durable version unless a newer one has been recorded. Concurrent flushes can complete out of order.
     fn record_version(&self, key: Key, version: Version) {
-        let is_newer = self.recorded_versions.borrow().get(&key).is_none_or(|recorded| *recorded < version);
+        let is_newer = self
+            .recorded_versions
+            .borrow()
+            .get(&key)
+            .is_none_or(|recorded| *recorded < version);
         if is_newer {
             self.recorded_versions.borrow_mut().insert(key, version);
             let Version { counter, writer } = version;
-            self.host.record(EventKind::Version { key, counter, writer, returned: false });
+            self.host.record(EventKind::Version {
+                key,
+                counter,
+                writer,
+                returned: false,
+            });
         }
     }
 
@@ -143,7 +163,11 @@ impl QuorumNode {
             ReplicaRequest::Store { .. } => MessageKind::Replicate,
             ReplicaRequest::Exchange(_) => MessageKind::AntiEntropy,
         };
-        let response = self.host.transport().call(peer, kind, encode(message), self.config.rpc_timeout, None).await;
+        let response = self
+            .host
+            .transport()
+            .call(peer, kind, encode(message), self.config.rpc_timeout, None)
+            .await;
         decode(&response.ok()?)
     }
 

@@ -108,7 +108,10 @@ impl RowBackedState for Replica {
     }
 
     fn values(&self) -> BTreeMap<Key, Value> {
-        self.records.iter().filter_map(|(key, record)| Some((*key, record.value?))).collect()
+        self.records
+            .iter()
+            .filter_map(|(key, record)| Some((*key, record.value?)))
+            .collect()
     }
 }
 
@@ -137,7 +140,11 @@ impl Replica {
 
     /// Stores a version unless the replica has the same or a newer one. Returns the change to persist, if any.
     pub(crate) fn store(&mut self, key: Key, record: VersionedValue) -> Option<RowChange> {
-        if self.records.get(&key).is_some_and(|known| known.version >= record.version) {
+        if self
+            .records
+            .get(&key)
+            .is_some_and(|known| known.version >= record.version)
+        {
             return None;
         }
         self.records.insert(key, record);
@@ -164,7 +171,10 @@ mod tests {
     fn newest_version_wins_in_any_order() {
         let request_id = |session| RequestId { session, sequence: 1 };
         let record = |counter, session, value| VersionedValue {
-            version: Version { counter, writer: request_id(session) },
+            version: Version {
+                counter,
+                writer: request_id(session),
+            },
             value,
         };
         let (key, mut replica) = (Key(1), Replica::default());
@@ -172,6 +182,9 @@ mod tests {
         assert!(replica.store(key, record(1, 9, Some(19))).is_none());
         assert!(replica.store(key, record(2, 3, None)).is_some());
         assert!(replica.store(key, record(2, 1, Some(21))).is_none());
-        assert_eq!((replica.record(key), replica.values().len()), (Some(record(2, 3, None)), 0));
+        assert_eq!(
+            (replica.record(key), replica.values().len()),
+            (Some(record(2, 3, None)), 0)
+        );
     }
 }

@@ -21,7 +21,14 @@ const CONTEXT_BYTES: u64 = 4096;
 
 impl Thread {
     pub(super) async fn asynchronous_io(&mut self, call: Call) -> SyscallResult {
-        let context = |id: u64| self.process.aio_contexts.borrow().get(&id).cloned().ok_or(Errno::EINVAL);
+        let context = |id: u64| {
+            self.process
+                .aio_contexts
+                .borrow()
+                .get(&id)
+                .cloned()
+                .ok_or(Errno::EINVAL)
+        };
         match_call!(call, {
             io_setup(_capacity: u32, result: Ptr) => {
                 let (protection, flags) = (libc::PROT_READ as u64, (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64);
@@ -72,8 +79,16 @@ impl Thread {
 
     /// Performs the request in the `struct iocb` at `address`, and adds its event to `context`.
     async fn submit(&mut self, context: &AioContext, address: Ptr) -> Result<(), SyscallError> {
-        let [data, key_and_flags, opcode_and_fd, buffer, length, offset, _, notification] =
-            self.tracee.read::<[u64; 8]>(address)?;
+        let [
+            data,
+            key_and_flags,
+            opcode_and_fd,
+            buffer,
+            length,
+            offset,
+            _,
+            notification,
+        ] = self.tracee.read::<[u64; 8]>(address)?;
         let (flags, fd) = (key_and_flags >> 32, opcode_and_fd >> 32);
         let (number, iov, count) = match opcode_and_fd as u16 {
             // Whether an operation would block differs between machines.
@@ -86,7 +101,10 @@ impl Thread {
             8 => (Sysno::pwritev2, buffer, length),
             _ => return self.refuse("io_submit", Errno::EINVAL, false).map(drop),
         };
-        let call = Call { number, registers: [fd, iov, count, offset, 0, flags] };
+        let call = Call {
+            number,
+            registers: [fd, iov, count, offset, 0, flags],
+        };
         let outcome = match number {
             _ if !self.tracee.has_descriptor(fd as Fd) => return Err(Errno::EBADF.into()),
             Sysno::preadv2 => Ok(Outcome::Passthrough),
@@ -103,7 +121,10 @@ impl Thread {
         };
         context.events.borrow_mut().push_back([data, address, result, 0]);
         context.waiters.notify();
-        let event_file = self.process.file((notification >> 32) as Fd).filter(|_| notification & NOTIFIES != 0);
+        let event_file = self
+            .process
+            .file((notification >> 32) as Fd)
+            .filter(|_| notification & NOTIFIES != 0);
         if let Some(Object::EventFd(counter)) = event_file.as_deref().map(|file| &file.object) {
             counter.add(1);
         }

@@ -15,7 +15,11 @@ const GROUP: usize = 1;
 
 impl Thread {
     pub(super) fn credentials(&self, call: Call) -> SyscallResult {
-        let kind = if call.number.name().ends_with("uid") { USER } else { GROUP };
+        let kind = if call.number.name().ends_with("uid") {
+            USER
+        } else {
+            GROUP
+        };
         let taken = self.process.credentials.get();
         let mut all = taken.unwrap_or_default();
         let ([real, effective, saved], is_privileged) = (all[kind], all[USER][1] == 0);
@@ -37,7 +41,11 @@ impl Thread {
         if taken.is_none() && self.user_in_namespace() != 0 {
             return Ok(Outcome::Passthrough);
         }
-        all[kind].iter_mut().zip(requested).filter(|(_, new)| *new != UNCHANGED).for_each(|(id, new)| *id = new);
+        all[kind]
+            .iter_mut()
+            .zip(requested)
+            .filter(|(_, new)| *new != UNCHANGED)
+            .for_each(|(id, new)| *id = new);
         self.process.credentials.set(Some(all));
         SUCCESS
     }
@@ -57,7 +65,10 @@ impl Thread {
     /// Returns the ID that the only user has in the namespace of this thread.
     pub(super) fn user_in_namespace(&self) -> u32 {
         let map = std::fs::read_to_string(self.tracee.proc_path("uid_map")).unwrap_or_default();
-        map.split_whitespace().next().and_then(|id| id.parse().ok()).unwrap_or(0)
+        map.split_whitespace()
+            .next()
+            .and_then(|id| id.parse().ok())
+            .unwrap_or(0)
     }
 
     /// Handles chown(2) and its variants, which check their path and change nothing.

@@ -17,7 +17,11 @@ use syscalls::Sysno;
 /// Returns the arguments of `socket` for a placeholder. All calls that create descriptors use the bits of `O_CLOEXEC`
 /// and `O_NONBLOCK` for their flags.
 fn placeholder_args(flags: i32) -> [u64; 3] {
-    [libc::AF_UNIX as u64, (libc::SOCK_DGRAM | flags & libc::O_CLOEXEC) as u64, 0]
+    [
+        libc::AF_UNIX as u64,
+        (libc::SOCK_DGRAM | flags & libc::O_CLOEXEC) as u64,
+        0,
+    ]
 }
 
 fn descriptor(object: Object, flags: i32) -> Option<Descriptor> {
@@ -27,7 +31,11 @@ fn descriptor(object: Object, flags: i32) -> Option<Descriptor> {
 impl Thread {
     /// Returns the error for a descriptor that a call cannot use, which is `error` unless the descriptor is closed.
     pub(super) fn descriptor_error(&self, fd: Fd, error: Errno) -> Errno {
-        if self.tracee.has_descriptor(fd) { error } else { Errno::EBADF }
+        if self.tracee.has_descriptor(fd) {
+            error
+        } else {
+            Errno::EBADF
+        }
     }
 
     /// Ends the current call by returning a new descriptor for `object`.
@@ -71,7 +79,10 @@ impl Thread {
         match self.process.file(fd).as_deref().map(|file| &file.object) {
             Some(Object::SignalFd(known)) => known.mask.set(mask),
             _ => {
-                let object = Object::SignalFd(SignalFd { mask: mask.into(), state: self.machine.signals.clone() });
+                let object = Object::SignalFd(SignalFd {
+                    mask: mask.into(),
+                    state: self.machine.signals.clone(),
+                });
                 self.process.set_descriptor(fd, descriptor(object, flags));
             }
         }
@@ -83,7 +94,10 @@ impl Thread {
         if call.number == Sysno::close {
             self.process.set_descriptor(first as Fd, None);
         } else if flags & libc::CLOSE_RANGE_CLOEXEC == 0 {
-            self.process.descriptors.borrow_mut().retain(|fd, _| !(first..=last).contains(&(*fd as u32)));
+            self.process
+                .descriptors
+                .borrow_mut()
+                .retain(|fd, _| !(first..=last).contains(&(*fd as u32)));
         }
         Ok(Outcome::Passthrough)
     }
@@ -113,24 +127,31 @@ impl Thread {
     }
 
     pub(super) fn ioctl(&self, fd: Fd, request: u32, value: Ptr) -> SyscallResult {
-        let Some(file) = self.process.file(fd) else { return Ok(Outcome::Passthrough) };
+        let Some(file) = self.process.file(fd) else {
+            return Ok(Outcome::Passthrough);
+        };
         let host = self.machine.host.id();
         match (u64::from(request), &file.object) {
             (libc::FIONBIO, _) => file.is_nonblocking.set(self.tracee.read::<i32>(value)? != 0),
             (libc::FIONREAD, object) => self.tracee.write(value, object.unread_bytes() as u32)?,
-            (libc::TIOCOUTQ, Object::Tcp(socket)) => {
-                self.tracee.write(value, socket.with_stream(|stream| stream.queued_bytes()).unwrap_or(0) as u32)?
-            }
+            (libc::TIOCOUTQ, Object::Tcp(socket)) => self.tracee.write(
+                value,
+                socket.with_stream(|stream| stream.queued_bytes()).unwrap_or(0) as u32,
+            )?,
             (libc::SIOCGIFCONF, _) => {
                 let ([capacity, address], all) = (self.tracee.read::<[u64; 2]>(value)?, interfaces::list(host));
-                let count =
-                    if address == 0 { all.len() } else { all.len().min(capacity as u32 as usize / REQUEST_BYTES) };
-                self.tracee.write_slice(address, &all[..if address == 0 { 0 } else { count }])?;
+                let count = if address == 0 {
+                    all.len()
+                } else {
+                    all.len().min(capacity as u32 as usize / REQUEST_BYTES)
+                };
+                self.tracee
+                    .write_slice(address, &all[..if address == 0 { 0 } else { count }])?;
                 self.tracee.write(value, (count * REQUEST_BYTES) as u32)?;
             }
-            (request @ libc::SIOCGIFNAME..=libc::SIOCGIFINDEX, _) => {
-                self.tracee.write(value, interfaces::query(host, request, self.tracee.read(value)?)?)?
-            }
+            (request @ libc::SIOCGIFNAME..=libc::SIOCGIFINDEX, _) => self
+                .tracee
+                .write(value, interfaces::query(host, request, self.tracee.read(value)?)?)?,
             _ => return Ok(Outcome::Passthrough),
         }
         SUCCESS

@@ -18,8 +18,17 @@ use std::time::Duration;
 use syscalls::Sysno;
 
 /// The entries of a process's directory in `/proc` that do not depend on the load of the machine.
-const STABLE_PROC_ENTRIES: [&str; 9] =
-    ["maps", "exe", "fd", "cmdline", "comm", "environ", "uid_map", "gid_map", "setgroups"];
+const STABLE_PROC_ENTRIES: [&str; 9] = [
+    "maps",
+    "exe",
+    "fd",
+    "cmdline",
+    "comm",
+    "environ",
+    "uid_map",
+    "gid_map",
+    "setgroups",
+];
 /// The file that briefly holds the contents of a file in `/proc`, until the program has opened it.
 const PROC_COPY: &str = "/dev/shm/.proc";
 /// The alignment that `O_DIRECT` requires, in bytes.
@@ -49,7 +58,10 @@ impl Thread {
         });
         let path = self.tracee.read_path(path)?;
         let absolute = self.absolute_path(dir_fd, &path);
-        if let Some(entry) = absolute.as_ref().and_then(|path| path.strip_prefix("/proc").ok()?.to_str()) {
+        if let Some(entry) = absolute
+            .as_ref()
+            .and_then(|path| path.strip_prefix("/proc").ok()?.to_str())
+        {
             let contents = proc_files::contents(entry, &self.machine.clock, &self.process, self.tracee);
             if let Some(contents) = contents.or_else(|| socket_table::contents(entry, &self.machine)) {
                 return self.open_copy(&contents, flags);
@@ -65,10 +77,16 @@ impl Thread {
             "/dev/stdin" => Some(0),
             "/dev/stdout" => Some(1),
             "/dev/stderr" => Some(2),
-            path => ["/dev/fd/", "/proc/self/fd/"].iter().find_map(|dir| path.strip_prefix(dir)?.parse().ok()),
+            path => ["/dev/fd/", "/proc/self/fd/"]
+                .iter()
+                .find_map(|dir| path.strip_prefix(dir)?.parse().ok()),
         };
         if let Some(fd) = own_fd.filter(|fd| self.process.file(*fd).is_some()) {
-            let command = if flags & libc::O_CLOEXEC != 0 { libc::F_DUPFD_CLOEXEC } else { libc::F_DUPFD };
+            let command = if flags & libc::O_CLOEXEC != 0 {
+                libc::F_DUPFD_CLOEXEC
+            } else {
+                libc::F_DUPFD
+            };
             return self.finish_duplicate(fd, self.execute(Sysno::fcntl, &[fd as u64, command as u64])?);
         }
         let target = self.tracee.proc_path(&proc_entry(dir_fd, &path)).metadata().ok();
@@ -85,7 +103,11 @@ impl Thread {
             };
         }
         let fd = self.execute_call(call)? as Fd;
-        let descriptor = if is_random { Descriptor::Random } else { self.describe_writable(fd, flags) };
+        let descriptor = if is_random {
+            Descriptor::Random
+        } else {
+            self.describe_writable(fd, flags)
+        };
         self.process.set_descriptor(fd, Some(descriptor));
         if flags & libc::O_TRUNC != 0 || flags & libc::O_EXCL != 0 {
             self.touch(fd);
@@ -130,16 +152,24 @@ impl Thread {
     /// Sets the modification time of a file in memory. The simulated disk keeps its own times.
     pub(super) fn touch(&self, fd: Fd) {
         if let Some(Descriptor::Writable { inode: Some(inode), .. }) = self.process.descriptor(fd) {
-            self.machine.file_times.set_modified(inode, self.machine.clock.read(libc::CLOCK_REALTIME));
+            self.machine
+                .file_times
+                .set_modified(inode, self.machine.clock.read(libc::CLOCK_REALTIME));
         }
     }
 
     /// Handles a call that sets the times of a file. The kernel keeps an explicit time, but would use the real clock
     /// for the current one.
     pub(super) fn set_times(&self, dir_fd: Fd, path: Ptr) -> SyscallResult {
-        let path = if path == 0 { String::new() } else { self.tracee.read_path(path)? };
+        let path = if path == 0 {
+            String::new()
+        } else {
+            self.tracee.read_path(path)?
+        };
         if let Some(file) = self.memory_file(proc_entry(dir_fd, &path).trim_end_matches('/')) {
-            self.machine.file_times.set_modified(file.ino(), self.machine.clock.read(libc::CLOCK_REALTIME));
+            self.machine
+                .file_times
+                .set_modified(file.ino(), self.machine.clock.read(libc::CLOCK_REALTIME));
         }
         Ok(Outcome::Passthrough)
     }
@@ -178,7 +208,10 @@ impl Thread {
         self.touch(fd);
         // Databases preallocate far more than they use, so a file in memory only gets its new length.
         let is_preallocation = call.number == Sysno::fallocate && mode & !libc::FALLOC_FL_KEEP_SIZE == 0;
-        let Some(metadata) = is_preallocation.then(|| self.memory_file(&format!("fd/{fd}"))).flatten() else {
+        let Some(metadata) = is_preallocation
+            .then(|| self.memory_file(&format!("fd/{fd}")))
+            .flatten()
+        else {
             return Ok(Outcome::Passthrough);
         };
         match offset.saturating_add(length) {
@@ -206,7 +239,10 @@ impl Thread {
             Sysno::sync | Sysno::syncfs => self.sync_data_dir((call.number == Sysno::syncfs).then_some(fd)),
             // A file in memory has nothing to sync.
             Sysno::fsync | Sysno::fdatasync
-                if matches!(self.process.descriptor(fd), Some(Descriptor::Writable { inode: Some(_), .. })) =>
+                if matches!(
+                    self.process.descriptor(fd),
+                    Some(Descriptor::Writable { inode: Some(_), .. })
+                ) =>
             {
                 Ok(0)
             }
@@ -225,14 +261,28 @@ impl Thread {
     /// Syncs the data directory, unless `fd` is on another file system. Without `fd`, it hides errors, like sync(2).
     fn sync_data_dir(&self, fd: Option<Fd>) -> Result<u64, SyscallError> {
         let path = fd
-            .map(|fd| self.tracee.proc_path(&format!("fd/{fd}")).read_link().map_err(|_| Errno::EBADF))
+            .map(|fd| {
+                self.tracee
+                    .proc_path(&format!("fd/{fd}"))
+                    .read_link()
+                    .map_err(|_| Errno::EBADF)
+            })
             .transpose()?;
         if !self.machine.has_simulated_disk || path.is_some_and(|path| !path.starts_with(DATA_DIR)) {
             return Ok(0);
         }
-        let sync = || self.machine.sandbox.write_back().map(|()| self.machine.host.sync_data_dir());
+        let sync = || {
+            self.machine
+                .sandbox
+                .write_back()
+                .map(|()| self.machine.host.sync_data_dir())
+        };
         let has_succeeded = self.with_disk(sync).map_err(cannot("sync the data directory"))?;
-        if has_succeeded || fd.is_none() { Ok(0) } else { Err(Errno::EIO.into()) }
+        if has_succeeded || fd.is_none() {
+            Ok(0)
+        } else {
+            Err(Errno::EIO.into())
+        }
     }
 
     /// Performs a call that locks a file. `nonblocking` is the variant of its command that does not wait.
@@ -240,7 +290,10 @@ impl Thread {
         decode!(call, fd: Fd, command: i32);
         match self.execute(call.number, &[fd as u64, nonblocking as u64, lock]) {
             Err(SyscallError::Errno(Errno::EAGAIN | Errno::EACCES)) if command != nonblocking => {
-                let wait = Wait { is_restartable: true, ..Wait::until(self.deadline_after(Some(LOCK_RETRY_NS))) };
+                let wait = Wait {
+                    is_restartable: true,
+                    ..Wait::until(self.deadline_after(Some(LOCK_RETRY_NS)))
+                };
                 self.block(wait, |_| None::<()>).await.and(Ok(Outcome::Retry))
             }
             result => result.map(Outcome::Return),
@@ -248,20 +301,29 @@ impl Thread {
     }
 
     pub(super) fn stat(&self, call: Call) -> SyscallResult {
-        let is_empty = |path| self.tracee.read_optional::<u8>(path).map(|first| first.is_none_or(|byte| byte == 0));
+        let is_empty = |path| {
+            self.tracee
+                .read_optional::<u8>(path)
+                .map(|first| first.is_none_or(|byte| byte == 0))
+        };
         let (fd, address) = match_call!(call, {
             stat(_path: Ptr, status: Ptr) | lstat(_path: Ptr, status: Ptr) => (None, status),
             fstat(fd: Fd, status: Ptr) => (Some(fd), status),
             newfstatat(dir_fd: Fd, path: Ptr, status: Ptr) => (is_empty(path)?.then_some(dir_fd), status),
         });
         let stat = match fd.and_then(|fd| self.process.file(fd)) {
-            Some(file) => special_file(if file.object.is_socket() { libc::S_IFSOCK } else { libc::S_IFIFO }),
+            Some(file) => special_file(if file.object.is_socket() {
+                libc::S_IFSOCK
+            } else {
+                libc::S_IFIFO
+            }),
             None => {
                 self.execute_call(call)?;
                 let mut stat = self.tracee.read(address)?;
-                self.machine
-                    .file_times
-                    .normalize(&mut stat, self.process.credentials.get().map(|ids| ids.map(|[_, id, _]| id)));
+                self.machine.file_times.normalize(
+                    &mut stat,
+                    self.process.credentials.get().map(|ids| ids.map(|[_, id, _]| id)),
+                );
                 stat
             }
         };

@@ -65,7 +65,10 @@ impl Transfer {
 }
 
 pub(super) fn buffer(address: Ptr, length: usize) -> RemoteIoVec {
-    RemoteIoVec { base: address as usize, len: length }
+    RemoteIoVec {
+        base: address as usize,
+        len: length,
+    }
 }
 
 fn total_length(buffers: &[RemoteIoVec]) -> usize {
@@ -74,19 +77,43 @@ fn total_length(buffers: &[RemoteIoVec]) -> usize {
 
 impl Thread {
     fn decode_transfer(&self, call: Call) -> Result<Transfer, Errno> {
-        let single = |address, length| Transfer { buffers: vec![buffer(address, length)], ..Transfer::default() };
+        let single = |address, length| Transfer {
+            buffers: vec![buffer(address, length)],
+            ..Transfer::default()
+        };
         let vector = |iov: Ptr, count: usize| -> Result<Transfer, Errno> {
-            let count = if count > MAX_BUFFERS { Err(Errno::EINVAL) } else { Ok(count) }?;
+            let count = if count > MAX_BUFFERS {
+                Err(Errno::EINVAL)
+            } else {
+                Ok(count)
+            }?;
             let buffers = self.tracee.read_slice::<[u64; 2]>(iov, count)?;
-            let buffers = buffers.into_iter().map(|[address, length]| buffer(address, length as usize)).collect();
-            Ok(Transfer { buffers, ..Transfer::default() })
+            let buffers = buffers
+                .into_iter()
+                .map(|[address, length]| buffer(address, length as usize))
+                .collect();
+            Ok(Transfer {
+                buffers,
+                ..Transfer::default()
+            })
         };
         let message = |header: Ptr, flags: i32| -> Result<Transfer, Errno> {
             let [name, name_bytes, iov, count, control, control_bytes, _] = self.tracee.read::<[u64; 7]>(header)?;
             let is_sent = matches!(call.number, Sysno::sendmsg | Sysno::sendmmsg);
-            let name_length = if is_sent { name_bytes } else { header + NAME_LENGTH_OFFSET };
+            let name_length = if is_sent {
+                name_bytes
+            } else {
+                header + NAME_LENGTH_OFFSET
+            };
             let control = [control, control_bytes];
-            Ok(Transfer { flags, name, name_length, header: Some(header), control, ..vector(iov, count as usize)? })
+            Ok(Transfer {
+                flags,
+                name,
+                name_length,
+                header: Some(header),
+                control,
+                ..vector(iov, count as usize)?
+            })
         };
         match_call!(call, {
             read(_fd: Fd, buffer: Ptr, length: usize) | write(_fd: Fd, buffer: Ptr, length: usize) =>
@@ -139,14 +166,22 @@ impl Thread {
             return Ok(attempt(None)?);
         }
         let timeout = file.options.borrow().get(&(SOL_SOCKET, timeout_option)).cloned();
-        let timeout =
-            timeout.and_then(|bytes| Unit::Micros.to_nanos(bytemuck::try_pod_read_unaligned(&bytes).ok()?).ok());
+        let timeout = timeout.and_then(|bytes| {
+            Unit::Micros
+                .to_nanos(bytemuck::try_pod_read_unaligned(&bytes).ok()?)
+                .ok()
+        });
         let deadline = self.deadline_after(timeout.filter(|nanos| *nanos > 0));
-        let result =
-            self.block(Wait { ends_after_pause: deadline.is_some(), ..Wait::restartable(deadline) }, |waker| {
+        let result = self.block(
+            Wait {
+                ends_after_pause: deadline.is_some(),
+                ..Wait::restartable(deadline)
+            },
+            |waker| {
                 file.poll(waker);
                 Some(attempt(Some(waker))).filter(|result| !matches!(result, Err(Errno::EAGAIN)))
-            });
+            },
+        );
         Ok(result.await?.unwrap_or(Err(Errno::EAGAIN))?)
     }
 
@@ -171,7 +206,9 @@ impl Thread {
         let (peeks, mut received, mut flags, mut control_bytes) = (transfer.has_flag(MSG_PEEK), 0, 0, 0);
         loop {
             let capacity = transfer.length();
-            let result = self.retry(&file, SO_RCVTIMEO, transfer.flags, || file.object.read(capacity, peeks)).await;
+            let result = self
+                .retry(&file, SO_RCVTIMEO, transfer.flags, || file.object.read(capacity, peeks))
+                .await;
             let Message { bytes, files, sender } = match result {
                 Err(SyscallError::Errno(_) | SyscallError::Restartable) if received > 0 => break,
                 result => result?,
@@ -179,13 +216,21 @@ impl Thread {
             let length = bytes.len().min(capacity);
             self.tracee.scatter(&transfer.buffers, &bytes[..length])?;
             self.write_sized(transfer.name, transfer.name_length, &sender)?;
-            received += if transfer.has_flag(MSG_TRUNC) { bytes.len() } else { length };
+            received += if transfer.has_flag(MSG_TRUNC) {
+                bytes.len()
+            } else {
+                length
+            };
             flags = if bytes.len() > capacity { MSG_TRUNC } else { 0 };
             if let Some(info) = self.packet_info(&file, &sender) {
                 let [address, capacity] = transfer.control;
                 control_bytes = capacity.min(info.len() as u64);
                 self.tracee.write_slice(address, &info[..control_bytes as usize])?;
-                flags |= if control_bytes < PACKET_INFO_BYTES { MSG_CTRUNC } else { 0 };
+                flags |= if control_bytes < PACKET_INFO_BYTES {
+                    MSG_CTRUNC
+                } else {
+                    0
+                };
             }
             if !files.is_empty() {
                 let is_truncated;
@@ -219,8 +264,22 @@ impl Thread {
             .get(&(libc::SOL_IP, libc::IP_PKTINFO))
             .filter(|value| value.iter().any(|byte| *byte != 0))?;
         let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender[4] == 127);
-        let header = [PACKET_INFO_BYTES as u32, 0, libc::SOL_IP as u32, libc::IP_PKTINFO as u32, index];
-        Some([bytemuck::cast_slice(&header), &address.octets(), &address.octets(), &[0; 4]].concat())
+        let header = [
+            PACKET_INFO_BYTES as u32,
+            0,
+            libc::SOL_IP as u32,
+            libc::IP_PKTINFO as u32,
+            index,
+        ];
+        Some(
+            [
+                bytemuck::cast_slice(&header),
+                &address.octets(),
+                &address.octets(),
+                &[0; 4],
+            ]
+            .concat(),
+        )
     }
 
     /// Waits for a signal, and has the kernel read it from the placeholder.
@@ -229,7 +288,13 @@ impl Thread {
         const LAYOUT: (usize, u64) = (128, 56);
         decode!(call, _fd: Fd, buffer: Ptr);
         self.machine.signals.polling_thread.set(Some(self.tracee));
-        let is_pending = || if file.poll(Waker::noop()).is_empty() { Err(Errno::EAGAIN) } else { Ok(()) };
+        let is_pending = || {
+            if file.poll(Waker::noop()).is_empty() {
+                Err(Errno::EAGAIN)
+            } else {
+                Ok(())
+            }
+        };
         self.retry(file, SO_RCVTIMEO, 0, is_pending).await?;
         let length = self.execute_call(call)?;
         for offset in (0..length).step_by(LAYOUT.0).filter(|_| call.number == Sysno::read) {
@@ -247,7 +312,9 @@ impl Thread {
 
     pub(super) async fn write(&mut self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd);
-        let Some(file) = self.process.file(fd) else { return self.write_file(call).await };
+        let Some(file) = self.process.file(fd) else {
+            return self.write_file(call).await;
+        };
         let mut transfer = self.decode_transfer(call)?;
         if transfer.has_flag(MSG_OOB) {
             return self.refuse("MSG_OOB", Errno::EOPNOTSUPP, false);
@@ -290,23 +357,35 @@ impl Thread {
         transfer: &Transfer,
         bytes: &[u8],
     ) -> Result<usize, SyscallError> {
-        let Transfer { name, name_length, flags, control, .. } = *transfer;
+        let Transfer {
+            name,
+            name_length,
+            flags,
+            control,
+            ..
+        } = *transfer;
         match &file.object {
             Object::Udp(socket) if name != 0 => Ok(socket.borrow_mut().send(bytes, Some(self.read_address(name)?))?),
             Object::Netlink(socket) => {
                 let Some(response) = interfaces::respond(self.machine.host.id(), bytes) else {
                     return self.refuse("netlink", Errno::EOPNOTSUPP, false).map(|_| 0);
                 };
-                socket.deliver(Message { sender: interfaces::netlink_address(0), ..response.into() });
+                socket.deliver(Message {
+                    sender: interfaces::netlink_address(0),
+                    ..response.into()
+                });
                 Ok(bytes.len())
             }
             Object::Unix(socket) => {
                 let files = self.read_passed_files(control)?;
                 if name == 0 || socket.socket_type != libc::SOCK_DGRAM {
-                    return self.retry(file, SO_SNDTIMEO, flags, || socket.write(bytes, &files, None)).await;
+                    return self
+                        .retry(file, SO_SNDTIMEO, flags, || socket.write(bytes, &files, None))
+                        .await;
                 }
                 let target = self.find_unix_socket(fd, name, name_length as u32)?;
-                self.retry_unix(file, &target, flags, |to| socket.write(bytes, &files, Some(to))).await
+                self.retry_unix(file, &target, flags, |to| socket.write(bytes, &files, Some(to)))
+                    .await
             }
             object => self.retry(file, SO_SNDTIMEO, flags, || object.write(bytes)).await,
         }

@@ -82,19 +82,34 @@ impl Thread {
             entries.extend(rest.split_off(..usize::from(u16::from_le_bytes([low, high]))));
         }
         let mut sorted = Vec::from_iter(entries.iter().map(|entry| entry.to_vec()));
-        sorted.sort_by_cached_key(|entry| match entry[NAME..].split(|byte| *byte == 0).next().unwrap_or_default() {
-            name @ (b"." | b"..") => name.len() as u64,
-            name => rng::hash_bytes(0, name),
-        });
+        sorted.sort_by_cached_key(
+            |entry| match entry[NAME..].split(|byte| *byte == 0).next().unwrap_or_default() {
+                name @ (b"." | b"..") => name.len() as u64,
+                name => rng::hash_bytes(0, name),
+            },
+        );
         // The position in the last entry must still be that of the next call.
-        sorted.iter_mut().zip(entries).for_each(|(entry, real)| entry[POSITION].copy_from_slice(&real[POSITION]));
+        sorted
+            .iter_mut()
+            .zip(entries)
+            .for_each(|(entry, real)| entry[POSITION].copy_from_slice(&real[POSITION]));
         self.tracee.write_slice(buffer, &sorted.concat())?;
         Ok(Outcome::Return(length))
     }
 
     pub(super) fn uname(&self, address: Ptr) -> SyscallResult {
-        let fields = ["Linux", self.machine.host.name(), KERNEL_RELEASE, "#1 SMP", "x86_64", "(none)"];
-        self.tracee.write_slice(address, fields.map(|field| format!("{field:\0<65}")).concat().as_bytes())?;
+        let fields = [
+            "Linux",
+            self.machine.host.name(),
+            KERNEL_RELEASE,
+            "#1 SMP",
+            "x86_64",
+            "(none)",
+        ];
+        self.tracee.write_slice(
+            address,
+            fields.map(|field| format!("{field:\0<65}")).concat().as_bytes(),
+        )?;
         SUCCESS
     }
 

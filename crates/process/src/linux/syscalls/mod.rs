@@ -128,11 +128,23 @@ impl Thread {
         // or read links.
         use Sysno::{getegid, geteuid, getgid, getuid, mmap, readlinkat};
         if !matches!(syscall, Some(mmap | getuid | geteuid | getgid | getegid | readlinkat)) {
-            self.schedule_call(syscall.is_some_and(|number| self.is_lookup(Call { number, registers: args }))).await;
+            self.schedule_call(syscall.is_some_and(|number| {
+                self.is_lookup(Call {
+                    number,
+                    registers: args,
+                })
+            }))
+            .await;
         }
         let started_ns = self.machine.host.now_ns();
         let result = match syscall {
-            Some(number) => self.dispatch(Call { number, registers: args }).await,
+            Some(number) => {
+                self.dispatch(Call {
+                    number,
+                    registers: args,
+                })
+                .await
+            }
             // The call is newer than this table, so the program must expect kernels without it.
             None => Err(Errno::ENOSYS.into()),
         };
@@ -140,26 +152,36 @@ impl Thread {
             && matches!(result, Ok(Outcome::Return(0)))
             && self.machine.host.now_ns() == started_ns;
         self.empty_polls = if is_empty_poll { self.empty_polls + 1 } else { 0 };
-        let returning = |value: i64| user_regs_struct { rax: value as u64, orig_rax: NO_SYSCALL, ..registers };
+        let returning = |value: i64| user_regs_struct {
+            rax: value as u64,
+            orig_rax: NO_SYSCALL,
+            ..registers
+        };
         let changed = match result {
             Ok(Outcome::Return(value)) => Some(returning(value as i64)),
             Ok(Outcome::Passthrough) => None,
-            Ok(Outcome::Retry) => {
-                Some(user_regs_struct { rip: registers.rip - SYSCALL_BYTES, ..returning(registers.orig_rax as i64) })
-            }
+            Ok(Outcome::Retry) => Some(user_regs_struct {
+                rip: registers.rip - SYSCALL_BYTES,
+                ..returning(registers.orig_rax as i64)
+            }),
             Ok(Outcome::ThreadExited) => return Ok(false),
             Err(SyscallError::Errno(errno)) => Some(returning(-(errno as i64))),
             // The kernel restarts or fails the call when it delivers the signal. Only the call must be skipped first.
             Err(SyscallError::Restartable) => {
                 self.skip_syscall()?;
-                Some(user_regs_struct { rax: -ERESTARTSYS as u64, ..registers })
+                Some(user_regs_struct {
+                    rax: -ERESTARTSYS as u64,
+                    ..registers
+                })
             }
             Err(error) => return Err(error),
         };
         if output::logs_syscalls() {
             self.log_syscall(syscall, args, changed.map(|registers| registers.rax as i64));
         }
-        changed.into_iter().try_for_each(|registers| self.tracee.set_registers(registers))?;
+        changed
+            .into_iter()
+            .try_for_each(|registers| self.tracee.set_registers(registers))?;
         Ok(true)
     }
 
@@ -167,16 +189,29 @@ impl Thread {
     fn skip_syscall(&self) -> Result<(), SyscallError> {
         // The kernel sets `rax` to this value on entry.
         let is_at_entry = self.tracee.registers()?.rax as i64 == -i64::from(libc::ENOSYS);
-        if is_at_entry { self.execute(Sysno::getpid, &[]).map(drop) } else { Ok(()) }
+        if is_at_entry {
+            self.execute(Sysno::getpid, &[]).map(drop)
+        } else {
+            Ok(())
+        }
     }
 
     fn log_syscall(&self, syscall: Option<Sysno>, args: [u64; 6], result: Option<i64>) {
-        let thread = self.process.threads.borrow().iter().position(|(thread, _)| *thread == self.tracee).unwrap_or(0);
+        let thread = self
+            .process
+            .threads
+            .borrow()
+            .iter()
+            .position(|(thread, _)| *thread == self.tracee)
+            .unwrap_or(0);
         let name = syscall.map_or("unknown", |syscall| syscall.name());
         let args = Vec::from_iter(args[..3].iter().map(|register| format!("{register:#x}"))).join(", ");
         let result = result.map_or("?".into(), |result| result.to_string());
         let program = self.process.program.borrow();
-        output::log(&self.machine.host, format_args!("{program}[{thread}] {name}({args}) = {result}"));
+        output::log(
+            &self.machine.host,
+            format_args!("{program}[{thread}] {name}({args}) = {result}"),
+        );
     }
 
     /// Has the kernel execute `call` as the program has made it.
@@ -194,7 +229,12 @@ impl Thread {
     /// Fails a call that the simulator does not implement, and records this for the report.
     fn refuse(&self, name: &str, errno: Errno, has_fallback: bool) -> SyscallResult {
         let host = &self.machine.host;
-        let call = RefusedCall { host: host.id(), t_ns: host.scenario_ns(), name: name.to_owned(), has_fallback };
+        let call = RefusedCall {
+            host: host.id(),
+            t_ns: host.scenario_ns(),
+            name: name.to_owned(),
+            has_fallback,
+        };
         host.sim_state().with_limits(|limits| limits.add_refused_call(call));
         Err(errno.into())
     }

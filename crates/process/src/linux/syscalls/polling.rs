@@ -53,7 +53,9 @@ impl Thread {
             let events: Vec<PollFlags> = interests.iter().zip(&files).map(poll).collect();
             events.iter().any(|events| !events.is_empty()).then_some(events)
         });
-        Ok(ready.await?.unwrap_or_else(|| vec![PollFlags::empty(); interests.len()]))
+        Ok(ready
+            .await?
+            .unwrap_or_else(|| vec![PollFlags::empty(); interests.len()]))
     }
 
     pub(super) async fn poll(&mut self, call: Call) -> SyscallResult {
@@ -68,23 +70,38 @@ impl Thread {
         }
         // The second word of a `struct pollfd` holds the requested and the returned events.
         let mut entries = self.tracee.read_slice::<[i32; 2]>(array, count as usize)?;
-        let interests: Vec<_> =
-            entries.iter().map(|[fd, events]| (*fd, PollFlags::from_bits_retain(*events as i16))).collect();
+        let interests: Vec<_> = entries
+            .iter()
+            .map(|[fd, events]| (*fd, PollFlags::from_bits_retain(*events as i16)))
+            .collect();
         let ready = self.poll_descriptors(&interests, wait).await?;
         for ([_, events], ready) in entries.iter_mut().zip(&ready) {
             *events = *events & 0xffff | i32::from(ready.bits()) << 16;
         }
         self.tracee.write_slice(array, &entries)?;
-        Ok(Outcome::Return(ready.iter().filter(|events| !events.is_empty()).count() as u64))
+        Ok(Outcome::Return(
+            ready.iter().filter(|events| !events.is_empty()).count() as u64,
+        ))
     }
 
     pub(super) async fn select(&mut self, call: Call) -> SyscallResult {
         decode!(call, count: u32, read_set: Ptr, write_set: Ptr, except_set: Ptr, timeout: Ptr, mask: Ptr);
-        let (unit, mask) = if call.number == Sysno::select { (Unit::Micros, 0) } else { (Unit::Nanos, mask) };
+        let (unit, mask) = if call.number == Sysno::select {
+            (Unit::Micros, 0)
+        } else {
+            (Unit::Nanos, mask)
+        };
         let mask_address = self.tracee.read_optional(mask)?.unwrap_or(0);
-        let wait = Wait { mask_address, ..Wait::until(self.read_timeout(timeout, unit)?) };
+        let wait = Wait {
+            mask_address,
+            ..Wait::until(self.read_timeout(timeout, unit)?)
+        };
         let count = u64::from(count).min(MAX_DESCRIPTORS) as usize;
-        let sets = [(read_set, PollFlags::POLLIN), (write_set, PollFlags::POLLOUT), (except_set, PollFlags::POLLPRI)];
+        let sets = [
+            (read_set, PollFlags::POLLIN),
+            (write_set, PollFlags::POLLOUT),
+            (except_set, PollFlags::POLLPRI),
+        ];
         let sets = sets.into_iter().filter(|(address, _)| *address != 0);
         let mut interests = Vec::new();
         for (address, event) in sets.clone() {
@@ -92,14 +109,21 @@ impl Thread {
             let is_member = |fd: &usize| bits[fd / 8] >> (fd % 8) & 1 == 1;
             // This simulator has no urgent data.
             interests.extend(
-                (0..count).filter(is_member).filter(|_| event != PollFlags::POLLPRI).map(|fd| (fd as i32, event)),
+                (0..count)
+                    .filter(is_member)
+                    .filter(|_| event != PollFlags::POLLPRI)
+                    .map(|fd| (fd as i32, event)),
             );
         }
         let ready = self.poll_descriptors(&interests, wait).await?;
         if ready.contains(&PollFlags::POLLNVAL) {
             return Err(Errno::EBADF.into());
         }
-        let ready: Vec<_> = interests.iter().zip(ready).filter(|(_, events)| !events.is_empty()).collect();
+        let ready: Vec<_> = interests
+            .iter()
+            .zip(ready)
+            .filter(|(_, events)| !events.is_empty())
+            .collect();
         for (address, event) in sets {
             let mut bits = vec![0u8; count.div_ceil(8)];
             for ((fd, _), _) in ready.iter().filter(|((_, interest), _)| *interest == event) {
@@ -107,15 +131,25 @@ impl Thread {
             }
             self.tracee.write_slice(address, &bits)?;
         }
-        self.tracee.write_optional(timeout, unit.split(self.time_left(wait.deadline)))?;
+        self.tracee
+            .write_optional(timeout, unit.split(self.time_left(wait.deadline)))?;
         Ok(Outcome::Return(ready.len() as u64))
     }
 
     pub(super) fn epoll_ctl(&self, epoll_fd: Fd, operation: i32, fd: Fd, event: Ptr) -> SyscallResult {
         let epoll = self.process.file(epoll_fd).ok_or(Errno::EBADF)?;
-        let Object::Epoll(epoll) = &epoll.object else { return Err(Errno::EINVAL.into()) };
-        let file = self.process.file(fd).ok_or_else(|| self.descriptor_error(fd, Errno::EPERM))?;
-        let event = if operation == libc::EPOLL_CTL_DEL { [0; 3] } else { self.tracee.read(event)? };
+        let Object::Epoll(epoll) = &epoll.object else {
+            return Err(Errno::EINVAL.into());
+        };
+        let file = self
+            .process
+            .file(fd)
+            .ok_or_else(|| self.descriptor_error(fd, Errno::EPERM))?;
+        let event = if operation == libc::EPOLL_CTL_DEL {
+            [0; 3]
+        } else {
+            self.tracee.read(event)?
+        };
         epoll.control(operation, fd, file, event)?;
         SUCCESS
     }
@@ -131,7 +165,11 @@ impl Thread {
             _ => self.deadline_after_ms(timeout as i32),
         };
         let mask_address = if call.number == Sysno::epoll_wait { 0 } else { mask };
-        let wait = Wait { mask_address, ends_after_pause: true, ..Wait::until(deadline) };
+        let wait = Wait {
+            mask_address,
+            ends_after_pause: true,
+            ..Wait::until(deadline)
+        };
         let take_events =
             |waker: &_| Some(epoll.take_events(limit as usize, waker)).filter(|events| !events.is_empty());
         let events = self.block(wait, take_events).await?.unwrap_or_default();
@@ -168,7 +206,9 @@ impl Thread {
             return Err(Errno::EAGAIN.into());
         }
         let waiter = self.machine.futexes.add_waiter(futex);
-        let woken = self.block(Wait::restartable(deadline), |waker| (waiter.register(waker) > 0).then_some(()));
+        let woken = self.block(Wait::restartable(deadline), |waker| {
+            (waiter.register(waker) > 0).then_some(())
+        });
         woken.await?.map_or(Err(Errno::ETIMEDOUT.into()), |()| SUCCESS)
     }
 }

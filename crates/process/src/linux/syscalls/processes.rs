@@ -35,7 +35,11 @@ impl Thread {
             let events = &self.machine.signals.events;
             std::future::poll_fn(|context| {
                 events.register(context.waker());
-                if process.is_independent.get() { std::task::Poll::Ready(()) } else { std::task::Poll::Pending }
+                if process.is_independent.get() {
+                    std::task::Poll::Ready(())
+                } else {
+                    std::task::Poll::Pending
+                }
             })
             .await;
         }
@@ -56,7 +60,10 @@ impl Thread {
         if self.process.threads.borrow().len() == 1 {
             return self.execute(Sysno::exit_group, &[code as u64]).map(Outcome::Return);
         }
-        self.process.threads.borrow_mut().retain(|(thread, _)| *thread != self.tracee);
+        self.process
+            .threads
+            .borrow_mut()
+            .retain(|(thread, _)| *thread != self.tracee);
         // The first thread cannot be reaped before the others, so it stays stopped instead.
         if self.tracee != self.process.leader {
             self.tracee.reap();
@@ -90,7 +97,10 @@ impl Thread {
         }
         // Each exit is also a process event, which wakes all blocked threads.
         let machine = self.machine.clone();
-        self.block(Wait::restartable(None), |_| (machine.exit_count.get() > exits).then_some(())).await?;
+        self.block(Wait::restartable(None), |_| {
+            (machine.exit_count.get() > exits).then_some(())
+        })
+        .await?;
         Ok(Outcome::Retry)
     }
 
@@ -102,19 +112,39 @@ impl Thread {
 
     /// Waits until a signal is delivered, with the signal mask at `mask_address` unless that is null.
     pub(super) async fn suspend(&mut self, mask_address: Ptr) -> SyscallResult {
-        self.block(Wait { mask_address, ..Wait::default() }, |_| None::<()>).await.and(SUCCESS)
+        self.block(
+            Wait {
+                mask_address,
+                ..Wait::default()
+            },
+            |_| None::<()>,
+        )
+        .await
+        .and(SUCCESS)
     }
 
     pub(super) async fn wait_for_signal(&mut self, set: Ptr, timeout: Ptr) -> SyscallResult {
         let (tracee, set) = (self.tracee, self.tracee.read::<u64>(set)?);
-        let wait = Wait { ends_after_pause: true, ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?) };
-        let is_pending = |_: &_| tracee.signals().is_ok_and(|signals| signals.pending & set != 0).then_some(());
-        self.block(wait, is_pending).await?.map_or(Err(Errno::EAGAIN.into()), |()| Ok(Outcome::Passthrough))
+        let wait = Wait {
+            ends_after_pause: true,
+            ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?)
+        };
+        let is_pending = |_: &_| {
+            tracee
+                .signals()
+                .is_ok_and(|signals| signals.pending & set != 0)
+                .then_some(())
+        };
+        self.block(wait, is_pending)
+            .await?
+            .map_or(Err(Errno::EAGAIN.into()), |()| Ok(Outcome::Passthrough))
     }
 
     /// Handles `rt_sigaction`, which stops a thread only for `SIGSEGV`.
     pub(super) fn set_fault_action(&self, action: Ptr) -> SyscallResult {
-        self.process.fault_action.set(self.tracee.read_optional(action)?.or(self.process.fault_action.get()));
+        self.process
+            .fault_action
+            .set(self.tracee.read_optional(action)?.or(self.process.fault_action.get()));
         Ok(Outcome::Passthrough)
     }
 

@@ -113,14 +113,20 @@ impl Thread {
                 && !other.ip().is_unspecified()
                 && !address.ip().is_unspecified()
         };
-        let is_set =
-            |name| file.options.borrow().get(&(libc::SOL_SOCKET, name)).is_some_and(|value| value.starts_with(&[1]));
+        let is_set = |name| {
+            file.options
+                .borrow()
+                .get(&(libc::SOL_SOCKET, name))
+                .is_some_and(|value| value.starts_with(&[1]))
+        };
         let result = socket.borrow_mut().bind(address);
         let is_shared = is_set(libc::SO_REUSEPORT) || is_set(libc::SO_REUSEADDR);
         if result == Err(Errno::EADDRINUSE)
             && (is_shared || self.process.descriptors.borrow().keys().any(is_on_other_interface))
         {
-            return Err(unsupported("several UDP sockets on one port; bind a single one to 0.0.0.0 instead"));
+            return Err(unsupported(
+                "several UDP sockets on one port; bind a single one to 0.0.0.0 instead",
+            ));
         }
         Ok(result?)
     }
@@ -128,10 +134,19 @@ impl Thread {
     pub(super) fn set_option(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: u32);
         let (file, key) = (self.socket_file(fd)?, (level, name));
-        let value = self.tracee.read_slice::<u8>(value, (length as usize).min(MAX_OPTION_BYTES))?;
+        let value = self
+            .tracee
+            .read_slice::<u8>(value, (length as usize).min(MAX_OPTION_BYTES))?;
         let mut integers = [0; 2];
-        bytemuck::bytes_of_mut(&mut integers).iter_mut().zip(&value).for_each(|(byte, given)| *byte = *given);
-        let mut options = if let Object::Tcp(socket) = &file.object { socket.options() } else { TcpOptions::default() };
+        bytemuck::bytes_of_mut(&mut integers)
+            .iter_mut()
+            .zip(&value)
+            .for_each(|(byte, given)| *byte = *given);
+        let mut options = if let Object::Tcp(socket) = &file.object {
+            socket.options()
+        } else {
+            TcpOptions::default()
+        };
         match (key, &file.object) {
             // These options would merge or split datagrams. Programs probe for them.
             ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
@@ -165,8 +180,14 @@ impl Thread {
             ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
             ((libc::SOL_SOCKET, libc::SO_PEERCRED), Object::Unix(socket)) => {
                 // Every peer appears to be the caller's own user.
-                let user = self.process.credentials.get().map_or_else(|| self.user_in_namespace(), |ids| ids[0][1]);
-                [socket.peer().map_or(0, |(_, process)| process), user, user].map(u32::to_ne_bytes).concat()
+                let user = self
+                    .process
+                    .credentials
+                    .get()
+                    .map_or_else(|| self.user_in_namespace(), |ids| ids[0][1]);
+                [socket.peer().map_or(0, |(_, process)| process), user, user]
+                    .map(u32::to_ne_bytes)
+                    .concat()
             }
             ((libc::SOL_TCP, libc::TCP_INFO), Object::Tcp(socket)) => {
                 // Only the state is reported: `TCP_ESTABLISHED`, `TCP_LISTEN` or `TCP_CLOSE`.
@@ -198,7 +219,10 @@ impl Thread {
             }
             Object::Unix(socket) => {
                 let target = self.find_unix_socket(fd, address, length)?;
-                return self.retry_unix(&file, &target, 0, |to| socket.connect(to)).await.and(SUCCESS);
+                return self
+                    .retry_unix(&file, &target, 0, |to| socket.connect(to))
+                    .await
+                    .and(SUCCESS);
             }
             _ => return SUCCESS,
         };
@@ -221,17 +245,21 @@ impl Thread {
     pub(super) async fn accept(&mut self, fd: Fd, address: Ptr, length: Ptr, flags: i32) -> SyscallResult {
         let file = self.socket_file(fd)?;
         let attempt = || match &file.object {
-            Object::Tcp(listener) => {
-                listener.accept().map(|(socket, peer)| (encode_address(peer), Object::Tcp(socket)))
-            }
-            Object::Unix(listener) => listener.accept().and_then(|socket| Ok((socket.peer()?.0, Object::Unix(socket)))),
+            Object::Tcp(listener) => listener
+                .accept()
+                .map(|(socket, peer)| (encode_address(peer), Object::Tcp(socket))),
+            Object::Unix(listener) => listener
+                .accept()
+                .and_then(|socket| Ok((socket.peer()?.0, Object::Unix(socket)))),
             _ => Err(Errno::EOPNOTSUPP),
         };
         let (peer, object) = self.retry(&file, libc::SO_RCVTIMEO, 0, attempt).await?;
         self.write_sized(address, length, &peer)?;
         let outcome = self.open_object(object, flags)?;
         if let (Outcome::Return(fd), Object::Tcp(_)) = (&outcome, &file.object) {
-            self.process.file(*fd as Fd).map(|accepted| accepted.options.replace(file.options.borrow().clone()));
+            self.process
+                .file(*fd as Fd)
+                .map(|accepted| accepted.options.replace(file.options.borrow().clone()));
             self.machine.host.record(schism_trace::EventKind::Accept);
         }
         Ok(outcome)
@@ -270,9 +298,14 @@ fn describe(file: &OpenFile, key: OptionKey) -> Option<i32> {
             (libc::SO_ACCEPTCONN, Object::Unix(socket)) => socket.is_listening().into(),
             (_, Object::Tcp(socket)) => socket_options::get(&socket.options(), key)?,
             (libc::SO_SNDBUF | libc::SO_RCVBUF, _) => {
-                let requested = file.options.borrow().get(&key).and_then(|value| value.first_chunk().copied());
-                requested.map_or(unix::CAPACITY_BYTES, |bytes| socket_options::buffer_bytes(i32::from_ne_bytes(bytes)))
-                    as i32
+                let requested = file
+                    .options
+                    .borrow()
+                    .get(&key)
+                    .and_then(|value| value.first_chunk().copied());
+                requested.map_or(unix::CAPACITY_BYTES, |bytes| {
+                    socket_options::buffer_bytes(i32::from_ne_bytes(bytes))
+                }) as i32
             }
             _ => return None,
         },

@@ -26,7 +26,11 @@ fn file_error(error: io::Error) -> Errno {
 impl Thread {
     fn open_end(&self, fd: Fd, offset_address: Ptr) -> Result<End, Errno> {
         if let Some(file) = self.process.file(fd) {
-            return if offset_address == 0 { Ok(End::Simulated(file)) } else { Err(Errno::ESPIPE) };
+            return if offset_address == 0 {
+                Ok(End::Simulated(file))
+            } else {
+                Err(Errno::ESPIPE)
+            };
         }
         let mut file = self.process.leader.copy_descriptor(fd)?;
         let offset = self
@@ -40,9 +44,10 @@ impl Thread {
     fn advance_end(&self, end: End, bytes: usize) -> Result<(), Errno> {
         match end {
             End::Simulated(_) => Ok(()),
-            End::Kernel(mut file, offset, 0) => {
-                file.seek(SeekFrom::Start(offset + bytes as u64)).map(drop).map_err(file_error)
-            }
+            End::Kernel(mut file, offset, 0) => file
+                .seek(SeekFrom::Start(offset + bytes as u64))
+                .map(drop)
+                .map_err(file_error),
             End::Kernel(_, offset, address) => self.tracee.write(address, offset + bytes as u64),
         }
     }
@@ -71,12 +76,26 @@ impl Thread {
         if !is_allowed {
             return Err(Errno::EINVAL.into());
         }
-        let flags = |end: &End| if flags & SPLICE_F_NONBLOCK != 0 && is_pipe(end) { MSG_DONTWAIT } else { 0 };
+        let flags = |end: &End| {
+            if flags & SPLICE_F_NONBLOCK != 0 && is_pipe(end) {
+                MSG_DONTWAIT
+            } else {
+                0
+            }
+        };
         let mut copied = 0;
         // A blocking `sendfile` copies everything, and `splice` what is available.
         while copied < count && (copied == 0 || call.number == Sysno::sendfile) {
             let max_bytes = (count - copied).min(CHUNK_BYTES);
-            match self.copy_chunk((&source, flags(&source)), (&sink, flags(&sink)), copied as u64, max_bytes).await {
+            match self
+                .copy_chunk(
+                    (&source, flags(&source)),
+                    (&sink, flags(&sink)),
+                    copied as u64,
+                    max_bytes,
+                )
+                .await
+            {
                 Ok(0) => break,
                 Err(SyscallError::Errno(_) | SyscallError::Restartable) if copied > 0 => break,
                 result => copied += self.signal_broken_pipe(result, 0)?,
@@ -87,7 +106,9 @@ impl Thread {
             tokio::time::sleep(self.machine.host.disk_latency()).await;
         }
         self.touch(to.0);
-        [source, sink].into_iter().try_for_each(|end| self.advance_end(end, copied))?;
+        [source, sink]
+            .into_iter()
+            .try_for_each(|end| self.advance_end(end, copied))?;
         Ok(Outcome::Return(copied as u64))
     }
 
@@ -102,21 +123,28 @@ impl Thread {
         let bytes = match source.0 {
             // The bytes stay in the source until the destination has taken them.
             End::Simulated(file) => {
-                self.retry(file, SO_RCVTIMEO, source.1, || file.object.read(max_bytes, true)).await?.bytes
+                self.retry(file, SO_RCVTIMEO, source.1, || file.object.read(max_bytes, true))
+                    .await?
+                    .bytes
             }
             End::Kernel(file, offset, _) => {
                 let mut bytes = vec![0; max_bytes];
-                let length = self.with_disk(|| file.read_at(&mut bytes, offset + done)).map_err(file_error)?;
+                let length = self
+                    .with_disk(|| file.read_at(&mut bytes, offset + done))
+                    .map_err(file_error)?;
                 bytes.truncate(length);
                 bytes
             }
         };
         let length = match sink.0 {
             _ if bytes.is_empty() => return Ok(0),
-            End::Simulated(file) => self.retry(file, SO_SNDTIMEO, sink.1, || file.object.write(&bytes)).await?,
-            End::Kernel(file, offset, _) => {
-                self.with_disk(|| file.write_at(&bytes, offset + done)).map_err(file_error)?
+            End::Simulated(file) => {
+                self.retry(file, SO_SNDTIMEO, sink.1, || file.object.write(&bytes))
+                    .await?
             }
+            End::Kernel(file, offset, _) => self
+                .with_disk(|| file.write_at(&bytes, offset + done))
+                .map_err(file_error)?,
         };
         if let End::Simulated(file) = source.0 {
             file.object.read(length, false)?;

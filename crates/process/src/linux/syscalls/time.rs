@@ -44,11 +44,16 @@ impl Thread {
     }
 
     pub(super) fn time_left(&self, deadline: Option<Deadline>) -> u64 {
-        deadline.map_or(0, |deadline| self.machine.clock.resolve(deadline)).saturating_sub(self.machine.clock.now())
+        deadline
+            .map_or(0, |deadline| self.machine.clock.resolve(deadline))
+            .saturating_sub(self.machine.clock.now())
     }
 
     fn read_time(&self, address: Ptr, unit: Unit) -> Result<Option<u64>, Errno> {
-        self.tracee.read_optional(address)?.map(|time| unit.to_nanos(time)).transpose()
+        self.tracee
+            .read_optional(address)?
+            .map(|time| unit.to_nanos(time))
+            .transpose()
     }
 
     /// Reads an optional duration, and returns the deadline that it sets.
@@ -58,7 +63,10 @@ impl Thread {
 
     /// Reads an optional time of the clock with this ID.
     pub(super) fn read_deadline(&self, address: Ptr, clock_id: ClockId) -> Result<Option<Deadline>, Errno> {
-        Ok(self.read_time(address, Unit::Nanos)?.map(|ns| Deadline { ns, is_wall_time: is_wall_clock(clock_id) }))
+        Ok(self.read_time(address, Unit::Nanos)?.map(|ns| Deadline {
+            ns,
+            is_wall_time: is_wall_clock(clock_id),
+        }))
     }
 
     pub(super) fn read_clock(&self, call: Call) -> SyscallResult {
@@ -81,11 +89,17 @@ impl Thread {
 
     pub(super) async fn sleep(&mut self, clock_id: ClockId, flags: i32, time: Ptr, remaining: Ptr) -> SyscallResult {
         let is_absolute = flags & libc::TIMER_ABSTIME != 0;
-        let deadline =
-            if is_absolute { self.read_deadline(time, clock_id) } else { self.read_timeout(time, Unit::Nanos) }?;
-        let result = self.block(Wait::until(Some(deadline.ok_or(Errno::EFAULT)?)), |_| None::<()>).await;
+        let deadline = if is_absolute {
+            self.read_deadline(time, clock_id)
+        } else {
+            self.read_timeout(time, Unit::Nanos)
+        }?;
+        let result = self
+            .block(Wait::until(Some(deadline.ok_or(Errno::EFAULT)?)), |_| None::<()>)
+            .await;
         if result.is_err() && !is_absolute {
-            self.tracee.write_optional(remaining, Unit::Nanos.split(self.time_left(deadline)))?;
+            self.tracee
+                .write_optional(remaining, Unit::Nanos.split(self.time_left(deadline)))?;
         }
         result.and(SUCCESS)
     }
@@ -98,7 +112,9 @@ impl Thread {
 
     /// Returns the interval of a timer and the time until it expires.
     fn timer_setting(&self, timer: &Option<Timer>) -> [u64; 2] {
-        timer.as_ref().map_or([0, 0], |timer| timer.setting(&self.machine.clock))
+        timer
+            .as_ref()
+            .map_or([0, 0], |timer| timer.setting(&self.machine.clock))
     }
 
     /// Replaces a timer with the one that the `struct itimerspec` at `new` describes, unless that is null. Writes the
@@ -112,13 +128,24 @@ impl Thread {
         old: Ptr,
         on_expiry: impl Fn(u64) + 'static,
     ) -> SyscallResult {
-        let previous = self.timer_setting(&timer.borrow()).map(|nanos| Unit::Nanos.split(nanos));
+        let previous = self
+            .timer_setting(&timer.borrow())
+            .map(|nanos| Unit::Nanos.split(nanos));
         if let Some(setting) = self.tracee.read_optional::<[[u64; 2]; 2]>(new)? {
-            let (clock, interval, ns) =
-                (&self.machine.clock, Unit::Nanos.to_nanos(setting[0])?, Unit::Nanos.to_nanos(setting[1])?);
+            let (clock, interval, ns) = (
+                &self.machine.clock,
+                Unit::Nanos.to_nanos(setting[0])?,
+                Unit::Nanos.to_nanos(setting[1])?,
+            );
             let is_absolute = flags & libc::TIMER_ABSTIME != 0;
-            let deadline =
-                if is_absolute { Deadline { ns, is_wall_time: is_wall_clock(clock_id) } } else { clock.after(ns) };
+            let deadline = if is_absolute {
+                Deadline {
+                    ns,
+                    is_wall_time: is_wall_clock(clock_id),
+                }
+            } else {
+                clock.after(ns)
+            };
             timer.replace((ns > 0).then(|| Timer::start(clock, deadline, interval, on_expiry)));
         }
         self.tracee.write_optional(old, previous)?;
@@ -127,15 +154,24 @@ impl Thread {
 
     pub(super) fn timerfd(&self, fd: Fd, flags: i32, new: Ptr, old: Ptr) -> SyscallResult {
         let file = self.process.file(fd).ok_or(Errno::EBADF)?;
-        let Object::TimerFd { clock_id, expiries, timer } = &file.object else { return Err(Errno::EINVAL.into()) };
+        let Object::TimerFd {
+            clock_id,
+            expiries,
+            timer,
+        } = &file.object
+        else {
+            return Err(Errno::EINVAL.into());
+        };
         if new != 0 {
             expiries.clear();
         }
         let (added, cancelled) = (expiries.clone(), expiries.clone());
         self.set_timer(timer, *clock_id, flags, new, old, move |count| added.add(count))?;
         const CANCELS: i32 = libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET;
-        if let Some(timer) =
-            timer.borrow_mut().as_mut().filter(|_| flags & CANCELS == CANCELS && is_wall_clock(*clock_id))
+        if let Some(timer) = timer
+            .borrow_mut()
+            .as_mut()
+            .filter(|_| flags & CANCELS == CANCELS && is_wall_clock(*clock_id))
         {
             timer.watch_steps(&self.machine.clock, move || cancelled.cancel());
         }
@@ -146,10 +182,17 @@ impl Thread {
         if clock_id < 0 || matches!(clock_id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID) {
             return self.refuse("timer_create", Errno::EINVAL, false);
         }
-        let id = self.process.timers.borrow().last_key_value().map_or(0, |(id, _)| id + 1);
+        let id = self
+            .process
+            .timers
+            .borrow()
+            .last_key_value()
+            .map_or(0, |(id, _)| id + 1);
         // These are the first fields of `struct sigevent`.
         let [value @ .., signal, method, thread_id] =
-            self.tracee.read_optional(event)?.unwrap_or([id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0]);
+            self.tracee
+                .read_optional(event)?
+                .unwrap_or([id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0]);
         let find_thread = || {
             let threads = self.process.threads.borrow();
             threads
@@ -165,7 +208,16 @@ impl Thread {
             _ => (signal, None),
         };
         let (process, (overruns, timer)) = (self.process.leader, Default::default());
-        let timer = SignalTimer { id, clock_id, signal, value, process, thread, overruns, timer };
+        let timer = SignalTimer {
+            id,
+            clock_id,
+            signal,
+            value,
+            process,
+            thread,
+            overruns,
+            timer,
+        };
         self.tracee.write(id_address, id)?;
         self.process.timers.borrow_mut().insert(id, Rc::new(timer));
         SUCCESS
@@ -175,7 +227,12 @@ impl Thread {
         decode!(call, id: i32);
         let timer = self.process.timers.borrow().get(&id).cloned().ok_or(Errno::EINVAL)?;
         let (expiring, signals) = (Rc::downgrade(&timer), self.machine.signals.clone());
-        let on_expiry = move |count| expiring.upgrade().into_iter().for_each(|timer| timer.expire(count, &signals));
+        let on_expiry = move |count| {
+            expiring
+                .upgrade()
+                .into_iter()
+                .for_each(|timer| timer.expire(count, &signals))
+        };
         match_call!(call, {
             timer_settime(_id: i32, flags: i32, new: Ptr, old: Ptr) =>
                 self.set_timer(&timer.timer, timer.clock_id, flags, new, old, on_expiry),
@@ -217,7 +274,8 @@ impl Thread {
             let [interval, first] = self.tracee.read_optional::<[[u64; 2]; 2]>(new)?.unwrap_or_default();
             self.set_alarm(Unit::Micros.to_nanos(interval)?, Unit::Micros.to_nanos(first)?);
         }
-        self.tracee.write_optional(old, previous.map(|nanos| Unit::Micros.split(nanos)))?;
+        self.tracee
+            .write_optional(old, previous.map(|nanos| Unit::Micros.split(nanos)))?;
         SUCCESS
     }
 

@@ -22,13 +22,18 @@ const MAX_PASSED_FILES: usize = 253;
 
 /// Returns the path in a `sockaddr_un`, unless the name is abstract or missing.
 fn path_of(address: &[u8]) -> Option<String> {
-    let path = address.get(2..)?.split(|byte| *byte == 0).next().filter(|path| !path.is_empty())?;
+    let path = address
+        .get(2..)?
+        .split(|byte| *byte == 0)
+        .next()
+        .filter(|path| !path.is_empty())?;
     Some(String::from_utf8_lossy(path).into_owned())
 }
 
 impl Thread {
     fn read_unix_address(&self, address: Ptr, length: u32) -> Result<Vec<u8>, Errno> {
-        self.tracee.read_slice(address, (length as usize).min(size_of::<libc::sockaddr_un>()))
+        self.tracee
+            .read_slice(address, (length as usize).min(size_of::<libc::sockaddr_un>()))
     }
 
     /// Binds a socket and returns its address. The kernel binds the placeholder, which creates the file.
@@ -48,7 +53,10 @@ impl Thread {
                 name = path.map_or(name.clone(), |path| [&name[..2], path.as_bytes(), &[0]].concat());
             }
         }
-        self.machine.unix_sockets.borrow_mut().insert(name.clone(), Rc::downgrade(file));
+        self.machine
+            .unix_sockets
+            .borrow_mut()
+            .insert(name.clone(), Rc::downgrade(file));
         Ok(name)
     }
 
@@ -61,15 +69,27 @@ impl Thread {
             Some(_) => {
                 self.execute(Sysno::connect, &[fd as u64, address, length.into()])?;
                 let placeholder = self.process.leader.copy_descriptor(fd)?;
-                let peer =
-                    net::getpeername(&placeholder).ok().flatten().and_then(|peer| SocketAddrUnix::try_from(peer).ok());
+                let peer = net::getpeername(&placeholder)
+                    .ok()
+                    .flatten()
+                    .and_then(|peer| SocketAddrUnix::try_from(peer).ok());
                 net::connect_unspec(&placeholder).map_err(cannot("disconnect a socket"))?;
-                name =
-                    [&name[..2], peer.as_ref().and_then(SocketAddrUnix::path_bytes).unwrap_or_default(), &[0]].concat();
+                name = [
+                    &name[..2],
+                    peer.as_ref().and_then(SocketAddrUnix::path_bytes).unwrap_or_default(),
+                    &[0],
+                ]
+                .concat();
             }
             None => {}
         }
-        Ok(self.machine.unix_sockets.borrow().get(&name).cloned().ok_or(Errno::ECONNREFUSED)?)
+        Ok(self
+            .machine
+            .unix_sockets
+            .borrow()
+            .get(&name)
+            .cloned()
+            .ok_or(Errno::ECONNREFUSED)?)
     }
 
     /// Like [`Thread::retry`], for a call that waits until the socket `target` has room.
@@ -82,7 +102,9 @@ impl Thread {
     ) -> Result<T, SyscallError> {
         self.retry_with_waker(file, libc::SO_SNDTIMEO, flags, |waker| {
             let target = target.upgrade().ok_or(Errno::ECONNREFUSED)?;
-            let Object::Unix(target) = &target.object else { return Err(Errno::ECONNREFUSED) };
+            let Object::Unix(target) = &target.object else {
+                return Err(Errno::ECONNREFUSED);
+            };
             waker.into_iter().for_each(|waker| target.wake_when_drained(waker));
             attempt(target)
         })
@@ -103,7 +125,10 @@ impl Thread {
                 return Err(Errno::EINVAL.into());
             }
             for fd in self.tracee.read_slice::<Fd>(address + CONTROL_HEADER_BYTES, count)? {
-                files.push((Rc::new(self.process.leader.copy_descriptor(fd)?), self.process.descriptor(fd)));
+                files.push((
+                    Rc::new(self.process.leader.copy_descriptor(fd)?),
+                    self.process.descriptor(fd),
+                ));
             }
             address += (bytes as u64).next_multiple_of(8);
         }
@@ -121,17 +146,24 @@ impl Thread {
         control: [u64; 2],
         flags: i32,
     ) -> Result<(u64, bool), SyscallError> {
-        self.send_to_placeholder(fd, &files).map_err(cannot("pass a descriptor"))?;
+        self.send_to_placeholder(fd, &files)
+            .map_err(cannot("pass a descriptor"))?;
         let flags = flags & libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT;
         let header = [0, 0, 0, 0, control[0], control[1], 0];
         let [.., length, result_flags] = self.with_scratch(bytemuck::cast_slice(&header), |address| {
             self.execute(Sysno::recvmsg, &[fd as u64, address, flags as u64])?;
             Ok(self.tracee.read::<[u64; 7]>(address)?)
         })?;
-        let control_bytes = self.tracee.read_optional::<u64>(if length > 0 { control[0] } else { 0 })?.unwrap_or(0);
+        let control_bytes = self
+            .tracee
+            .read_optional::<u64>(if length > 0 { control[0] } else { 0 })?
+            .unwrap_or(0);
         let count = control_bytes.saturating_sub(CONTROL_HEADER_BYTES) as usize / size_of::<i32>();
-        for (fd, (_, descriptor)) in
-            self.tracee.read_slice::<Fd>(control[0] + CONTROL_HEADER_BYTES, count)?.into_iter().zip(files)
+        for (fd, (_, descriptor)) in self
+            .tracee
+            .read_slice::<Fd>(control[0] + CONTROL_HEADER_BYTES, count)?
+            .into_iter()
+            .zip(files)
         {
             self.process.set_descriptor(fd, descriptor);
         }
@@ -146,7 +178,8 @@ impl Thread {
         let mut address = SocketAddrUnix::try_from(net::getsockname(&placeholder)?)?;
         if let Some(path) = address.path_bytes() {
             address = SocketAddrUnix::new(
-                self.tracee.proc_path(&proc_entry(libc::AT_FDCWD, &String::from_utf8_lossy(path))),
+                self.tracee
+                    .proc_path(&proc_entry(libc::AT_FDCWD, &String::from_utf8_lossy(path))),
             )?;
         }
         let descriptors: Vec<_> = files.iter().map(|(file, _)| file.as_fd()).collect();

@@ -19,15 +19,28 @@ impl<F: Fn(&RunSpec) -> Option<Evidence> + Sync> ShrinkOracle for HashingOracle<
         *sequence_hash = rng::hash_bytes(*sequence_hash, outline(candidate).as_bytes());
         let evidence = (self.0)(candidate);
         let trial = FakeOracle(|_: &RunSpec| evidence.is_some()).run(candidate);
-        let Some(Evidence(operations, at_ms)) = evidence else { return trial };
-        let failed = vec![FailedCheck { operations, ..FailedCheck::new(BROKEN, "it is") }];
-        TrialResult { failed, at_ns: at_ms.map(|ms| ms * 1_000_000), ..trial }
+        let Some(Evidence(operations, at_ms)) = evidence else {
+            return trial;
+        };
+        let failed = vec![FailedCheck {
+            operations,
+            ..FailedCheck::new(BROKEN, "it is")
+        }];
+        TrialResult {
+            failed,
+            at_ns: at_ms.map(|ms| ms * 1_000_000),
+            ..trial
+        }
     }
 }
 
 /// Formats the fields that shrinking changes, independently of the run file format.
 fn outline(spec: &RunSpec) -> String {
-    let mut text = format!("{:?} jitter {}", RunSize::from_spec(spec), spec.settings.messages.jitter_ms);
+    let mut text = format!(
+        "{:?} jitter {}",
+        RunSize::from_spec(spec),
+        spec.settings.messages.jitter_ms
+    );
     for fault in &spec.faults {
         write!(text, "\n{} {:?} {}", fault.at_ms, fault.for_ms, fault.kind).unwrap();
     }
@@ -43,12 +56,23 @@ fn outline(spec: &RunSpec) -> String {
 /// Shrinks one case and returns a summary line: the number of runs, the final size, and the hash of all candidates.
 fn summarize_case(name: &str, simulated_s: u64, fails: impl Fn(&RunSpec) -> Option<Evidence> + Sync) -> String {
     let oracle = HashingOracle(fails, Mutex::new(0));
-    let limits = ShrinkLimits { jobs: 1, simulated_ms: simulated_s * 1000 };
+    let limits = ShrinkLimits {
+        jobs: 1,
+        simulated_ms: simulated_s * 1000,
+    };
     let shrunk = shrink(&recorded(3), BROKEN, &oracle, &limits).unwrap();
     let sequence_hash = *oracle.1.lock().unwrap();
     let parallel = shrink(&recorded(3), BROKEN, &oracle, &ShrinkLimits { jobs: 3, ..limits }).unwrap();
     assert_eq!(shrunk, parallel, "{name}");
-    let RunSize { faults, message_faults, operations, nodes, clients, keys, duration_ms } = shrunk.after;
+    let RunSize {
+        faults,
+        message_faults,
+        operations,
+        nodes,
+        clients,
+        keys,
+        duration_ms,
+    } = shrunk.after;
     let needed = shrunk.necessity.iter().filter(|row| row.needed).count();
     format!(
         "{name}: {} runs, {faults} faults, {message_faults} message faults, {operations} operations, {nodes} nodes, {clients} clients, {keys} keys, \
@@ -68,7 +92,11 @@ fn needs_reported_operations(spec: &RunSpec) -> Option<Evidence> {
 /// and 120 are also present, and otherwise only by a final read.
 fn may_need_final_reads(spec: &RunSpec) -> Option<Evidence> {
     let fails = RunSize::from_spec(spec).faults > 0 && has_operation(spec, 40);
-    let second = if has_operation(spec, 90) && has_operation(spec, 120) { 90 } else { 1_000_000 };
+    let second = if has_operation(spec, 90) && has_operation(spec, 120) {
+        90
+    } else {
+        1_000_000
+    };
     fails.then(|| Evidence(vec![vec![40, second]], Some(21_000)))
 }
 
@@ -92,7 +120,11 @@ fn needs_message_faults(message_faults: usize) -> impl Fn(&RunSpec) -> Option<Ev
 /// Requires one operation. While there are message faults, that operation exposes the failure; otherwise a final read
 /// exposes it.
 fn is_seen_later_without_message_faults(spec: &RunSpec) -> Option<Evidence> {
-    let exposed_by = if RunSize::from_spec(spec).message_faults > 0 { 40 } else { 1_000_000 };
+    let exposed_by = if RunSize::from_spec(spec).message_faults > 0 {
+        40
+    } else {
+        1_000_000
+    };
     has_operation(spec, 40).then(|| Evidence(vec![vec![exposed_by]], Some(21_000)))
 }
 
@@ -106,7 +138,10 @@ fn needs_fault_while_message_faults_remain(spec: &RunSpec) -> Option<Evidence> {
 fn needs_cas() -> impl Fn(&RunSpec) -> Option<Evidence> + Sync {
     let cas = |spec: &RunSpec| -> Vec<u32> {
         let script = spec.script.iter();
-        script.filter(|op| matches!(op.op, Op::Cas { .. })).map(|op| op.id).collect()
+        script
+            .filter(|op| matches!(op.op, Op::Cas { .. }))
+            .map(|op| op.id)
+            .collect()
     };
     let needed = cas(&recorded(3).spec)[..4].to_vec();
     move |spec| {
@@ -117,8 +152,10 @@ fn needs_cas() -> impl Fn(&RunSpec) -> Option<Evidence> + Sync {
 
 /// Requires a long, late fault, followed shortly by operations of two clients on different keys.
 fn needs_long_fault(spec: &RunSpec) -> Option<Evidence> {
-    let long_fault =
-        spec.faults.iter().find(|fault| fault.for_ms.is_some_and(|length| length > 700) && fault.at_ms >= 1500)?;
+    let long_fault = spec
+        .faults
+        .iter()
+        .find(|fault| fault.for_ms.is_some_and(|length| length > 700) && fault.at_ms >= 1500)?;
     let soon = |op: &&ScriptedOp| op.at_us / 1000 >= long_fault.at_ms && op.at_us / 1000 < long_fault.at_ms + 2500;
     let mut operations = spec.script.iter().filter(soon);
     let first = operations.next()?;
@@ -148,16 +185,28 @@ fn candidate_sequence_matches_snapshot() {
         summarize_case("8 messages", unbounded, needs_message_faults(8)),
         summarize_case("13 messages, no budget", 1, needs_message_faults(13)),
         summarize_case("message faults", unbounded, is_seen_later_without_message_faults),
-        summarize_case("one until another, no budget", 1, needs_fault_while_message_faults_remain),
+        summarize_case(
+            "one until another, no budget",
+            1,
+            needs_fault_while_message_faults_remain,
+        ),
         summarize_case("comparison", unbounded, needs_cas()),
         summarize_case("time", unbounded, needs_long_fault),
         summarize_case("time, small budget", 300, needs_long_fault),
     ]
     .into_iter()
     .chain([190, 320].map(|budget| {
-        summarize_case(&format!("message faults, budget {budget}"), budget, is_seen_later_without_message_faults)
+        summarize_case(
+            &format!("message faults, budget {budget}"),
+            budget,
+            is_seen_later_without_message_faults,
+        )
     }))
     .chain((0..16).map(|seed| summarize_case(&format!("whim {seed}"), unbounded, needs_random_elements(seed))))
     .collect::<String>();
-    assert_eq!(actual, include_str!("candidate_sequence.txt"), "the new table:\n{actual}");
+    assert_eq!(
+        actual,
+        include_str!("candidate_sequence.txt"),
+        "the new table:\n{actual}"
+    );
 }

@@ -30,7 +30,11 @@ impl Service for LogService {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let log = if self.durability == Durability::Volatile { Arc::default() } else { self.log.clone() };
+        let log = if self.durability == Durability::Volatile {
+            Arc::default()
+        } else {
+            self.log.clone()
+        };
         let (task_host, request_lock) = (host.clone(), tokio::sync::Mutex::new(()));
         let respond = async move |op: LogOp| {
             let _guard = request_lock.lock().await;
@@ -46,7 +50,9 @@ impl Service for LogService {
 
     async fn call(&self, client: &Host, call: CallRequest<'_, LogOp>) -> CallResult<LogResponse> {
         if call.node != "n1" {
-            return CallResult::Refused { leader_hint: Some("n1".into()) };
+            return CallResult::Refused {
+                leader_hint: Some("n1".into()),
+            };
         }
         send_request(client, call.node, call.op).await
     }
@@ -66,13 +72,19 @@ fn apply(log: &mut Vec<u64>, op: LogOp) -> LogResponse {
 
 #[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4)]
 fn durable_log_passes() -> LogService {
-    LogService { log: Arc::default(), durability: Durability::Durable }
+    LogService {
+        log: Arc::default(),
+        durability: Durability::Durable,
+    }
 }
 
 #[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by another test"]
 fn loses_records() -> LogService {
-    LogService { log: Arc::default(), durability: Durability::Volatile }
+    LogService {
+        log: Arc::default(),
+        durability: Durability::Volatile,
+    }
 }
 
 #[test]
@@ -82,7 +94,12 @@ fn lost_record_is_reported_and_shrunk_result_is_reused() {
     let marked: Vec<&String> = first.iter().filter(|line| line.starts_with("> client ")).collect();
     assert!(marked.len() == 2 && marked[0].contains("Append"), "{first:#?}");
     let second = failure_output("builtin_model::loses_records", &[]);
-    assert!(second.iter().any(|line| line.contains("(cached from an earlier run; still fails)")), "{second:#?}");
+    assert!(
+        second
+            .iter()
+            .any(|line| line.contains("(cached from an earlier run; still fails)")),
+        "{second:#?}"
+    );
     assert!(second.iter().any(|line| marked.contains(&line)), "{second:#?}");
 }
 
@@ -92,8 +109,18 @@ fn default_scenario_hits_two_millisecond_window() {
     // A target serves only one run, so it cannot be measured first.
     scenario.swarm = None;
 
-    let verdict =
-        |durability, seed| run_service(LogService { log: Arc::default(), durability }, &scenario, seed).outcome.verdict;
+    let verdict = |durability, seed| {
+        run_service(
+            LogService {
+                log: Arc::default(),
+                durability,
+            },
+            &scenario,
+            seed,
+        )
+        .outcome
+        .verdict
+    };
     let fails = |durability, seeds: u64| (0..seeds).any(|seed| verdict(durability, seed) == Verdict::Violation);
     assert!(fails(Durability::NonAtomic, 20) && !fails(Durability::Durable, 5));
 }

@@ -49,17 +49,27 @@ impl<M: WorkloadModel> Gossip<M> {
     }
 
     fn handle(&self, host: &Host, op: M::Op, updates: &mut Updates<M>) -> M::Ret {
-        let mut known: Vec<&M::Op> =
-            updates.values().filter(|known| self.model.key(known) == self.model.key(&op)).collect();
+        let mut known: Vec<&M::Op> = updates
+            .values()
+            .filter(|known| self.model.key(known) == self.model.key(&op))
+            .collect();
         match self.bug {
             Bug::FirstWriterWins => known.reverse(),
             Bug::AppliesTwice if host.name() == "n2" => known.extend(known.clone()),
             _ => {}
         }
-        let state = known.iter().fold(self.model.initial(), |state, op| self.model.step(&state, op, None).unwrap());
+        let state = known.iter().fold(self.model.initial(), |state, op| {
+            self.model.step(&state, op, None).unwrap()
+        });
         let response = (self.respond)(&state, &op);
         if let Some(op) = (self.to_update)(&state, op).filter(|op| !self.model.is_read(op)) {
-            updates.insert((updates.last_key_value().map_or(0, |((time, _), _)| time + 1), host.id().0), op);
+            updates.insert(
+                (
+                    updates.last_key_value().map_or(0, |((time, _), _)| time + 1),
+                    host.id().0,
+                ),
+                op,
+            );
         }
         response
     }
@@ -86,8 +96,10 @@ where
         if self.bug == Bug::Volatile {
             self.with_updates(&host, BTreeMap::clear);
         }
-        let (peers, clients) =
-            (UdpSocket::bind("0.0.0.0:1").await.unwrap(), UdpSocket::bind("0.0.0.0:2").await.unwrap());
+        let (peers, clients) = (
+            UdpSocket::bind("0.0.0.0:1").await.unwrap(),
+            UdpSocket::bind("0.0.0.0:2").await.unwrap(),
+        );
         let (mut gossip, mut request) = (vec![0; 65_536], [0; 64]);
         let (mut timer, mut sent) = (tokio::time::interval(GOSSIP_INTERVAL), Updates::<M>::new());
         loop {
@@ -118,7 +130,10 @@ where
             return CallResult::refused();
         }
         let (socket, mut response) = (UdpSocket::bind("0.0.0.0:0").await.unwrap(), vec![0; 4096]);
-        socket.send_to(&postcard::to_stdvec(call.op).unwrap(), (call.node, 2)).await.unwrap();
+        socket
+            .send_to(&postcard::to_stdvec(call.op).unwrap(), (call.node, 2))
+            .await
+            .unwrap();
         socket.recv(&mut response).await.unwrap();
         CallResult::Ok(postcard::from_bytes(&response).unwrap())
     }
@@ -131,12 +146,24 @@ fn set(bug: Bug) -> Gossip<Set> {
         SetOp::Add(_) => SetResponse::Added,
         SetOp::Read => SetResponse::Elements(set.iter().copied().collect()),
     };
-    Gossip { model: Set, bug, respond, to_update: |_, op| Some(op), disks: Mutex::default() }
+    Gossip {
+        model: Set,
+        bug,
+        respond,
+        to_update: |_, op| Some(op),
+        disks: Mutex::default(),
+    }
 }
 
 fn counter(bug: Bug) -> Gossip<Counter> {
     let respond = |total: &u64, op: &CounterOp| (*op == CounterOp::Read).then_some(*total);
-    Gossip { model: Counter, bug, respond, to_update: |_, op| Some(op), disks: Mutex::default() }
+    Gossip {
+        model: Counter,
+        bug,
+        respond,
+        to_update: |_, op| Some(op),
+        disks: Mutex::default(),
+    }
 }
 
 fn key_value(bug: Bug) -> Gossip<KeyValue> {
@@ -150,7 +177,13 @@ fn key_value(bug: Bug) -> Gossip<KeyValue> {
         Op::Cas { key, expected, new } => (expected == *value).then_some(Op::Put { key, value: new }),
         op => Some(op),
     };
-    Gossip { model: KeyValue, bug, respond, to_update, disks: Mutex::default() }
+    Gossip {
+        model: KeyValue,
+        bug,
+        respond,
+        to_update,
+        disks: Mutex::default(),
+    }
 }
 
 fn scenario() -> Scenario {
@@ -161,7 +194,10 @@ fn scenario() -> Scenario {
 fn assert_fails(service: impl Service, check: &str, text: &str) {
     let outcome = run_service(service, &scenario(), 0).outcome;
     let first = outcome.violations.first().expect("the run should fail");
-    assert!(first.check.name() == check && first.certificate.to_string().contains(text), "{first:?}");
+    assert!(
+        first.check.name() == check && first.certificate.to_string().contains(text),
+        "{first:?}"
+    );
 }
 
 #[schism::test(scenario = "tests/library/harness/gossip.toml", seeds = 3)]
@@ -186,14 +222,26 @@ fn gossip_is_not_linearizable() {
 
 #[test]
 fn lost_update_fails_although_the_replicas_agree() {
-    assert_fails(set(Bug::Volatile), "convergence", "lacks an update: the acknowledged add of");
-    assert_fails(counter(Bug::Volatile), "convergence", "lacks an update: the acknowledged adds sum to");
+    assert_fails(
+        set(Bug::Volatile),
+        "convergence",
+        "lacks an update: the acknowledged add of",
+    );
+    assert_fails(
+        counter(Bug::Volatile),
+        "convergence",
+        "lacks an update: the acknowledged adds sum to",
+    );
     assert_fails(key_value(Bug::FirstWriterWins), "convergence", "later acknowledged");
 }
 
 #[test]
 fn replicas_that_never_converge_fail() {
-    assert_fails(key_value(Bug::SendsOnce), "convergence", "the replicas did not converge");
+    assert_fails(
+        key_value(Bug::SendsOnce),
+        "convergence",
+        "the replicas did not converge",
+    );
     assert_fails(set(Bug::Refuses), "convergence", "n2 did not respond to its final read");
 }
 
@@ -208,5 +256,9 @@ fn permanent_fault_is_inconclusive() {
     scenario.faults[0].for_ms = None;
     let outcome = run_service(set(Bug::None), &scenario, 0).outcome;
     assert_eq!(outcome.verdict, Verdict::Inconclusive, "{:?}", outcome.violations);
-    assert!(outcome.inconclusive.concat().contains("convergence was not checked"), "{:?}", outcome.inconclusive);
+    assert!(
+        outcome.inconclusive.concat().contains("convergence was not checked"),
+        "{:?}",
+        outcome.inconclusive
+    );
 }

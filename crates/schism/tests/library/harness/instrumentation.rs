@@ -70,14 +70,18 @@ impl Service for Instrumented {
                 self.fired_ms.lock().unwrap().push(now_ms);
             }
             // The trace shows whether the fault point has changed the host's random numbers.
-            host.record(schism::trace::EventKind::Sync { writes: host.random() as u32 });
+            host.record(schism::trace::EventKind::Sync {
+                writes: host.random() as u32,
+            });
             host.sleep(2 * MS).await;
         }
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<Option<u64>> {
         client.sleep(MS).await;
-        let CounterOp::Add(amount) = *call.op else { return CallResult::Ok(Some(self.total.load(Relaxed))) };
+        let CounterOp::Add(amount) = *call.op else {
+            return CallResult::Ok(Some(self.total.load(Relaxed)));
+        };
         sometimes!(amount == 1, "an increment");
         sometimes!(amount == 0, "an empty add");
         if amount > 1 {
@@ -118,25 +122,61 @@ fn fault_point_fires_in_some_runs_and_never_during_recovery() {
     let enabled: Vec<usize> = (0..8).filter(|seed| !runs[*seed].is_empty()).collect();
     assert!((2..=6).contains(&enabled.len()), "{enabled:?}");
     // Each run reaches the fault point 500 times before the recovery period.
-    assert!(enabled.iter().all(|seed| (25..=75).contains(&runs[*seed].len())), "{runs:?}");
+    assert!(
+        enabled.iter().all(|seed| (25..=75).contains(&runs[*seed].len())),
+        "{runs:?}"
+    );
     assert!(runs.iter().flatten().all(|at_ms| *at_ms < DURATION_MS), "{runs:?}");
     let seed = enabled[0] as u64;
     assert!(fired_ms(seed) == runs[enabled[0]] && runs[enabled[0]] != runs[enabled[1]]);
-    let digest = |has_no_fault_point| outcome(Instrumented { has_no_fault_point, ..Default::default() }, seed).digest;
-    assert_eq!(digest(false), digest(true), "a fault point should not affect other random numbers");
-    assert!(!buggify!("tick", 1.0), "a fault point should not fire outside a simulation");
+    let digest = |has_no_fault_point| {
+        outcome(
+            Instrumented {
+                has_no_fault_point,
+                ..Default::default()
+            },
+            seed,
+        )
+        .digest
+    };
+    assert_eq!(
+        digest(false),
+        digest(true),
+        "a fault point should not affect other random numbers"
+    );
+    assert!(
+        !buggify!("tick", 1.0),
+        "a fault point should not fire outside a simulation"
+    );
 }
 
 #[test]
 fn failed_invariant_and_final_state_are_violations() {
     for (bug, start, end) in [
-        (Bug::SharesToken, "0.099 s: `check_invariants` panicked at crates/schism/tests", "two nodes hold the token"),
-        (Bug::KeepsToken, "2.000 s: `check_final_state` panicked at crates/schism/tests", "the token is still held"),
+        (
+            Bug::SharesToken,
+            "0.099 s: `check_invariants` panicked at crates/schism/tests",
+            "two nodes hold the token",
+        ),
+        (
+            Bug::KeepsToken,
+            "2.000 s: `check_final_state` panicked at crates/schism/tests",
+            "the token is still held",
+        ),
     ] {
-        let outcome = outcome(Instrumented { bug, ..Default::default() }, 0);
+        let outcome = outcome(
+            Instrumented {
+                bug,
+                ..Default::default()
+            },
+            0,
+        );
         assert_eq!(outcome.failed_checks(), [CheckName::Assertion]);
         let explanation = outcome.violations[0].certificate.to_string();
-        assert!(explanation.starts_with(start) && explanation.ends_with(end), "{explanation}");
+        assert!(
+            explanation.starts_with(start) && explanation.ends_with(end),
+            "{explanation}"
+        );
     }
 }
 
@@ -164,13 +204,20 @@ fn summary_lists_sites_that_were_true_never_true_and_never_reached() {
 #[schism::test(scenario = "tests/library/harness/no-faults.toml", seeds = 8)]
 #[ignore = "expected to fail; run as a subprocess by another test"]
 fn retries_twice() -> Instrumented {
-    Instrumented { bug: Bug::AppliesTwice, has_no_fault_point: true, ..Default::default() }
+    Instrumented {
+        bug: Bug::AppliesTwice,
+        has_no_fault_point: true,
+        ..Default::default()
+    }
 }
 
 #[test]
 fn bug_behind_a_fault_point_is_shrunk_and_replayed() {
     let report = failure_output("instrumentation::retries_twice", &[("SCHISM_SHRINK", "60")]);
-    assert!(report[0].ends_with("linearizability") && report[1].starts_with("minimized to"), "{report:#?}");
+    assert!(
+        report[0].ends_with("linearizability") && report[1].starts_with("minimized to"),
+        "{report:#?}"
+    );
     let (name, value) = env_assignment(&report, "minimized:");
     let replayed = failure_output("instrumentation::retries_twice", &[(&name, &value)]);
     for lines in [report, replayed] {
@@ -182,7 +229,12 @@ fn bug_behind_a_fault_point_is_shrunk_and_replayed() {
 async fn script_controls_fault_points(cluster: Cluster<Instrumented>) {
     for may_fire in [false, true, false] {
         // A run enables each of these with a probability of one half.
-        let fired = [buggify!("a", 1.0), buggify!("b", 1.0), buggify!("c", 1.0), buggify!("d", 1.0)];
+        let fired = [
+            buggify!("a", 1.0),
+            buggify!("b", 1.0),
+            buggify!("c", 1.0),
+            buggify!("d", 1.0),
+        ];
         assert_eq!(fired.contains(&true), may_fire);
         cluster.set_fault_points(!may_fire);
     }
@@ -203,8 +255,14 @@ async fn scripted_final_state(cluster: Cluster<Instrumented>) {
 
 #[test]
 fn scripted_test_checks_invariants_and_final_state() {
-    for (name, method) in [("scripted_invariant", "check_invariants"), ("scripted_final_state", "check_final_state")] {
+    for (name, method) in [
+        ("scripted_invariant", "check_invariants"),
+        ("scripted_final_state", "check_final_state"),
+    ] {
         let lines = failure_output(&format!("instrumentation::{name}"), &[]);
-        assert!(lines[0].ends_with("assertion") && lines[1].contains(method), "{lines:#?}");
+        assert!(
+            lines[0].ends_with("assertion") && lines[1].contains(method),
+            "{lines:#?}"
+        );
     }
 }

@@ -88,8 +88,18 @@ struct Follower {
 
 #[derive(Serialize, Deserialize)]
 enum RpcRequest {
-    Vote { term: u64, candidate: String, last: (u64, usize) },
-    Append { term: u64, leader: String, before: (u64, usize), entries: Vec<Entry>, committed: usize },
+    Vote {
+        term: u64,
+        candidate: String,
+        last: (u64, usize),
+    },
+    Append {
+        term: u64,
+        leader: String,
+        before: (u64, usize),
+        entries: Vec<Entry>,
+        committed: usize,
+    },
     Client(Command),
 }
 
@@ -118,7 +128,10 @@ async fn exchange(stream: &mut Stream, request: &RpcRequest) -> Option<RpcRespon
 
 impl Node {
     fn last_log_id(&self) -> (u64, usize) {
-        (self.persistent.log.last().map_or(0, |entry| entry.term), self.persistent.log.len())
+        (
+            self.persistent.log.last().map_or(0, |entry| entry.term),
+            self.persistent.log.len(),
+        )
     }
 
     /// Steps down and adopts `term` if it is higher than the current term.
@@ -131,7 +144,11 @@ impl Node {
     fn commit(&mut self, upto: usize) {
         while self.applied.len() < upto {
             let command = &self.persistent.log[self.applied.len()].command;
-            self.applied.push(command.as_ref().map(|command| self.store.apply(command, DEFAULT_MAX_SESSIONS)));
+            self.applied.push(
+                command
+                    .as_ref()
+                    .map(|command| self.store.apply(command, DEFAULT_MAX_SESSIONS)),
+            );
         }
     }
 
@@ -184,11 +201,20 @@ impl Process {
             node.last_contact_ns = self.host.local_ns();
             let last = node.last_log_id();
             for peer in self.peers() {
-                let (this, request) = (self.clone(), RpcRequest::Vote { term, candidate: candidate.clone(), last });
+                let (this, request) = (
+                    self.clone(),
+                    RpcRequest::Vote {
+                        term,
+                        candidate: candidate.clone(),
+                        last,
+                    },
+                );
                 self.host.spawn(async move {
                     let rpc = async { exchange(&mut this.host.connect(&peer, PORT).await.ok()?, &request).await };
-                    if let Ok(Some(RpcResponse::Vote { term: peer_term, is_granted })) =
-                        timeout(ELECTION_TIMEOUT, rpc).await
+                    if let Ok(Some(RpcResponse::Vote {
+                        term: peer_term,
+                        is_granted,
+                    })) = timeout(ELECTION_TIMEOUT, rpc).await
                     {
                         this.count_vote(peer, term, peer_term, is_granted);
                     }
@@ -208,9 +234,21 @@ impl Process {
             let next_index = node.persistent.log.len();
             node.persistent.log.push(Entry { term, command: None });
             (node.is_leader, node.leader) = (true, Some(self.host.name().to_owned()));
-            node.followers =
-                self.peers().map(|peer| (peer, Follower { next_index, match_index: 0, confirmed_ns: 0 })).collect();
-            self.peers().for_each(|peer| drop(self.host.spawn(self.clone().replicate(peer, term))));
+            node.followers = self
+                .peers()
+                .map(|peer| {
+                    (
+                        peer,
+                        Follower {
+                            next_index,
+                            match_index: 0,
+                            confirmed_ns: 0,
+                        },
+                    )
+                })
+                .collect();
+            self.peers()
+                .for_each(|peer| drop(self.host.spawn(self.clone().replicate(peer, term))));
         }
     }
 
@@ -227,7 +265,16 @@ impl Process {
                 let (next, log) = (node.followers[&to].next_index, &node.persistent.log);
                 let before = (if next == 0 { 0 } else { log[next - 1].term }, next);
                 let (leader, committed) = (self.host.name().to_owned(), node.applied.len());
-                (RpcRequest::Append { term, leader, before, entries: log[next..].to_vec(), committed }, log.len())
+                (
+                    RpcRequest::Append {
+                        term,
+                        leader,
+                        before,
+                        entries: log[next..].to_vec(),
+                        committed,
+                    },
+                    log.len(),
+                )
             };
             let sent_ns = self.host.local_ns();
             let rpc = async {
@@ -240,12 +287,17 @@ impl Process {
                 Some(response)
             };
             match timeout(ELECTION_TIMEOUT, rpc).await {
-                Ok(Some(RpcResponse::Appended { term: peer_term, result })) => {
-                    self.handle_append_response(&to, term, peer_term, result, sent_ns)
-                }
+                Ok(Some(RpcResponse::Appended {
+                    term: peer_term,
+                    result,
+                })) => self.handle_append_response(&to, term, peer_term, result, sent_ns),
                 _ => self.host.sleep(HEARTBEAT_INTERVAL / 4).await,
             }
-            let is_behind = self.node().followers.get(&to).is_some_and(|follower| follower.match_index < upto);
+            let is_behind = self
+                .node()
+                .followers
+                .get(&to)
+                .is_some_and(|follower| follower.match_index < upto);
             if !is_behind {
                 let _ = timeout(HEARTBEAT_INTERVAL, replicate_now).await;
             }
@@ -265,7 +317,11 @@ impl Process {
         if !node.is_leader || node.persistent.term != term {
             return;
         }
-        let confirmed_ns = if self.variant == Variant::LeasesTooLong { self.host.local_ns() } else { sent_ns };
+        let confirmed_ns = if self.variant == Variant::LeasesTooLong {
+            self.host.local_ns()
+        } else {
+            sent_ns
+        };
         let follower = node.followers.get_mut(peer).unwrap();
         follower.confirmed_ns = confirmed_ns;
         match matched {
@@ -294,7 +350,10 @@ impl Process {
         if is_granted {
             (node.persistent.vote, node.last_contact_ns) = (Some(candidate), now_ns);
         }
-        RpcResponse::Vote { term: node.persistent.term, is_granted }
+        RpcResponse::Vote {
+            term: node.persistent.term,
+            is_granted,
+        }
     }
 
     fn handle_append(
@@ -309,21 +368,41 @@ impl Process {
         node.observe_term(term);
         let (current_term, at) = (node.persistent.term, before.1);
         if term < current_term {
-            return RpcResponse::Appended { term: current_term, result: Err(0) };
+            return RpcResponse::Appended {
+                term: current_term,
+                result: Err(0),
+            };
         }
         (node.leader, node.last_contact_ns) = (Some(leader), self.host.local_ns());
-        if at > 0 && node.persistent.log.get(at - 1).is_none_or(|entry| entry.term != before.0) {
-            return RpcResponse::Appended { term: current_term, result: Err(node.applied.len()) };
+        if at > 0
+            && node
+                .persistent
+                .log
+                .get(at - 1)
+                .is_none_or(|entry| entry.term != before.0)
+        {
+            return RpcResponse::Appended {
+                term: current_term,
+                result: Err(node.applied.len()),
+            };
         }
         let matched_len = at + entries.len();
         for (index, entry) in (at..).zip(entries) {
-            if node.persistent.log.get(index).is_none_or(|known| known.term != entry.term) {
+            if node
+                .persistent
+                .log
+                .get(index)
+                .is_none_or(|known| known.term != entry.term)
+            {
                 node.persistent.log.truncate(index);
                 node.persistent.log.push(entry);
             }
         }
         node.commit(committed.min(matched_len));
-        RpcResponse::Appended { term: current_term, result: Ok(matched_len) }
+        RpcResponse::Appended {
+            term: current_term,
+            result: Ok(matched_len),
+        }
     }
 
     async fn handle_command(&self, command: Command) -> RpcResponse {
@@ -334,7 +413,10 @@ impl Process {
             }
             let term = node.persistent.term;
             if command.op.is_write() {
-                node.persistent.log.push(Entry { term, command: Some(command) });
+                node.persistent.log.push(Entry {
+                    term,
+                    command: Some(command),
+                });
             }
             (term, node.persistent.log.len(), self.host.local_ns())
         };
@@ -376,7 +458,12 @@ impl Process {
 
 impl ReplicatedStore {
     pub(crate) fn new(variant: Variant) -> ReplicatedStore {
-        ReplicatedStore { variant, known_failures: Vec::new(), nodes: Mutex::default(), idle: Mutex::default() }
+        ReplicatedStore {
+            variant,
+            known_failures: Vec::new(),
+            nodes: Mutex::default(),
+            idle: Mutex::default(),
+        }
     }
 }
 
@@ -386,7 +473,13 @@ struct PooledConnection<'a>(&'a ReplicatedStore, (HostId, String), Option<Stream
 impl Drop for PooledConnection<'_> {
     fn drop(&mut self) {
         let PooledConnection(store, pool_key, stream) = self;
-        store.idle.lock().unwrap().entry(pool_key.clone()).or_default().extend(stream.take());
+        store
+            .idle
+            .lock()
+            .unwrap()
+            .entry(pool_key.clone())
+            .or_default()
+            .extend(stream.take());
     }
 }
 
@@ -398,9 +491,21 @@ impl Service for ReplicatedStore {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let node = self.nodes.lock().unwrap().entry(host.name().to_owned()).or_default().clone();
+        let node = self
+            .nodes
+            .lock()
+            .unwrap()
+            .entry(host.name().to_owned())
+            .or_default()
+            .clone();
         let (replicate_now, responded) = Default::default();
-        let process = Process { host: host.clone(), variant: self.variant, node, replicate_now, responded };
+        let process = Process {
+            host: host.clone(),
+            variant: self.variant,
+            node,
+            replicate_now,
+            responded,
+        };
         {
             let mut node = process.node();
             let mut persistent = std::mem::take(&mut node.persistent);
@@ -410,14 +515,22 @@ impl Service for ReplicatedStore {
             // After a restart, the node does not know to which leader it granted a lease. It therefore refuses all
             // votes until any such lease has expired.
             let last_contact_ns = if process.uses_leases() { host.local_ns() } else { 0 };
-            *node = Node { persistent, last_contact_ns, ..Node::default() };
+            *node = Node {
+                persistent,
+                last_contact_ns,
+                ..Node::default()
+            };
         }
         host.spawn(process.clone().election_loop());
         let respond = async move |request: RpcRequest| match request {
             RpcRequest::Vote { term, candidate, last } => process.handle_vote(term, candidate, last),
-            RpcRequest::Append { term, leader, before, entries, committed } => {
-                process.handle_append(term, leader, before, entries, committed)
-            }
+            RpcRequest::Append {
+                term,
+                leader,
+                before,
+                entries,
+                committed,
+            } => process.handle_append(term, leader, before, entries, committed),
             RpcRequest::Client(command) => process.handle_command(command).await,
         };
         serve(&host, PORT, respond).await;
@@ -433,7 +546,10 @@ impl Service for ReplicatedStore {
                 Err(error) => return error.into(),
             },
         };
-        let request = RpcRequest::Client(Command { request_id: call.request_id, op: *call.op });
+        let request = RpcRequest::Client(Command {
+            request_id: call.request_id,
+            op: *call.op,
+        });
         let reply = if self.variant == Variant::AcceptsLateResponses {
             let mut pooled = PooledConnection(self, pool_key, Some(stream));
             exchange(pooled.2.as_mut().unwrap(), &request).await
@@ -504,11 +620,18 @@ fn default_scenario_finds_each_bug_within_twenty_seeds() {
     // A target serves only one run, so it cannot be measured first.
     scenario.swarm = None;
 
-    let variants =
-        [Variant::AcceptsLateResponses, Variant::ForgetsVotes, Variant::UnconfirmedReads, Variant::LeasesTooLong];
+    let variants = [
+        Variant::AcceptsLateResponses,
+        Variant::ForgetsVotes,
+        Variant::UnconfirmedReads,
+        Variant::LeasesTooLong,
+    ];
     for variant in variants {
         let fails = |seed: &u64| {
-            run_service(ReplicatedStore::new(variant), &scenario, *seed).outcome.verdict == Verdict::Violation
+            run_service(ReplicatedStore::new(variant), &scenario, *seed)
+                .outcome
+                .verdict
+                == Verdict::Violation
         };
         assert!((0..20).find(fails).is_some(), "{variant:?} was not detected");
     }
@@ -523,13 +646,25 @@ fn passing_test_prints_coverage_summary() {
     };
     let stderr = stderr_with(&[("SCHISM_SEEDS", "2")]);
     let summary = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(summary.contains(": 2 seeds passed. Covered: ") && summary.contains(" leader change ("), "{stderr}");
-    assert!(summary.contains("a cluster of 1 is left out") && summary.contains("Settings not covered: "), "{stderr}");
-    assert!(summary.contains(" Not covered: two concurrent leaders (use host.record_role)"), "{stderr}");
+    assert!(
+        summary.contains(": 2 seeds passed. Covered: ") && summary.contains(" leader change ("),
+        "{stderr}"
+    );
+    assert!(
+        summary.contains("a cluster of 1 is left out") && summary.contains("Settings not covered: "),
+        "{stderr}"
+    );
+    assert!(
+        summary.contains(" Not covered: two concurrent leaders (use host.record_role)"),
+        "{stderr}"
+    );
 
     let coverage_lines = stderr.lines().take_while(|line| !line.contains("Measurement: "));
     assert!(coverage_lines.count() <= 4, "{stderr}");
-    assert!(stderr.lines().count() <= 24, "the summary should fit on one screen: {stderr}");
+    assert!(
+        stderr.lines().count() <= 24,
+        "the summary should fit on one screen: {stderr}"
+    );
 
     let single_seed = stderr_with(&[("SCHISM_SEED", "1")]);
     assert!(
@@ -541,15 +676,24 @@ fn passing_test_prints_coverage_summary() {
 #[schism::test(isolation = "thread", seeds = 4)]
 #[ignore = "run as a subprocess by another test, which names the known symptom"]
 fn store_with_known_failure() -> ReplicatedStore {
-    let known = std::env::var("KNOWN_SYMPTOM").map(|symptom| KnownFailure { symptom, because: "Reported.".into() });
-    ReplicatedStore { known_failures: Vec::from_iter(known), ..ReplicatedStore::new(Variant::UnconfirmedReads) }
+    let known = std::env::var("KNOWN_SYMPTOM").map(|symptom| KnownFailure {
+        symptom,
+        because: "Reported.".into(),
+    });
+    ReplicatedStore {
+        known_failures: Vec::from_iter(known),
+        ..ReplicatedStore::new(Variant::UnconfirmedReads)
+    }
 }
 
 #[test]
 fn known_failure_is_counted_and_any_other_fails_the_test() {
     let name = "replicated_store::store_with_known_failure";
     let output = run(name, &[("KNOWN_SYMPTOM", "linearizability: inconsistent read")]);
-    let notes = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    let notes = String::from_utf8_lossy(&output.stderr)
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     assert!(
         output.status.success() && notes.contains("seeds: Reported.") && !notes.contains("` in 0 of"),
         "{output:?}"

@@ -48,7 +48,8 @@ impl Model for LogModel {
 
 impl WorkloadModel for LogModel {
     fn map_operation(&self, op: &Op) -> LogRequest {
-        op.written_value().map_or(LogRequest::Read, |value| LogRequest::Append(value as u32))
+        op.written_value()
+            .map_or(LogRequest::Read, |value| LogRequest::Append(value as u32))
     }
 }
 
@@ -93,7 +94,11 @@ impl Service for Log {
                             let op: LogRequest = postcard::from_bytes(&request).unwrap();
                             let mut entries = this.entries.lock().unwrap();
                             let log = entries.entry(name.clone()).or_default();
-                            log.extend(if let LogRequest::Append(entry) = op { Some(entry) } else { None });
+                            log.extend(if let LogRequest::Append(entry) = op {
+                                Some(entry)
+                            } else {
+                                None
+                            });
                             log.clone()
                         }
                         false => postcard::from_bytes(&request).unwrap(),
@@ -119,10 +124,16 @@ async fn assert_isolated_leader_does_not_acknowledge(cluster: Cluster<Log>) -> R
     assert_eq!(cluster.leader().as_deref(), Some("n1"));
     assert_eq!(cluster.call("n1", LogRequest::Append(1)).await?, [1]);
     cluster.partition("n1", ["n2", "n3"]);
-    assert_eq!(cluster.call("n1", LogRequest::Append(2)).await, Err(ClientError::Unknown));
+    assert_eq!(
+        cluster.call("n1", LogRequest::Append(2)).await,
+        Err(ClientError::Unknown)
+    );
     cluster.repair();
     assert_eq!(cluster.call_any(LogRequest::Append(3)).await?.last(), Some(&3));
-    assert!(matches!(cluster.call("n2", LogRequest::Read).await, Err(ClientError::Refused { .. })));
+    assert!(matches!(
+        cluster.call("n2", LogRequest::Read).await,
+        Err(ClientError::Refused { .. })
+    ));
     Ok(())
 }
 
@@ -149,7 +160,9 @@ async fn nothing_asserted(cluster: Cluster<SingleServer>) {
 #[schism::test(nodes = 3)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 async fn waiting_forever(cluster: Cluster<Log>) {
-    cluster.wait_for(|| cluster.leader().filter(|leader| leader == "n2")).await;
+    cluster
+        .wait_for(|| cluster.leader().filter(|leader| leader == "n2"))
+        .await;
 }
 
 #[schism::test(nodes = 3)]
@@ -209,7 +222,11 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
     cluster.sleep(900 * MS).await;
     assert!(!is_reachable().await);
     cluster.repair();
-    let clock_fault = cluster.inject(Clock { target: "@leader".into(), offset_ms: 5000, drift_ppm: 0 });
+    let clock_fault = cluster.inject(Clock {
+        target: "@leader".into(),
+        offset_ms: 5000,
+        drift_ppm: 0,
+    });
     cluster.end_fault(clock_fault);
     // Calls can run concurrently.
     let (first, second) = tokio::join!(read(), cluster.spawn(read()));
@@ -254,7 +271,9 @@ async fn unsynced_data_survives_crash_but_not_power_loss(cluster: Cluster<DiskAp
     cluster.sleep(10 * MS).await;
     cluster.power_off("n1");
     cluster.restart("n1");
-    cluster.wait_for(|| (cluster.service().0.lock().unwrap().len() == 3).then_some(())).await;
+    cluster
+        .wait_for(|| (cluster.service().0.lock().unwrap().len() == 3).then_some(()))
+        .await;
     assert_eq!(*cluster.service().0.lock().unwrap(), [0, 2, 3]);
 }
 
@@ -279,18 +298,31 @@ async fn scenario_provides_sites(cluster: Cluster<Log>) {
 #[test]
 fn failed_assertion_reports_location_and_seed() {
     let first = failure_output("scripted_api::unreplicated_leader", &[("SCHISM_HTML", "1")]);
-    assert!(first[0].ends_with("unreplicated_leader failed with seed 0 (1 of 5): assertion"), "{first:#?}");
+    assert!(
+        first[0].ends_with("unreplicated_leader failed with seed 0 (1 of 5): assertion"),
+        "{first:#?}"
+    );
     assert!(
         first[1].contains(" s: crates/schism/tests/library/harness/scripted_api.rs:")
             && first[1].contains("left == right"),
         "{first:#?}"
     );
-    assert!(first[4].starts_with("> client 0  Append(2)  [1, 2]  n1  0."), "{first:#?}");
+    assert!(
+        first[4].starts_with("> client 0  Append(2)  [1, 2]  n1  0."),
+        "{first:#?}"
+    );
     let (name, value) = super::env_assignment(&first, "reproduce:");
-    assert_eq!(failure_output("scripted_api::unreplicated_leader", &[(&name, &value)])[1..], first[1..first.len() - 1]);
+    assert_eq!(
+        failure_output("scripted_api::unreplicated_leader", &[(&name, &value)])[1..],
+        first[1..first.len() - 1]
+    );
     let other = failure_output("scripted_api::unreplicated_leader", &[(&name, "1")]);
     assert_ne!(first[1], other[1], "another seed should have different latencies");
-    let path = first.last().unwrap().strip_prefix("report:    ").unwrap_or_else(|| panic!("{first:#?}"));
+    let path = first
+        .last()
+        .unwrap()
+        .strip_prefix("report:    ")
+        .unwrap_or_else(|| panic!("{first:#?}"));
     let html = std::fs::read_to_string(path).unwrap();
     assert!(html.contains("data-verdict=\"violation\"") && html.contains("unreplicated leader"));
     std::fs::remove_file(path).unwrap();
@@ -317,11 +349,17 @@ fn endless_wait_times_out() {
 fn unknown_target_name_fails_test() {
     let lines = failure_output("scripted_api::partitioning_unknown_node", &[]).join(" ");
     let lines = Vec::from_iter(lines.split_whitespace()).join(" ");
-    assert!(lines.contains("unknown node or site `n4`;") && lines.contains("allowed: n1, n2, n3, lan"), "{lines}");
+    assert!(
+        lines.contains("unknown node or site `n4`;") && lines.contains("allowed: n1, n2, n3, lan"),
+        "{lines}"
+    );
 }
 
 #[test]
 fn partition_without_traffic_is_inconclusive() {
     let lines = failure_output("scripted_api::partitioning_idle_link", &[]).join(" ");
-    assert!(lines.contains("is inconclusive") && lines.contains("nothing was sent between nodes"), "{lines}");
+    assert!(
+        lines.contains("is inconclusive") && lines.contains("nothing was sent between nodes"),
+        "{lines}"
+    );
 }

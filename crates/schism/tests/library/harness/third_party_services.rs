@@ -49,7 +49,11 @@ impl Model for CounterModel {
 
 impl WorkloadModel for CounterModel {
     fn map_operation(&self, op: &Op) -> CounterOp {
-        if op.is_write() { CounterOp::Add(op.key().0) } else { CounterOp::Total(op.key().0) }
+        if op.is_write() {
+            CounterOp::Add(op.key().0)
+        } else {
+            CounterOp::Total(op.key().0)
+        }
     }
 }
 
@@ -104,13 +108,23 @@ fn non_idempotent_counter_passes_without_retries() -> Counter {
 #[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 3)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn retried() -> Counter {
-    Counter { claims_idempotence: true, ..Counter::default() }
+    Counter {
+        claims_idempotence: true,
+        ..Counter::default()
+    }
 }
 
-#[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 1, isolation = "thread")]
+#[schism::test(
+    scenario = "tests/library/harness/late-responses.toml",
+    seeds = 1,
+    isolation = "thread"
+)]
 #[ignore = "run as a subprocess by other tests"]
 fn printing() -> Counter {
-    Counter { prints: true, ..Counter::default() }
+    Counter {
+        prints: true,
+        ..Counter::default()
+    }
 }
 
 #[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 2, check_steps = 1)]
@@ -134,7 +148,10 @@ fn failure_report_lists_attempts() {
     let lines = failure_output("third_party_services::retried", &[]);
     assert!(lines[0].contains("linearizability"), "{lines:#?}");
     let all = lines.join(" ");
-    assert!(all.contains("sent to n1 at ") && all.contains("timed out (outcome unknown) at "), "{all}");
+    assert!(
+        all.contains("sent to n1 at ") && all.contains("timed out (outcome unknown) at "),
+        "{all}"
+    );
     assert!(all.contains("this retried write was applied twice: Add("), "{all}");
 }
 
@@ -142,23 +159,39 @@ fn failure_report_lists_attempts() {
 fn node_output_is_shown_when_replaying_one_seed() {
     let output = |variables: &[(&str, &str)]| {
         let mut process = std::process::Command::new(std::env::current_exe().unwrap());
-        process.args(["--include-ignored", "--nocapture", "--exact", "harness::third_party_services::printing"]);
+        process.args([
+            "--include-ignored",
+            "--nocapture",
+            "--exact",
+            "harness::third_party_services::printing",
+        ]);
         process.envs(variables.iter().copied()).env_remove("RUST_LOG");
         String::from_utf8(process.output().unwrap().stderr).unwrap()
     };
     let shown = output(&[("SCHISM_SEED", "0")]);
-    let index = shown.lines().position(|line| line.starts_with("[n1 0.") && line.contains("] n1 received "));
+    let index = shown
+        .lines()
+        .position(|line| line.starts_with("[n1 0.") && line.contains("] n1 received "));
     let next: Vec<&str> = shown.lines().skip(index.expect(&shown)).take(3).collect();
     let time = next[0].split(']').next().unwrap();
     assert_eq!(next[1], format!("{time}] n1 writes to stderr"), "{next:?}");
-    assert!(next[2].starts_with(time) && next[2].ends_with("and logs host=\"n1\""), "{next:?}");
-    assert!(!shown.contains("running 1 test"), "expected only the run's output:\n{shown}");
+    assert!(
+        next[2].starts_with(time) && next[2].ends_with("and logs host=\"n1\""),
+        "{next:?}"
+    );
+    assert!(
+        !shown.contains("running 1 test"),
+        "expected only the run's output:\n{shown}"
+    );
 }
 
 #[test]
 fn checker_budget_is_configurable() {
     let lines = failure_output("third_party_services::one_checker_step", &[]);
-    assert!(lines[0].contains("inconclusive: no failures, but 2 of 2 seeds were inconclusive"), "{lines:#?}");
+    assert!(
+        lines[0].contains("inconclusive: no failures, but 2 of 2 seeds were inconclusive"),
+        "{lines:#?}"
+    );
     assert!(lines[1].contains("exhausted its budget"), "{lines:#?}");
     assert!(lines.last().unwrap().contains("inconclusive = 0.1"), "{lines:#?}");
 }
@@ -186,13 +219,25 @@ impl Service for FailoverCounter {
             }
         }
         let totals = self.counter.totals.clone();
-        Arc::new(Counter { totals, is_prompt: true, ..Counter::default() }).run_node(host).await;
+        Arc::new(Counter {
+            totals,
+            is_prompt: true,
+            ..Counter::default()
+        })
+        .run_node(host)
+        .await;
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<u64> {
-        let leader = if *self.starts_of_n1.lock().unwrap() > 1 { "n2" } else { "n1" };
+        let leader = if *self.starts_of_n1.lock().unwrap() > 1 {
+            "n2"
+        } else {
+            "n1"
+        };
         if call.node != leader {
-            return CallResult::Refused { leader_hint: Some(leader.into()) };
+            return CallResult::Refused {
+                leader_hint: Some(leader.into()),
+            };
         }
         self.counter.call(client, call).await
     }
@@ -205,13 +250,21 @@ fn coverage_point_may_be_missed_by_the_allowed_share() -> FailoverCounter {
     FailoverCounter::default()
 }
 
-#[schism::test(scenario = "tests/library/harness/one-fault.toml", seeds = 3, nemesis = "kinds = [\"clock\"]")]
+#[schism::test(
+    scenario = "tests/library/harness/one-fault.toml",
+    seeds = 3,
+    nemesis = "kinds = [\"clock\"]"
+)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn never_crashed() -> FailoverCounter {
     FailoverCounter::default()
 }
 
-#[schism::test(scenario = "tests/library/harness/one-fault.toml", seeds = 3, nemesis = "ranges = { drift = 5 }")]
+#[schism::test(
+    scenario = "tests/library/harness/one-fault.toml",
+    seeds = 3,
+    nemesis = "ranges = { drift = 5 }"
+)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn unknown_range() -> FailoverCounter {
     FailoverCounter::default()
@@ -224,12 +277,23 @@ fn coverage_point_missed_by_all_seeds_fails() {
         lines[0].contains("inconclusive: no failures, but 6 of 6 seeds were inconclusive (3 replaced;"),
         "{lines:#?}"
     );
-    assert!(lines[1].contains("required coverage point leader_crashed was not hit"), "{lines:#?}");
+    assert!(
+        lines[1].contains("required coverage point leader_crashed was not hit"),
+        "{lines:#?}"
+    );
     // The printed command runs its seed without a replacement.
     let alone = failure_output("third_party_services::never_crashed", &[("SCHISM_SEED", "1")]);
-    assert!(alone.iter().any(|line| line.ends_with("1 of 1 seeds were inconclusive")), "{alone:#?}");
+    assert!(
+        alone
+            .iter()
+            .any(|line| line.ends_with("1 of 1 seeds were inconclusive")),
+        "{alone:#?}"
+    );
     let lines = self::failure_output("third_party_services::unknown_range", &[]).join(" ");
-    assert!(lines.contains("unknown field `drift`") && lines.contains("`drift_ppm`"), "{lines}");
+    assert!(
+        lines.contains("unknown field `drift`") && lines.contains("`drift_ppm`"),
+        "{lines}"
+    );
 }
 
 /// A lock service on n1. Releasing a lock requires the token issued when it was acquired.
@@ -300,7 +364,10 @@ fn host_provides_seeded_random_numbers() {
             host.random_bytes(&mut bytes);
             let below = host.random_below(10);
             assert!(below < 10 && host.random_below(0) == 0);
-            self.0.lock().unwrap().extend([host.random(), below, u64::from_le_bytes(bytes)]);
+            self.0
+                .lock()
+                .unwrap()
+                .extend([host.random(), below, u64::from_le_bytes(bytes)]);
             std::future::pending().await
         }
         async fn call(&self, _: &Host, _: CallRequest<'_, CounterOp>) -> CallResult<u64> {

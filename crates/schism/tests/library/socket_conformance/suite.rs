@@ -61,7 +61,10 @@ async fn write_until_reset(stream: &mut TcpStream) {
             break error;
         }
     };
-    assert!(matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset), "{error}");
+    assert!(
+        matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset),
+        "{error}"
+    );
 }
 
 #[test]
@@ -208,7 +211,10 @@ fn closing_a_listener_ends_its_pending_connections() {
             };
             let (result, ()) = join!(async { TcpStream::connect(addr).await?.read_u8().await }, closing);
             let kind = result.unwrap_err().kind();
-            assert!(matches!(kind, ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset), "{kind}");
+            assert!(
+                matches!(kind, ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset),
+                "{kind}"
+            );
         }
     });
 }
@@ -255,7 +261,11 @@ fn port_is_exclusive_until_its_listener_closes() {
         }
         let _rebound = TcpListener::bind(addr).await.unwrap();
         client.write_u8(7).await.unwrap();
-        assert_eq!(server.read_u8().await.unwrap(), 7, "a connection should outlive its listener");
+        assert_eq!(
+            server.read_u8().await.unwrap(),
+            7,
+            "a connection should outlive its listener"
+        );
     });
 }
 
@@ -264,9 +274,18 @@ fn invalid_addresses_are_rejected() {
     run(async || {
         // RFC 5737 reserves this address for documentation.
         let foreign = "203.0.113.77:80";
-        assert_eq!(TcpListener::bind(foreign).await.unwrap_err().kind(), ErrorKind::AddrNotAvailable);
-        assert_eq!(UdpSocket::bind(foreign).await.unwrap_err().kind(), ErrorKind::AddrNotAvailable);
-        assert_eq!(TcpStream::connect("127.0.0.1").await.unwrap_err().kind(), ErrorKind::InvalidInput);
+        assert_eq!(
+            TcpListener::bind(foreign).await.unwrap_err().kind(),
+            ErrorKind::AddrNotAvailable
+        );
+        assert_eq!(
+            UdpSocket::bind(foreign).await.unwrap_err().kind(),
+            ErrorKind::AddrNotAvailable
+        );
+        assert_eq!(
+            TcpStream::connect("127.0.0.1").await.unwrap_err().kind(),
+            ErrorKind::InvalidInput
+        );
     });
 }
 
@@ -301,7 +320,11 @@ fn halves_of_a_stream_are_independent() {
         let (client, mut server) = pair().await;
         let (_, mut writer) = client.into_split();
         writer.write_u8(7).await.unwrap();
-        assert_eq!(server.read_u8().await.unwrap(), 7, "dropping the read half should not close the stream");
+        assert_eq!(
+            server.read_u8().await.unwrap(),
+            7,
+            "dropping the read half should not close the stream"
+        );
     });
 }
 
@@ -329,7 +352,9 @@ fn recv_from_is_cancel_safe() {
 fn concurrent_receives_each_get_a_datagram() {
     run(async || {
         let (sender, receiver) = (udp().await, udp().await);
-        let receiving: FuturesUnordered<_> = (0..3).map(async |_| receiver.recv(&mut [0; 8]).await.unwrap()).collect();
+        let receiving: FuturesUnordered<_> = (0..3)
+            .map(async |_| receiver.recv(&mut [0; 8]).await.unwrap())
+            .collect();
         let sending = (0..3).map(async |_| sender.send_to(b"x", receiver.local_addr().unwrap()).await.unwrap());
         join!(receiving.count(), join_all(sending));
     });
@@ -340,8 +365,15 @@ fn datagrams_keep_their_boundaries() {
     run(async || {
         let (sender, receiver) = (udp().await, udp().await);
         sender.connect(receiver.local_addr().unwrap()).await.unwrap();
-        assert!(sender.send(&vec![0; 65_508]).await.is_err(), "the datagram should be too long");
-        for (sent, received) in [(&b"truncated"[..], &b"trun"[..]), (b"", b""), (&vec![7; 65_507], &[7; 4])] {
+        assert!(
+            sender.send(&vec![0; 65_508]).await.is_err(),
+            "the datagram should be too long"
+        );
+        for (sent, received) in [
+            (&b"truncated"[..], &b"trun"[..]),
+            (b"", b""),
+            (&vec![7; 65_507], &[7; 4]),
+        ] {
             assert_eq!(sender.send(sent).await.unwrap(), sent.len());
             let mut buffer = [0; 4];
             let length = receiver.recv(&mut buffer).await.unwrap();

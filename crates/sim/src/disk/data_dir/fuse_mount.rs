@@ -75,7 +75,14 @@ impl DataDir {
         processes: Arc<ProcessTable>,
         crash_model: CrashModel,
     ) -> DataDir {
-        DataDir { host, context, processes, crash_model, path: OnceLock::new(), mount: Mutex::default() }
+        DataDir {
+            host,
+            context,
+            processes,
+            crash_model,
+            path: OnceLock::new(),
+            mount: Mutex::default(),
+        }
     }
 
     /// Returns the active disk faults of the host.
@@ -122,11 +129,16 @@ impl DataDir {
     fn attach(&self, disk: MountedDisk) {
         self.update_file_system(&disk, Duration::from_nanos(self.context.recorder().now_ns()));
         let (processes, host) = (self.processes.clone(), self.host);
-        disk.file_system().on_power_loss(move || processes.set_halted(host, true));
+        disk.file_system()
+            .on_power_loss(move || processes.set_halted(host, true));
         // Code of a process that has ended may be the first to use the directory.
         let is_detached = self.processes.is_halted(host);
         disk.file_system().set_power(!is_detached);
-        *lock(&self.mount) = Some(Mount { disk, is_detached, last_counts: [0; 3] });
+        *lock(&self.mount) = Some(Mount {
+            disk,
+            is_detached,
+            last_counts: [0; 3],
+        });
     }
 
     /// Returns the path of the directory, and mounts it on first use. If that fails, aborts the run and panics.
@@ -146,7 +158,12 @@ impl DataDir {
     /// Serves the directory to external programs through a FUSE device.
     pub(crate) fn serve(&self, device: File) {
         if lock(&self.mount).is_none() {
-            let disk = MountedDisk::new(Path::new(""), self.crash_model, CAPACITY_BYTES, DiskClient::TracedProcesses);
+            let disk = MountedDisk::new(
+                Path::new(""),
+                self.crash_model,
+                CAPACITY_BYTES,
+                DiskClient::TracedProcesses,
+            );
             self.attach(disk.expect("creating a disk should not fail unless it is mounted"));
         }
         let mount = lock(&self.mount);
@@ -189,20 +206,26 @@ impl DataDir {
                 ),
             );
         }
-        let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else { return (Duration::ZERO, None) };
+        let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else {
+            return (Duration::ZERO, None);
+        };
         let counts = mount.disk.file_system().counts();
         let [syncs, synced, failures] = [0, 1, 2].map(|index| counts[index] - mount.last_counts[index]);
         mount.last_counts = counts;
         let syncs = if mount.is_external() { 0 } else { syncs };
         if syncs > 0 {
-            self.context.recorder().record(self.host, EventKind::Sync { writes: synced as u32 });
+            self.context
+                .recorder()
+                .record(self.host, EventKind::Sync { writes: synced as u32 });
         }
         if failures > 0 {
             self.context.report_disk_failure(self.host);
         }
         let files = mount.disk.file_system();
-        let power_loss_fault =
-            files.is_powered_off().then(|| self.faults().power_loss_at.map(|index| index.fault_id)).flatten();
+        let power_loss_fault = files
+            .is_powered_off()
+            .then(|| self.faults().power_loss_at.map(|index| index.fault_id))
+            .flatten();
         (files.sync_latency() * syncs as u32, power_loss_fault)
     }
 
@@ -220,9 +243,14 @@ impl DataDir {
         self.update_file_system(&mount.disk, Duration::from_nanos(now_ns));
         let mut files = mount.disk.file_system();
         files.set_faults(DiskFaults { torn, ..self.faults() });
-        let lost = files.lose_power(rng::hash(self.context.seed(), &[0x6669_6c65, u64::from(self.host.0), now_ns]));
+        let lost = files.lose_power(rng::hash(
+            self.context.seed(),
+            &[0x6669_6c65, u64::from(self.host.0), now_ns],
+        ));
         files.set_power(false);
-        lost.descriptions.into_iter().for_each(|text| self.context.report_lost_data(self.host, text));
+        lost.descriptions
+            .into_iter()
+            .for_each(|text| self.context.report_lost_data(self.host, text));
         (lost.writes + lost.dir_entries) as u32
     }
 
@@ -247,7 +275,11 @@ impl DataDir {
     pub(crate) fn export(&self, visit: &mut dyn FnMut(&str, &[u8])) -> bool {
         let mount = lock(&self.mount);
         let Some(mount) = &*mount else { return false };
-        mount.disk.file_system().export().for_each(|(path, contents)| visit(&path, &contents));
+        mount
+            .disk
+            .file_system()
+            .export()
+            .for_each(|(path, contents)| visit(&path, &contents));
         true
     }
 
@@ -259,12 +291,15 @@ impl DataDir {
     /// Remounts the directory for a new process.
     pub(crate) fn power_on(&self) {
         let mut mount = lock(&self.mount);
-        let Some(mount) = mount.as_mut().filter(|mount| mount.is_detached) else { return };
+        let Some(mount) = mount.as_mut().filter(|mount| mount.is_detached) else {
+            return;
+        };
         mount.is_detached = false;
         mount.disk.unmount();
         mount.disk.file_system().set_power(true);
         if let Err(error) = interpose::without_interposition(|| mount.disk.power_on()) {
-            self.context.abort(AbortCause::MissingRequirement, explain_mount_error(error));
+            self.context
+                .abort(AbortCause::MissingRequirement, explain_mount_error(error));
         }
         mount.last_counts = mount.disk.file_system().counts();
     }

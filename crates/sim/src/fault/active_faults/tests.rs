@@ -18,9 +18,17 @@ fn partition_overrides_hold_and_hold_overrides_delay() {
     let ((a, b), (c, d), (e, f)) = (ends(), ends(), ends());
     let mut active = active(vec![
         Latency { a, b, extra_ms: 7 }.into(),
-        Latency { a: c, b: d, extra_ms: 5 }.into(),
+        Latency {
+            a: c,
+            b: d,
+            extra_ms: 5,
+        }
+        .into(),
         Hold { a: e, b: f }.into(),
-        Partition { groups: vec![targets(&["n1"]), targets(&["n2"])] }.into(),
+        Partition {
+            groups: vec![targets(&["n1"]), targets(&["n2"])],
+        }
+        .into(),
     ]);
     (0..4).for_each(|fault| active.start(fault, None));
     let status = |active: &ActiveFaults| active.link_state(HostId(2), HostId(1)).status();
@@ -38,8 +46,12 @@ fn partition_overrides_hold_and_hold_overrides_delay() {
 #[test]
 fn process_stays_down_until_all_crash_faults_end() {
     let crash = |name| Crash { target: target(name) }.into();
-    let mut active =
-        active(vec![crash("n4"), crash("west.nodes"), Pause { target: target("n4") }.into(), crash("@leader")]);
+    let mut active = active(vec![
+        crash("n4"),
+        crash("west.nodes"),
+        Pause { target: target("n4") }.into(),
+        crash("@leader"),
+    ]);
     (0..3).for_each(|fault| active.start(fault, None));
     active.start(3, Some(HostId(1)));
     let states = |active: &ActiveFaults| [1, 4, 5].map(|host| active.process_state(HostId(host)));
@@ -56,7 +68,12 @@ fn process_stays_down_until_all_crash_faults_end() {
 
 #[test]
 fn power_loss_does_not_hide_a_wipe() {
-    let power_loss = PowerLoss { target: target("n1"), torn: false, at_operation: None, from_seek: false };
+    let power_loss = PowerLoss {
+        target: target("n1"),
+        torn: false,
+        at_operation: None,
+        from_seek: false,
+    };
     let mut active = active(vec![Wipe { target: target("n1") }.into(), power_loss.into()]);
     (0..2).for_each(|fault| active.start(fault, None));
     assert_eq!(active.process_state(HostId(1)), ProcessState::Wiped);
@@ -65,17 +82,40 @@ fn power_loss_does_not_hide_a_wipe() {
 #[test]
 fn transitions_start_and_end_faults() {
     let groups = || vec![targets(&["n1"]), targets(&["n2"])];
-    let flapping = Flapping { groups: groups(), down_ms: 10, up_ms: 10 }.into();
-    let mut active = active(vec![Crash { target: target("@leader") }.into(), flapping]);
+    let flapping = Flapping {
+        groups: groups(),
+        down_ms: 10,
+        up_ms: 10,
+    }
+    .into();
+    let mut active = active(vec![
+        Crash {
+            target: target("@leader"),
+        }
+        .into(),
+        flapping,
+    ]);
     let mut apply = |kind, fault, role_holder| {
         active.apply(&FaultTransition { t_ns: 0, kind, fault }, role_holder);
         (active.process_state(HostId(3)), partitioned_links(&active))
     };
-    assert_eq!(apply(TransitionKind::Start, 0, Some(HostId(3))), (ProcessState::Crashed, vec![]));
-    assert_eq!(apply(TransitionKind::Start, 1, None), (ProcessState::Crashed, both_directions(&[(1, 2)])));
+    assert_eq!(
+        apply(TransitionKind::Start, 0, Some(HostId(3))),
+        (ProcessState::Crashed, vec![])
+    );
+    assert_eq!(
+        apply(TransitionKind::Start, 1, None),
+        (ProcessState::Crashed, both_directions(&[(1, 2)]))
+    );
     assert_eq!(apply(TransitionKind::FlapUp, 1, None), (ProcessState::Crashed, vec![]));
-    assert_eq!(apply(TransitionKind::FlapDown, 1, None), (ProcessState::Crashed, both_directions(&[(1, 2)])));
-    assert_eq!(apply(TransitionKind::End, 0, None), (ProcessState::Running, both_directions(&[(1, 2)])));
+    assert_eq!(
+        apply(TransitionKind::FlapDown, 1, None),
+        (ProcessState::Crashed, both_directions(&[(1, 2)]))
+    );
+    assert_eq!(
+        apply(TransitionKind::End, 0, None),
+        (ProcessState::Running, both_directions(&[(1, 2)]))
+    );
 }
 
 #[test]
@@ -85,25 +125,48 @@ fn triggered_fault_is_replaced_when_it_fires() {
     active.replace_triggered(0, timed.clone());
     assert_eq!(active.schedule().faults, [timed]);
     active.start(0, None);
-    assert_eq!([1, 2].map(|host| active.process_state(HostId(host))), [ProcessState::Running, ProcessState::Crashed]);
+    assert_eq!(
+        [1, 2].map(|host| active.process_state(HostId(host))),
+        [ProcessState::Running, ProcessState::Crashed]
+    );
 }
 
 #[test]
 fn partition_affects_its_links_and_crash_affects_none() {
     let links = |kind: FaultKind| -> Vec<(u16, u16)> {
-        affected_links(&kind, &two_sites(), None).into_iter().map(|(from, to)| (from.0, to.0)).collect()
+        affected_links(&kind, &two_sites(), None)
+            .into_iter()
+            .map(|(from, to)| (from.0, to.0))
+            .collect()
     };
-    let partition = Partition { groups: vec![targets(&["n1"]), targets(&["n2"])] };
+    let partition = Partition {
+        groups: vec![targets(&["n1"]), targets(&["n2"])],
+    };
     assert_eq!(links(partition.into()), both_directions(&[(1, 2)]));
     assert_eq!(links(Crash { target: target("n1") }.into()), []);
 }
 
 #[test]
 fn flapping_does_not_affect_overlapping_partition() {
-    let flapping = Flapping { groups: vec![targets(&["n1"]), targets(&["n2", "n3"])], down_ms: 10, up_ms: 10 }.into();
-    let mut active = active(vec![flapping, Partition { groups: vec![targets(&["n1"]), targets(&["n2"])] }.into()]);
+    let flapping = Flapping {
+        groups: vec![targets(&["n1"]), targets(&["n2", "n3"])],
+        down_ms: 10,
+        up_ms: 10,
+    }
+    .into();
+    let mut active = active(vec![
+        flapping,
+        Partition {
+            groups: vec![targets(&["n1"]), targets(&["n2"])],
+        }
+        .into(),
+    ]);
     active.flap(0, true);
-    assert_eq!(partitioned_links(&active), [], "flapping an inactive fault has no effect");
+    assert_eq!(
+        partitioned_links(&active),
+        [],
+        "flapping an inactive fault has no effect"
+    );
     active.start(0, None);
     active.start(1, None);
     assert_eq!(partitioned_links(&active), both_directions(&[(1, 2), (1, 3)]));
@@ -116,11 +179,17 @@ fn flapping_does_not_affect_overlapping_partition() {
 
 /// Generates a fault as the nemesis would in [`two_sites`]. Most are link faults, crashes and pauses, so that they overlap.
 fn any_kind() -> impl Strategy<Value = FaultKind> {
-    let link_kinds = FaultKindId::ALL.iter().copied().filter(|kind| kind.descriptor().family.affects_links());
+    let link_kinds = FaultKindId::ALL
+        .iter()
+        .copied()
+        .filter(|kind| kind.descriptor().family.affects_links());
     let common = Vec::from_iter(link_kinds.chain([FaultKindId::Crash, FaultKindId::Pause]));
     let name = prop_oneof![10 => prop::sample::select(common), 1 => prop::sample::select(FaultKindId::ALL)];
     (name, any::<u64>()).prop_map(|(name, seed)| {
-        FaultKind::sample(name, &mut FaultParameterSampler::new(&two_sites(), &NemesisRanges::default(), seed))
+        FaultKind::sample(
+            name,
+            &mut FaultParameterSampler::new(&two_sites(), &NemesisRanges::default(), seed),
+        )
     })
 }
 

@@ -66,7 +66,11 @@ impl FaultDefinition for Bridge {
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
         let (left, right) = (remaining.map_targets(&self.left)?, remaining.map_targets(&self.right)?);
-        Some(Bridge { left, middle: remaining.map_target(&self.middle)?, right })
+        Some(Bridge {
+            left,
+            middle: remaining.map_target(&self.middle)?,
+            right,
+        })
     }
 
     fn simplified_partition(&self) -> Option<Vec<Vec<Target>>> {
@@ -81,13 +85,20 @@ mod tests {
     use crate::fault::kinds::{FaultKind, Partition};
 
     fn bridge(left: &[&str], middle: &str, right: &[&str]) -> Bridge {
-        Bridge { left: targets(left), middle: target(middle), right: targets(right) }
+        Bridge {
+            left: targets(left),
+            middle: target(middle),
+            right: targets(right),
+        }
     }
 
     #[test]
     fn bridge_node_stays_connected() {
         let bridge = started(bridge(&["n1", "n2"], "n3", &["west.nodes"]), None);
-        assert_eq!(partitioned_links(&bridge), both_directions(&[(1, 4), (1, 5), (2, 4), (2, 5)]));
+        assert_eq!(
+            partitioned_links(&bridge),
+            both_directions(&[(1, 4), (1, 5), (2, 4), (2, 5)])
+        );
     }
 
     #[test]
@@ -100,9 +111,13 @@ mod tests {
     fn removing_bridge_node_yields_plain_partition() {
         let bridge: FaultKind = bridge(&["n1"], "n3", &["n4", "n5"]).into();
         let without = |removed: &'static str| {
-            bridge.restrict_to(&RemainingHosts(&move |target: &Target| (target.0 != removed).then(|| target.clone())))
+            bridge.restrict_to(&RemainingHosts(&move |target: &Target| {
+                (target.0 != removed).then(|| target.clone())
+            }))
         };
-        let plain = Partition { groups: vec![targets(&["n1"]), targets(&["n4", "n5"])] };
+        let plain = Partition {
+            groups: vec![targets(&["n1"]), targets(&["n4", "n5"])],
+        };
         assert_eq!(without("n3"), Some(plain.into()));
         assert_eq!(without("n1"), None);
     }

@@ -20,7 +20,11 @@ pub struct Clock {
 
 impl fmt::Display for Clock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "clock of {} offset by {} ms and drifting by {} ppm", self.target.0, self.offset_ms, self.drift_ppm)
+        write!(
+            f,
+            "clock of {} offset by {} ms and drifting by {} ppm",
+            self.target.0, self.offset_ms, self.drift_ppm
+        )
     }
 }
 
@@ -33,19 +37,29 @@ impl FaultDefinition for Clock {
         fields: &[
             FieldDescriptor::TARGET,
             FieldDescriptor::new("offset_ms", "offset in milliseconds; negative sets the clock back"),
-            FieldDescriptor::new("drift_ppm", "drift in parts per million; a negative value slows the clock"),
+            FieldDescriptor::new(
+                "drift_ppm",
+                "drift in parts per million; a negative value slows the clock",
+            ),
         ],
         nemesis_policy: NemesisPolicy::IfNamed,
         min_nodes: 2,
         impact: NodeImpact::Available,
     };
 
-    const MENU_ACTIONS: &'static [MenuAction<Self>] =
-        &[MenuAction::Node("slow clock by a third", |target| Clock { target, offset_ms: 0, drift_ppm: -333_333 })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Node("slow clock by a third", |target| Clock {
+        target,
+        offset_ms: 0,
+        drift_ppm: -333_333,
+    })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         if (self.offset_ms, self.drift_ppm) == (0, 0) {
-            return field_error("offset_ms", "offset and drift are both zero", "set `offset_ms` or `drift_ppm`");
+            return field_error(
+                "offset_ms",
+                "offset and drift are both zero",
+                "set `offset_ms` or `drift_ppm`",
+            );
         }
         if !(MIN_DRIFT_PPM..=MAX_DRIFT_PPM).contains(&self.drift_ppm) {
             return field_error(
@@ -59,11 +73,21 @@ impl FaultDefinition for Clock {
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         let offset_ns = self.offset_ms.saturating_mul(1_000_000);
-        FaultEffect::Clock(resolver.resolve(&self.target), ClockSkew { offset_ns, drift_ppm: self.drift_ppm })
+        FaultEffect::Clock(
+            resolver.resolve(&self.target),
+            ClockSkew {
+                offset_ns,
+                drift_ppm: self.drift_ppm,
+            },
+        )
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        let NemesisRanges { drift_ppm: max_drift, offset_ms: max_offset, .. } = *sampler.ranges;
+        let NemesisRanges {
+            drift_ppm: max_drift,
+            offset_ms: max_offset,
+            ..
+        } = *sampler.ranges;
         let drift_ppm = sampler.symmetric(max_drift);
         let target = sampler.random_node_or_role();
         let offset_ms = match sampler.symmetric(max_offset) {
@@ -72,8 +96,16 @@ impl FaultDefinition for Clock {
             offset_ms => offset_ms,
         };
         // Both values can still be zero only if the ranges allow no offset.
-        let drift_ppm = if (offset_ms, drift_ppm) == (0, 0) { max_drift as i64 } else { drift_ppm };
-        Clock { target, offset_ms, drift_ppm }
+        let drift_ppm = if (offset_ms, drift_ppm) == (0, 0) {
+            max_drift as i64
+        } else {
+            drift_ppm
+        };
+        Clock {
+            target,
+            offset_ms,
+            drift_ppm,
+        }
     }
 
     single_target!();
@@ -89,13 +121,23 @@ mod tests {
     use schism_trace::HostId;
 
     fn clock(offset_ms: i64, drift_ppm: i64) -> Clock {
-        Clock { target: target("n2"), offset_ms, drift_ppm }
+        Clock {
+            target: target("n2"),
+            offset_ms,
+            drift_ppm,
+        }
     }
 
     #[test]
     fn affects_only_target_clock() {
         let active = started(clock(-3, 40), None);
-        assert_eq!(active.clock_state(HostId(2)), ClockSkew { offset_ns: -3_000_000, drift_ppm: 40 });
+        assert_eq!(
+            active.clock_state(HostId(2)),
+            ClockSkew {
+                offset_ns: -3_000_000,
+                drift_ppm: 40
+            }
+        );
         assert_eq!(active.clock_state(HostId(1)), ClockSkew::default());
     }
 
@@ -103,7 +145,9 @@ mod tests {
     #[test]
     fn combined_drift_is_clamped() {
         let fault = || Fault::new(0, None, clock(0, -600_000));
-        let schedule = FaultSchedule { faults: vec![fault(), fault()] };
+        let schedule = FaultSchedule {
+            faults: vec![fault(), fault()],
+        };
         let mut active = ActiveFaults::new(&two_sites(), &schedule, MessageChaos::NONE, 1000).unwrap();
         (0..2).for_each(|fault| active.start(fault, None));
         assert_eq!(active.clock_state(HostId(2)).drift_ppm, MIN_DRIFT_PPM);

@@ -42,8 +42,11 @@ impl FaultDefinition for Command {
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.validate_node_or_role(&self.target)?;
-        let validate_peer =
-            |peer| validator.validate_node_or_role(peer).map_err(|(_, problem, help)| ("peer", problem, help));
+        let validate_peer = |peer| {
+            validator
+                .validate_node_or_role(peer)
+                .map_err(|(_, problem, help)| ("peer", problem, help))
+        };
         self.peer.iter().try_for_each(validate_peer)
     }
 
@@ -52,7 +55,11 @@ impl FaultDefinition for Command {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        Command { name: "compact".to_owned(), target: sampler.random_node_or_role(), peer: Some(sampler.random_node()) }
+        Command {
+            name: "compact".to_owned(),
+            target: sampler.random_node_or_role(),
+            peer: Some(sampler.random_node()),
+        }
     }
 
     fn target(&self) -> Option<&Target> {
@@ -65,6 +72,10 @@ impl FaultDefinition for Command {
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
         let peer = self.peer.as_ref().and_then(|peer| remaining.map_target(peer));
-        Some(Command { name: self.name.clone(), target: remaining.map_target(&self.target)?, peer })
+        Some(Command {
+            name: self.name.clone(),
+            target: remaining.map_target(&self.target)?,
+            peer,
+        })
     }
 }

@@ -19,8 +19,17 @@ pub struct CorruptFile {
 
 impl fmt::Display for CorruptFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let file = if self.file.is_empty() { "largest file".to_owned() } else { format!("file `{}`", self.file) };
-        write!(f, "{file} of {} {}", self.target.0, if self.truncate { "truncated" } else { "corrupted" })
+        let file = if self.file.is_empty() {
+            "largest file".to_owned()
+        } else {
+            format!("file `{}`", self.file)
+        };
+        write!(
+            f,
+            "{file} of {} {}",
+            self.target.0,
+            if self.truncate { "truncated" } else { "corrupted" }
+        )
     }
 }
 
@@ -45,7 +54,11 @@ impl FaultDefinition for CorruptFile {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        CorruptFile { target: sampler.random_node_or_role(), file: String::new(), truncate: sampler.one_in(2) }
+        CorruptFile {
+            target: sampler.random_node_or_role(),
+            file: String::new(),
+            truncate: sampler.one_in(2),
+        }
     }
 
     single_target!();

@@ -15,7 +15,12 @@ pub struct CorruptReads {
 
 impl fmt::Display for CorruptReads {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "disk of {} corrupting {} % of reads", self.target.0, f64::from(self.ppm) / 1e4)
+        write!(
+            f,
+            "disk of {} corrupting {} % of reads",
+            self.target.0,
+            f64::from(self.ppm) / 1e4
+        )
     }
 }
 
@@ -36,17 +41,30 @@ impl FaultDefinition for CorruptReads {
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         if !(1..=1_000_000).contains(&self.ppm) {
-            return field_error("ppm", "the probability is out of range", "allowed: 1 to 1000000 parts per million");
+            return field_error(
+                "ppm",
+                "the probability is out of range",
+                "allowed: 1 to 1000000 parts per million",
+            );
         }
         validator.validate_node_or_role(&self.target)
     }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        FaultEffect::Disk(resolver.resolve(&self.target), DiskState { corrupt_ppm: self.ppm, ..DiskState::default() })
+        FaultEffect::Disk(
+            resolver.resolve(&self.target),
+            DiskState {
+                corrupt_ppm: self.ppm,
+                ..DiskState::default()
+            },
+        )
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        CorruptReads { target: sampler.random_node_or_role(), ppm: sampler.uniform_between(1000, 100_000) as u32 }
+        CorruptReads {
+            target: sampler.random_node_or_role(),
+            ppm: sampler.uniform_between(1000, 100_000) as u32,
+        }
     }
 
     single_target!();
@@ -61,7 +79,11 @@ mod tests {
     fn invalid_fields_are_reported() {
         for ppm in [0, 1_000_001] {
             assert!(
-                validation_error(CorruptReads { target: target("n2"), ppm }).contains("probability is out of range")
+                validation_error(CorruptReads {
+                    target: target("n2"),
+                    ppm
+                })
+                .contains("probability is out of range")
             );
         }
     }

@@ -36,7 +36,9 @@ impl FaultDefinition for Crash {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        Crash { target: sampler.random_node_or_role() }
+        Crash {
+            target: sampler.random_node_or_role(),
+        }
     }
 
     single_target!();
@@ -50,7 +52,12 @@ mod tests {
 
     #[test]
     fn crash_stops_process_but_not_disk() {
-        let active = started(Crash { target: target("@leader") }, Some(3));
+        let active = started(
+            Crash {
+                target: target("@leader"),
+            },
+            Some(3),
+        );
         assert_eq!(active.process_state(HostId(3)), ProcessState::Crashed);
         assert_eq!(active.process_state(HostId(1)), ProcessState::Running);
         assert_eq!(active.disk_state(HostId(3)), Default::default());

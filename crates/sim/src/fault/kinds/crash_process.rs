@@ -26,18 +26,28 @@ impl FaultDefinition for CrashProcess {
         family: FaultFamily::Process,
         title: "one process",
         summary: "one named process of the node crashes, and restarts when the fault ends",
-        fields: &[FieldDescriptor::TARGET, FieldDescriptor::new("process", "the name of the process")],
+        fields: &[
+            FieldDescriptor::TARGET,
+            FieldDescriptor::new("process", "the name of the process"),
+        ],
         nemesis_policy: NemesisPolicy::Never("only the pattern `process_outage` knows a system's processes"),
         min_nodes: 1,
         impact: NodeImpact::Unavailable,
     };
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        FaultEffect::NamedProcess(resolver.resolve(&self.target), self.process.clone(), ProcessState::Crashed)
+        FaultEffect::NamedProcess(
+            resolver.resolve(&self.target),
+            self.process.clone(),
+            ProcessState::Crashed,
+        )
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        CrashProcess { target: sampler.random_node_or_role(), process: "agent".to_owned() }
+        CrashProcess {
+            target: sampler.random_node_or_role(),
+            process: "agent".to_owned(),
+        }
     }
 
     single_target!();

@@ -22,7 +22,8 @@ pub struct DiskErrors {
 impl fmt::Display for DiskErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "disk of {} failing", self.target.0)?;
-        self.at_operation.map_or(Ok(()), |n| write!(f, " at operation {n} only"))
+        self.at_operation
+            .map_or(Ok(()), |n| write!(f, " at operation {n} only"))
     }
 }
 
@@ -34,15 +35,20 @@ impl FaultDefinition for DiskErrors {
         summary: "every disk operation fails, or only the nth write or sync",
         fields: &[
             FieldDescriptor::TARGET,
-            FieldDescriptor::new("at_operation", "fail only the nth write or sync (default: fail every operation)"),
+            FieldDescriptor::new(
+                "at_operation",
+                "fail only the nth write or sync (default: fail every operation)",
+            ),
         ],
         nemesis_policy: NemesisPolicy::IfNamed,
         min_nodes: 3,
         impact: NodeImpact::Unavailable,
     };
 
-    const MENU_ACTIONS: &'static [MenuAction<Self>] =
-        &[MenuAction::Node("fail disk", |target| DiskErrors { target, at_operation: None })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Node("fail disk", |target| DiskErrors {
+        target,
+        at_operation: None,
+    })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validate_disk_operation_number(self.at_operation)?;
@@ -53,12 +59,21 @@ impl FaultDefinition for DiskErrors {
         let set = resolver.resolve(&self.target);
         match self.at_operation {
             Some(n) => FaultEffect::DiskError(set, n),
-            None => FaultEffect::Disk(set, DiskState { fails: true, ..DiskState::default() }),
+            None => FaultEffect::Disk(
+                set,
+                DiskState {
+                    fails: true,
+                    ..DiskState::default()
+                },
+            ),
         }
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        DiskErrors { target: sampler.random_node_or_role(), at_operation: None }
+        DiskErrors {
+            target: sampler.random_node_or_role(),
+            at_operation: None,
+        }
     }
 
     single_target!();
@@ -71,7 +86,10 @@ mod tests {
     use schism_trace::HostId;
 
     fn errors(at_operation: Option<u64>) -> DiskErrors {
-        DiskErrors { target: target("n2"), at_operation }
+        DiskErrors {
+            target: target("n2"),
+            at_operation,
+        }
     }
 
     #[test]

@@ -31,15 +31,18 @@ impl FaultDefinition for ElectionTimeout {
 
     const TIMING: FaultTiming = FaultTiming::Once;
 
-    const MENU_ACTIONS: &'static [MenuAction<Self>] =
-        &[MenuAction::Node("expire election timer", |target| ElectionTimeout { target })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Node("expire election timer", |target| {
+        ElectionTimeout { target }
+    })];
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         FaultEffect::Request(resolver.resolve(&self.target))
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        ElectionTimeout { target: sampler.random_node_or_role() }
+        ElectionTimeout {
+            target: sampler.random_node_or_role(),
+        }
     }
 
     single_target!();

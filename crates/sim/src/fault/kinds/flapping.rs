@@ -20,7 +20,11 @@ pub struct Flapping {
 impl fmt::Display for Flapping {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Flapping { groups, down_ms, up_ms } = self;
-        write!(f, "flapping partition {}, {down_ms} ms down and {up_ms} ms up", format_groups(groups))
+        write!(
+            f,
+            "flapping partition {}, {down_ms} ms down and {up_ms} ms up",
+            format_groups(groups)
+        )
     }
 }
 
@@ -64,7 +68,10 @@ impl FaultDefinition for Flapping {
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
-        Some(Flapping { groups: remaining.map_groups(&self.groups)?, ..*self })
+        Some(Flapping {
+            groups: remaining.map_groups(&self.groups)?,
+            ..*self
+        })
     }
 
     fn simplified_partition(&self) -> Option<Vec<Vec<Target>>> {
@@ -72,7 +79,10 @@ impl FaultDefinition for Flapping {
     }
 
     fn flap_intervals(&self) -> Option<FlapIntervals> {
-        Some(FlapIntervals { down_ms: self.down_ms, up_ms: self.up_ms })
+        Some(FlapIntervals {
+            down_ms: self.down_ms,
+            up_ms: self.up_ms,
+        })
     }
 }
 
@@ -82,7 +92,11 @@ mod tests {
     use crate::fault::kinds::tests::{both_directions, partitioned_links, started, targets, validation_error};
 
     fn flapping(down_ms: u64, up_ms: u64) -> Flapping {
-        Flapping { groups: vec![targets(&["n1"]), targets(&["n2"])], down_ms, up_ms }
+        Flapping {
+            groups: vec![targets(&["n1"]), targets(&["n2"])],
+            down_ms,
+            up_ms,
+        }
     }
 
     #[test]

@@ -32,11 +32,19 @@ impl FaultDefinition for FullDisk {
     const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Node("fill disk", |target| FullDisk { target })];
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        FaultEffect::Disk(resolver.resolve(&self.target), DiskState { full: true, ..DiskState::default() })
+        FaultEffect::Disk(
+            resolver.resolve(&self.target),
+            DiskState {
+                full: true,
+                ..DiskState::default()
+            },
+        )
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        FullDisk { target: sampler.random_node_or_role() }
+        FullDisk {
+            target: sampler.random_node_or_role(),
+        }
     }
 
     single_target!();

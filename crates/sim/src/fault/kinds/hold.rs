@@ -15,7 +15,12 @@ pub struct Hold {
 
 impl fmt::Display for Hold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "hold between {} and {}", format_targets(&self.a), format_targets(&self.b))
+        write!(
+            f,
+            "hold between {} and {}",
+            format_targets(&self.a),
+            format_targets(&self.b)
+        )
     }
 }
 
@@ -34,8 +39,10 @@ impl FaultDefinition for Hold {
         impact: NodeImpact::Available,
     };
 
-    const MENU_ACTIONS: &'static [MenuAction<Self>] =
-        &[MenuAction::Link("hold messages", |a, b| Hold { a: vec![a], b: vec![b] })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Link("hold messages", |a, b| Hold {
+        a: vec![a],
+        b: vec![b],
+    })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.resolve_hosts_or_role("a", &self.a)?;
@@ -56,7 +63,10 @@ impl FaultDefinition for Hold {
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
-        Some(Hold { a: remaining.map_targets(&self.a)?, b: remaining.map_targets(&self.b)? })
+        Some(Hold {
+            a: remaining.map_targets(&self.a)?,
+            b: remaining.map_targets(&self.b)?,
+        })
     }
 }
 
@@ -69,7 +79,13 @@ mod tests {
 
     #[test]
     fn holds_both_directions_and_no_other_link() {
-        let active = started(Hold { a: targets(&["n1"]), b: targets(&["n2"]) }, None);
+        let active = started(
+            Hold {
+                a: targets(&["n1"]),
+                b: targets(&["n2"]),
+            },
+            None,
+        );
         let status = |from, to| active.link_state(HostId(from), HostId(to)).status();
         assert_eq!([status(1, 2), status(2, 1)], [LinkStatus::Held; 2]);
         assert_eq!(status(1, 3), LinkStatus::Open { extra_ns: 0 });

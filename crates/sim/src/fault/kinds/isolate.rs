@@ -16,14 +16,22 @@ pub struct Isolate {
 
 impl fmt::Display for Isolate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "isolation of {}{}", self.target.0, if self.from_clients { ", from clients too" } else { "" })
+        write!(
+            f,
+            "isolation of {}{}",
+            self.target.0,
+            if self.from_clients { ", from clients too" } else { "" }
+        )
     }
 }
 
 impl Isolate {
     /// Samples an isolation of the leader.
     pub fn sample_for_leader(sampler: &mut FaultParameterSampler) -> Isolate {
-        Isolate { target: FaultParameterSampler::leader_target(), from_clients: sampler.one_in(4) }
+        Isolate {
+            target: FaultParameterSampler::leader_target(),
+            from_clients: sampler.one_in(4),
+        }
     }
 }
 
@@ -43,23 +51,38 @@ impl FaultDefinition for Isolate {
     };
 
     const MENU_ACTIONS: &'static [MenuAction<Self>] = &[
-        MenuAction::Node("isolate from other nodes", |target| Isolate { target, from_clients: false }),
-        MenuAction::Node("isolate from all hosts", |target| Isolate { target, from_clients: true }),
+        MenuAction::Node("isolate from other nodes", |target| Isolate {
+            target,
+            from_clients: false,
+        }),
+        MenuAction::Node("isolate from all hosts", |target| Isolate {
+            target,
+            from_clients: true,
+        }),
     ];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
-        validator.resolve_hosts_or_role("target", std::slice::from_ref(&self.target)).map(|_| ())
+        validator
+            .resolve_hosts_or_role("target", std::slice::from_ref(&self.target))
+            .map(|_| ())
     }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         let inside = resolver.resolve(&self.target);
-        let clients = if self.from_clients { resolver.topology.all_clients() } else { HostSet::EMPTY };
+        let clients = if self.from_clients {
+            resolver.topology.all_clients()
+        } else {
+            HostSet::EMPTY
+        };
         let outside = resolver.topology.all_nodes().union(clients).difference(inside);
         FaultEffect::Partition(resolver.two_way_links(inside, outside))
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        Isolate { target: sampler.random_node_or_role(), from_clients: sampler.one_in(4) }
+        Isolate {
+            target: sampler.random_node_or_role(),
+            from_clients: sampler.one_in(4),
+        }
     }
 
     single_target!();
@@ -72,14 +95,23 @@ mod tests {
 
     #[test]
     fn clients_stay_connected_by_default() {
-        let isolate = |from_clients| Isolate { target: target("@leader"), from_clients };
+        let isolate = |from_clients| Isolate {
+            target: target("@leader"),
+            from_clients,
+        };
         assert_eq!(
             partitioned_links(&started(isolate(false), Some(5))),
             both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5)])
         );
         let all = both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5), (5, 6), (5, 7)]);
         assert_eq!(partitioned_links(&started(isolate(true), Some(5))), all);
-        let site = partitioned_links(&started(Isolate { target: target("west"), from_clients: false }, None));
+        let site = partitioned_links(&started(
+            Isolate {
+                target: target("west"),
+                from_clients: false,
+            },
+            None,
+        ));
         assert!(site.contains(&(4, 1)) && site.contains(&(7, 1)) && !site.contains(&(4, 5)) && !site.contains(&(6, 4)));
     }
 }

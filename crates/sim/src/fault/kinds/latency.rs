@@ -44,8 +44,11 @@ impl FaultDefinition for Latency {
         impact: NodeImpact::Available,
     };
 
-    const MENU_ACTIONS: &'static [MenuAction<Self>] =
-        &[MenuAction::Link("add 100 ms latency", |a, b| Latency { a: vec![a], b: vec![b], extra_ms: 100 })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Link("add 100 ms latency", |a, b| Latency {
+        a: vec![a],
+        b: vec![b],
+        extra_ms: 100,
+    })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.resolve_hosts_or_role("a", &self.a)?;
@@ -60,7 +63,11 @@ impl FaultDefinition for Latency {
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let (a, b) = sampler.random_link_endpoints();
-        Latency { a, b, extra_ms: sampler.uniform_in(sampler.ranges.latency_ms) }
+        Latency {
+            a,
+            b,
+            extra_ms: sampler.uniform_in(sampler.ranges.latency_ms),
+        }
     }
 
     fn role_targets(&self) -> Vec<&Target> {
@@ -68,7 +75,11 @@ impl FaultDefinition for Latency {
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
-        Some(Latency { a: remaining.map_targets(&self.a)?, b: remaining.map_targets(&self.b)?, ..*self })
+        Some(Latency {
+            a: remaining.map_targets(&self.a)?,
+            b: remaining.map_targets(&self.b)?,
+            ..*self
+        })
     }
 }
 
@@ -80,7 +91,11 @@ mod tests {
     use schism_trace::HostId;
 
     fn latency(extra_ms: u64) -> Latency {
-        Latency { a: targets(&["n1"]), b: targets(&["west.nodes"]), extra_ms }
+        Latency {
+            a: targets(&["n1"]),
+            b: targets(&["west.nodes"]),
+            extra_ms,
+        }
     }
 
     #[test]
@@ -88,7 +103,10 @@ mod tests {
         let active = started(latency(7), None);
         let status = |from, to| active.link_state(HostId(from), HostId(to)).status();
         let slow = LinkStatus::Open { extra_ns: 7_000_000 };
-        assert_eq!([status(1, 4), status(5, 1), status(4, 5)], [slow, slow, LinkStatus::Open { extra_ns: 0 }]);
+        assert_eq!(
+            [status(1, 4), status(5, 1), status(4, 5)],
+            [slow, slow, LinkStatus::Open { extra_ns: 0 }]
+        );
     }
 
     #[test]

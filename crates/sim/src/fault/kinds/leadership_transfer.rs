@@ -36,7 +36,9 @@ impl FaultDefinition for LeadershipTransfer {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        LeadershipTransfer { target: sampler.random_node() }
+        LeadershipTransfer {
+            target: sampler.random_node(),
+        }
     }
 
     single_target!();

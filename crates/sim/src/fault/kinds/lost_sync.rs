@@ -31,11 +31,19 @@ impl FaultDefinition for LostSync {
     };
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        FaultEffect::Disk(resolver.resolve(&self.target), DiskState { loses_syncs: true, ..DiskState::default() })
+        FaultEffect::Disk(
+            resolver.resolve(&self.target),
+            DiskState {
+                loses_syncs: true,
+                ..DiskState::default()
+            },
+        )
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        LostSync { target: sampler.random_node_or_role() }
+        LostSync {
+            target: sampler.random_node_or_role(),
+        }
     }
 
     single_target!();

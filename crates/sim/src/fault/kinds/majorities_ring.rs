@@ -30,7 +30,10 @@ impl FaultDefinition for MajoritiesRing {
         family: FaultFamily::Partition,
         title: "ring",
         summary: "each node sees a different majority",
-        fields: &[FieldDescriptor::new("order", "all nodes in ring order, each listed once")],
+        fields: &[FieldDescriptor::new(
+            "order",
+            "all nodes in ring order, each listed once",
+        )],
         nemesis_policy: NemesisPolicy::ByDefault,
         min_nodes: MIN_NODES,
         impact: NodeImpact::Available,
@@ -38,7 +41,10 @@ impl FaultDefinition for MajoritiesRing {
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         let topology = validator.topology;
-        let help = format!("allowed: each of {} exactly once", topology.host_names[1..=topology.node_count].join(", "));
+        let help = format!(
+            "allowed: each of {} exactly once",
+            topology.host_names[1..=topology.node_count].join(", ")
+        );
         let mut seen = HostSet::EMPTY;
         for target in &self.order {
             let set = validator.resolve_hosts("order", std::slice::from_ref(target))?;
@@ -51,7 +57,11 @@ impl FaultDefinition for MajoritiesRing {
             seen = seen.union(set);
         }
         if topology.node_count < MIN_NODES {
-            return field_error("order", "a majorities ring needs at least three nodes", "use `partition` instead");
+            return field_error(
+                "order",
+                "a majorities ring needs at least three nodes",
+                "use `partition` instead",
+            );
         }
         match topology.all_nodes().difference(seen).iter().next() {
             Some(missing) => field_error("order", format!("`{}` is missing", topology.host_name(missing)), help),
@@ -75,7 +85,9 @@ impl FaultDefinition for MajoritiesRing {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        MajoritiesRing { order: sampler.shuffled_nodes() }
+        MajoritiesRing {
+            order: sampler.shuffled_nodes(),
+        }
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
@@ -96,7 +108,12 @@ mod tests {
     #[test]
     fn every_node_sees_a_different_majority() {
         for nodes in 3u16..=9 {
-            let site = SiteSpec { name: "all".into(), nodes, has_clients: true, is_witness: false };
+            let site = SiteSpec {
+                name: "all".into(),
+                nodes,
+                has_clients: true,
+                is_witness: false,
+            };
             let topology = Topology::from_sites([site]);
             let order: Vec<Target> = topology.node_ids().map(|id| target(topology.host_name(id))).collect();
             let active = started_in(&topology, MajoritiesRing { order }, None);
@@ -111,7 +128,10 @@ mod tests {
                 let client = HostId(nodes + 1);
                 assert!(!active.link_state(client, to).partitioned && !active.link_state(to, client).partitioned);
             }
-            assert!(views.iter().all(|view| view.len() == usize::from(nodes / 2 + 1)), "{nodes}: {views:?}");
+            assert!(
+                views.iter().all(|view| view.len() == usize::from(nodes / 2 + 1)),
+                "{nodes}: {views:?}"
+            );
             assert!((0..views.len()).all(|index| views[index].contains(&(index as u16 + 1))));
             views.sort();
             views.dedup();
@@ -121,8 +141,16 @@ mod tests {
 
     #[test]
     fn five_node_ring_connects_only_neighbours() {
-        let ring = started(MajoritiesRing { order: targets(&["n1", "n2", "n3", "n4", "n5"]) }, None);
-        assert_eq!(partitioned_links(&ring), both_directions(&[(1, 3), (1, 4), (2, 4), (2, 5), (3, 5)]));
+        let ring = started(
+            MajoritiesRing {
+                order: targets(&["n1", "n2", "n3", "n4", "n5"]),
+            },
+            None,
+        );
+        assert_eq!(
+            partitioned_links(&ring),
+            both_directions(&[(1, 3), (1, 4), (2, 4), (2, 5), (3, 5)])
+        );
     }
 
     #[test]

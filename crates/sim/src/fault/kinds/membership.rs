@@ -22,7 +22,10 @@ pub struct Membership {
 impl Membership {
     /// Creates a change that removes every node but `voters`.
     pub fn from_voters(voters: Vec<Target>) -> Membership {
-        Membership { voters, learners: Vec::new() }
+        Membership {
+            voters,
+            learners: Vec::new(),
+        }
     }
 }
 
@@ -121,7 +124,10 @@ mod tests {
 
     #[test]
     fn voter_cannot_be_a_learner() {
-        let fault = Membership { voters: targets(&["n1", "n2"]), learners: targets(&["n2"]) };
+        let fault = Membership {
+            voters: targets(&["n1", "n2"]),
+            learners: targets(&["n2"]),
+        };
         assert!(validation_error(fault).contains("`n2` is also a voter"));
     }
 

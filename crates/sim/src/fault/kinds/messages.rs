@@ -27,7 +27,11 @@ pub struct Messages {
 impl fmt::Display for Messages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
-        let kinds = if kinds.is_empty() { "messages".into() } else { kinds.join(", ") };
+        let kinds = if kinds.is_empty() {
+            "messages".into()
+        } else {
+            kinds.join(", ")
+        };
         write!(
             f,
             "{kinds} from {} to {} {}",
@@ -64,7 +68,10 @@ impl FaultDefinition for Messages {
             from: vec![a],
             to: vec![b],
             kinds: Vec::new(),
-            chaos: MessageChaos { loss_ppm: 333_333, ..MessageChaos::NONE },
+            chaos: MessageChaos {
+                loss_ppm: 333_333,
+                ..MessageChaos::NONE
+            },
         })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
@@ -89,17 +96,32 @@ impl FaultDefinition for Messages {
     }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        let mut kinds = if self.kinds.is_empty() { MessageKind::ALL.to_vec() } else { self.kinds.clone() };
+        let mut kinds = if self.kinds.is_empty() {
+            MessageKind::ALL.to_vec()
+        } else {
+            self.kinds.clone()
+        };
         kinds.sort_unstable();
         kinds.dedup();
-        let links =
-            resolver.one_way_links(resolver.resolve_or_all_hosts(&self.from), resolver.resolve_or_all_hosts(&self.to));
-        FaultEffect::Messages { links, kinds, chaos: self.chaos }
+        let links = resolver.one_way_links(
+            resolver.resolve_or_all_hosts(&self.from),
+            resolver.resolve_or_all_hosts(&self.to),
+        );
+        FaultEffect::Messages {
+            links,
+            kinds,
+            chaos: self.chaos,
+        }
     }
 
     /// Samples a fault that affects either all messages or one kind of request and its reply.
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        let exchanges = [MessageKind::AppendEntries, MessageKind::Vote, MessageKind::Request, MessageKind::Replicate];
+        let exchanges = [
+            MessageKind::AppendEntries,
+            MessageKind::Vote,
+            MessageKind::Request,
+            MessageKind::Replicate,
+        ];
         let kinds = if sampler.one_in(3) {
             let kind = exchanges[sampler.uniform_between(0, exchanges.len() as u64 - 1) as usize];
             vec![kind, kind.reply()]
@@ -114,7 +136,12 @@ impl FaultDefinition for Messages {
             duplicate_ppm: sampler.uniform_in(ranges.duplicate_ppm) as u32,
             jitter_ms: sampler.uniform_in(ranges.jitter_ms),
         };
-        Messages { from: Vec::new(), to: Vec::new(), kinds, chaos }
+        Messages {
+            from: Vec::new(),
+            to: Vec::new(),
+            kinds,
+            chaos,
+        }
     }
 
     fn role_targets(&self) -> Vec<&Target> {
@@ -122,8 +149,15 @@ impl FaultDefinition for Messages {
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
-        let (from, to) = (remaining.map_targets_or_all(&self.from)?, remaining.map_targets_or_all(&self.to)?);
-        Some(Messages { from, to, ..self.clone() })
+        let (from, to) = (
+            remaining.map_targets_or_all(&self.from)?,
+            remaining.map_targets_or_all(&self.to)?,
+        );
+        Some(Messages {
+            from,
+            to,
+            ..self.clone()
+        })
     }
 }
 
@@ -138,19 +172,39 @@ mod tests {
 
     #[test]
     fn rates_combine_with_baseline() {
-        let baseline =
-            MessageChaos { loss_ppm: 100_000, reorder_ppm: 0, reorder_ms: 5, duplicate_ppm: 0, jitter_ms: 1 };
-        let chaos =
-            MessageChaos { loss_ppm: 500_000, reorder_ppm: 1, reorder_ms: 3, duplicate_ppm: 1_000_000, jitter_ms: 2 };
+        let baseline = MessageChaos {
+            loss_ppm: 100_000,
+            reorder_ppm: 0,
+            reorder_ms: 5,
+            duplicate_ppm: 0,
+            jitter_ms: 1,
+        };
+        let chaos = MessageChaos {
+            loss_ppm: 500_000,
+            reorder_ppm: 1,
+            reorder_ms: 3,
+            duplicate_ppm: 1_000_000,
+            jitter_ms: 2,
+        };
         let kinds = vec![MessageKind::Vote, MessageKind::Vote];
-        let kind = Messages { from: targets(&["n1"]), to: vec![], kinds, chaos };
+        let kind = Messages {
+            from: targets(&["n1"]),
+            to: vec![],
+            kinds,
+            chaos,
+        };
         let faults = vec![Fault::new(0, None, kind)];
         let mut active = ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, baseline, 1000).unwrap();
         let chaos_at = |active: &ActiveFaults, from, to, kind| active.message_chaos(HostId(from), HostId(to), kind);
         assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), baseline);
         active.start(0, None);
-        let both =
-            MessageChaos { loss_ppm: 550_000, reorder_ppm: 1, reorder_ms: 5, duplicate_ppm: 1_000_000, jitter_ms: 2 };
+        let both = MessageChaos {
+            loss_ppm: 550_000,
+            reorder_ppm: 1,
+            reorder_ms: 5,
+            duplicate_ppm: 1_000_000,
+            jitter_ms: 2,
+        };
         assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), both);
         assert_eq!(chaos_at(&active, 1, 7, MessageKind::VoteReply), baseline);
         assert_eq!(chaos_at(&active, 7, 1, MessageKind::Vote), baseline);
@@ -160,22 +214,45 @@ mod tests {
 
     #[test]
     fn invalid_fields_are_reported() {
-        let messages = |chaos| Messages { from: vec![], to: vec![], kinds: vec![], chaos };
+        let messages = |chaos| Messages {
+            from: vec![],
+            to: vec![],
+            kinds: vec![],
+            chaos,
+        };
         assert!(validation_error(messages(MessageChaos::NONE)).contains("no effect on any message"));
         assert!(
-            validation_error(messages(MessageChaos { loss_ppm: 1_000_001, ..MessageChaos::NONE }))
-                .contains("parts per million")
+            validation_error(messages(MessageChaos {
+                loss_ppm: 1_000_001,
+                ..MessageChaos::NONE
+            }))
+            .contains("parts per million")
         );
         assert!(
-            validation_error(messages(MessageChaos { reorder_ppm: 1, ..MessageChaos::NONE }))
-                .contains("requires a nonzero delay")
+            validation_error(messages(MessageChaos {
+                reorder_ppm: 1,
+                ..MessageChaos::NONE
+            }))
+            .contains("requires a nonzero delay")
         );
     }
 
     #[test]
     fn description_is_readable() {
-        let chaos = MessageChaos { loss_ppm: 15_000, jitter_ms: 2, ..MessageChaos::NONE };
-        let kind = Messages { from: vec![], to: targets(&["n1"]), kinds: vec![MessageKind::Vote], chaos };
-        assert_eq!(kind.to_string(), "vote from all hosts to n1 1.5 % lost, up to 2 ms late");
+        let chaos = MessageChaos {
+            loss_ppm: 15_000,
+            jitter_ms: 2,
+            ..MessageChaos::NONE
+        };
+        let kind = Messages {
+            from: vec![],
+            to: targets(&["n1"]),
+            kinds: vec![MessageKind::Vote],
+            chaos,
+        };
+        assert_eq!(
+            kind.to_string(),
+            "vote from all hosts to n1 1.5 % lost, up to 2 ms late"
+        );
     }
 }

@@ -71,7 +71,12 @@ impl PlaygroundMenuItem {
             MenuAction::Link(label, fault) => ("link", label, fault(a, b).into()),
             MenuAction::Node(label, fault) => ("node", label, fault(a).into()),
         };
-        PlaygroundMenuItem { on, label, for_ms: fault.default_duration_ms(), fault }
+        PlaygroundMenuItem {
+            on,
+            label,
+            for_ms: fault.default_duration_ms(),
+            fault,
+        }
     }
 }
 

@@ -16,7 +16,12 @@ pub struct OneWay {
 
 impl fmt::Display for OneWay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "one-way partition {} -> {}", format_targets(&self.from), format_targets(&self.to))
+        write!(
+            f,
+            "one-way partition {} -> {}",
+            format_targets(&self.from),
+            format_targets(&self.to)
+        )
     }
 }
 
@@ -35,8 +40,10 @@ impl FaultDefinition for OneWay {
         impact: NodeImpact::Available,
     };
 
-    const MENU_ACTIONS: &'static [MenuAction<Self>] =
-        &[MenuAction::Link("partition one way", |a, b| OneWay { from: vec![a], to: vec![b] })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Link("partition one way", |a, b| OneWay {
+        from: vec![a],
+        to: vec![b],
+    })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.resolve_hosts_or_role("from", &self.from)?;
@@ -54,11 +61,17 @@ impl FaultDefinition for OneWay {
             2 => (sampler.shuffled_nodes(), vec![FaultParameterSampler::leader_target()]),
             _ => sampler.bipartition(),
         };
-        OneWay { from: sorted_targets(from), to: sorted_targets(to) }
+        OneWay {
+            from: sorted_targets(from),
+            to: sorted_targets(to),
+        }
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
-        Some(OneWay { from: remaining.map_targets(&self.from)?, to: remaining.map_targets(&self.to)? })
+        Some(OneWay {
+            from: remaining.map_targets(&self.from)?,
+            to: remaining.map_targets(&self.to)?,
+        })
     }
 
     fn role_targets(&self) -> Vec<&Target> {
@@ -73,7 +86,10 @@ mod tests {
 
     #[test]
     fn reverse_direction_is_unaffected() {
-        let partition = || OneWay { from: targets(&["@leader"]), to: targets(&["west.nodes"]) };
+        let partition = || OneWay {
+            from: targets(&["@leader"]),
+            to: targets(&["west.nodes"]),
+        };
         assert_eq!(partitioned_links(&started(partition(), Some(2))), [(2, 4), (2, 5)]);
         // If the leader is also listed as a receiver, it is not partitioned from itself. If no node is leader, the
         // fault has no effect.
@@ -83,7 +99,10 @@ mod tests {
 
     #[test]
     fn invalid_fields_are_reported() {
-        let partition = |from: &[&str], to: &[&str]| OneWay { from: targets(from), to: targets(to) };
+        let partition = |from: &[&str], to: &[&str]| OneWay {
+            from: targets(from),
+            to: targets(to),
+        };
         assert!(validation_error(partition(&[], &["west"])).contains("the list is empty"));
     }
 }

@@ -29,8 +29,9 @@ impl FaultDefinition for Partition {
         impact: NodeImpact::Available,
     };
 
-    const MENU_ACTIONS: &'static [MenuAction<Self>] =
-        &[MenuAction::Link("partition link", |a, b| Partition { groups: vec![vec![a], vec![b]] })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Link("partition link", |a, b| Partition {
+        groups: vec![vec![a], vec![b]],
+    })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.validate_groups(&self.groups)
@@ -41,7 +42,9 @@ impl FaultDefinition for Partition {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        Partition { groups: sampler.random_groups() }
+        Partition {
+            groups: sampler.random_groups(),
+        }
     }
 
     fn role_targets(&self) -> Vec<&Target> {
@@ -49,7 +52,9 @@ impl FaultDefinition for Partition {
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
-        Some(Partition { groups: remaining.map_groups(&self.groups)? })
+        Some(Partition {
+            groups: remaining.map_groups(&self.groups)?,
+        })
     }
 }
 
@@ -59,25 +64,38 @@ mod tests {
     use crate::fault::kinds::tests::{both_directions, partitioned_links, started, targets, validation_error};
 
     fn partition(groups: &[&[&str]]) -> Partition {
-        Partition { groups: groups.iter().map(|group| targets(group)).collect() }
+        Partition {
+            groups: groups.iter().map(|group| targets(group)).collect(),
+        }
     }
 
     #[test]
     fn site_is_partitioned_with_its_clients() {
-        let across: Vec<(u16, u16)> =
-            [1, 2, 3, 6].into_iter().flat_map(|east| [4, 5, 7].map(|west| (east, west))).collect();
-        assert_eq!(partitioned_links(&started(partition(&[&["east"], &["west"]]), None)), both_directions(&across));
+        let across: Vec<(u16, u16)> = [1, 2, 3, 6]
+            .into_iter()
+            .flat_map(|east| [4, 5, 7].map(|west| (east, west)))
+            .collect();
+        assert_eq!(
+            partitioned_links(&started(partition(&[&["east"], &["west"]]), None)),
+            both_directions(&across)
+        );
     }
 
     #[test]
     fn host_in_no_group_is_unaffected() {
-        assert_eq!(partitioned_links(&started(partition(&[&["n1"], &["n2"]]), None)), both_directions(&[(1, 2)]));
+        assert_eq!(
+            partitioned_links(&started(partition(&[&["n1"], &["n2"]]), None)),
+            both_directions(&[(1, 2)])
+        );
     }
 
     #[test]
     fn role_takes_its_holder_out_of_the_other_groups() {
         let active = started(partition(&[&["@leader", "n4"], &["east.nodes"]]), Some(2));
-        assert_eq!(partitioned_links(&active), both_directions(&[(1, 2), (1, 4), (2, 3), (3, 4)]));
+        assert_eq!(
+            partitioned_links(&active),
+            both_directions(&[(1, 2), (1, 4), (2, 3), (3, 4)])
+        );
     }
 
     #[test]

@@ -39,7 +39,9 @@ impl FaultDefinition for Pause {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        Pause { target: sampler.random_node_or_role() }
+        Pause {
+            target: sampler.random_node_or_role(),
+        }
     }
 
     single_target!();
@@ -57,8 +59,16 @@ mod tests {
 
     #[test]
     fn all_nodes_of_a_site_are_paused() {
-        let active = started(Pause { target: target("west.nodes") }, None);
+        let active = started(
+            Pause {
+                target: target("west.nodes"),
+            },
+            None,
+        );
         let states = [1, 4, 5].map(|host| active.process_state(HostId(host)));
-        assert_eq!(states, [ProcessState::Running, ProcessState::Paused, ProcessState::Paused]);
+        assert_eq!(
+            states,
+            [ProcessState::Running, ProcessState::Paused, ProcessState::Paused]
+        );
     }
 }

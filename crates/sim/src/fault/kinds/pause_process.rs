@@ -26,7 +26,10 @@ impl FaultDefinition for PauseProcess {
         family: FaultFamily::Process,
         title: "one process",
         summary: "one named process of the node is paused, as if by SIGSTOP",
-        fields: &[FieldDescriptor::TARGET, FieldDescriptor::new("process", "the name of the process")],
+        fields: &[
+            FieldDescriptor::TARGET,
+            FieldDescriptor::new("process", "the name of the process"),
+        ],
         nemesis_policy: NemesisPolicy::Never("only the pattern `process_outage` knows a system's processes"),
         min_nodes: 1,
         impact: NodeImpact::Unavailable,
@@ -35,11 +38,18 @@ impl FaultDefinition for PauseProcess {
     const TIMING: FaultTiming = FaultTiming::AfterTimeout;
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        FaultEffect::NamedProcess(resolver.resolve(&self.target), self.process.clone(), ProcessState::Paused)
+        FaultEffect::NamedProcess(
+            resolver.resolve(&self.target),
+            self.process.clone(),
+            ProcessState::Paused,
+        )
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        PauseProcess { target: sampler.random_node_or_role(), process: "agent".to_owned() }
+        PauseProcess {
+            target: sampler.random_node_or_role(),
+            process: "agent".to_owned(),
+        }
     }
 
     single_target!();

@@ -31,8 +31,14 @@ pub struct PowerLoss {
 
 impl fmt::Display for PowerLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "power loss of {}{}", self.target.0, if self.torn { ", torn writes" } else { "" })?;
-        self.at_operation.map_or(Ok(()), |n| write!(f, ", at disk operation {n}"))?;
+        write!(
+            f,
+            "power loss of {}{}",
+            self.target.0,
+            if self.torn { ", torn writes" } else { "" }
+        )?;
+        self.at_operation
+            .map_or(Ok(()), |n| write!(f, ", at disk operation {n}"))?;
         f.write_str(if self.from_seek { " after a seek" } else { "" })
     }
 }
@@ -46,8 +52,14 @@ impl FaultDefinition for PowerLoss {
         fields: &[
             FieldDescriptor::TARGET,
             FieldDescriptor::new("torn", "whether unsynced writes may partially reach the disk"),
-            FieldDescriptor::new("at_operation", "lose power at the nth write or sync (default: immediately)"),
-            FieldDescriptor::new("from_seek", "whether `at_operation` counts from the next non-sequential write"),
+            FieldDescriptor::new(
+                "at_operation",
+                "lose power at the nth write or sync (default: immediately)",
+            ),
+            FieldDescriptor::new(
+                "from_seek",
+                "whether `at_operation` counts from the next non-sequential write",
+            ),
         ],
         nemesis_policy: NemesisPolicy::IfNamed,
         min_nodes: 3,
@@ -71,18 +83,39 @@ impl FaultDefinition for PowerLoss {
     }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        let PowerLoss { torn, at_operation, from_seek, .. } = *self;
-        FaultEffect::PowerLoss { set: resolver.resolve(&self.target), torn, at_operation, from_seek }
+        let PowerLoss {
+            torn,
+            at_operation,
+            from_seek,
+            ..
+        } = *self;
+        FaultEffect::PowerLoss {
+            set: resolver.resolve(&self.target),
+            torn,
+            at_operation,
+            from_seek,
+        }
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        let at_operation = if sampler.one_in(2) { Some(sampler.uniform_between(1, 60)) } else { None };
+        let at_operation = if sampler.one_in(2) {
+            Some(sampler.uniform_between(1, 60))
+        } else {
+            None
+        };
         let (target, torn) = (sampler.random_node_or_role(), sampler.one_in(2));
         // Torn writes do the most damage right after a seek. Seeks are rare, so three in four power losses with torn
         // writes wait for one. The choice is derived from `n`, because sampling another value would change the rest of
         // the schedule.
-        let near_seek = at_operation.filter(|n| torn && n % 4 != 0).map(|n| 1 + n / 4 % OPERATIONS_AFTER_SEEK);
-        PowerLoss { target, torn, at_operation: near_seek.or(at_operation), from_seek: near_seek.is_some() }
+        let near_seek = at_operation
+            .filter(|n| torn && n % 4 != 0)
+            .map(|n| 1 + n / 4 % OPERATIONS_AFTER_SEEK);
+        PowerLoss {
+            target,
+            torn,
+            at_operation: near_seek.or(at_operation),
+            from_seek: near_seek.is_some(),
+        }
     }
 
     single_target!();
@@ -97,20 +130,35 @@ mod tests {
     use schism_trace::HostId;
 
     fn power_loss(torn: bool, at_operation: Option<u64>) -> PowerLoss {
-        PowerLoss { target: target("n2"), torn, at_operation, from_seek: false }
+        PowerLoss {
+            target: target("n2"),
+            torn,
+            at_operation,
+            from_seek: false,
+        }
     }
 
     #[test]
     fn power_is_lost_immediately_or_at_given_operation() {
         let off = started(power_loss(true, None), None);
         assert_eq!(off.process_state(HostId(2)), ProcessState::PoweredOff);
-        assert_eq!(off.disk_state(HostId(2)), DiskState { torn: true, ..DiskState::default() });
+        assert_eq!(
+            off.disk_state(HostId(2)),
+            DiskState {
+                torn: true,
+                ..DiskState::default()
+            }
+        );
         let mut deferred = started(power_loss(false, Some(3)), None);
         assert_eq!(deferred.process_state(HostId(2)), ProcessState::Running);
         assert_eq!(
             deferred.disk_state(HostId(2)),
             DiskState {
-                power_loss_at: Some(PowerLossPoint { fault_id: 0, nth: 3, from_seek: false }),
+                power_loss_at: Some(PowerLossPoint {
+                    fault_id: 0,
+                    nth: 3,
+                    from_seek: false
+                }),
                 ..DiskState::default()
             }
         );
@@ -122,6 +170,12 @@ mod tests {
     #[test]
     fn operations_count_from_one() {
         assert!(validation_error(power_loss(false, Some(0))).contains("`at_operation`"));
-        assert!(validation_error(PowerLoss { from_seek: true, ..power_loss(false, None) }).contains("`from_seek`"));
+        assert!(
+            validation_error(PowerLoss {
+                from_seek: true,
+                ..power_loss(false, None)
+            })
+            .contains("`from_seek`")
+        );
     }
 }

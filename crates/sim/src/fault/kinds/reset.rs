@@ -36,7 +36,9 @@ impl FaultDefinition for Reset {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        Reset { target: sampler.random_node_or_role() }
+        Reset {
+            target: sampler.random_node_or_role(),
+        }
     }
 
     single_target!();

@@ -45,12 +45,18 @@ impl FaultDefinition for SlowDisk {
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         FaultEffect::Disk(
             resolver.resolve(&self.target),
-            DiskState { extra_ns: self.extra_ms.saturating_mul(1_000_000), ..DiskState::default() },
+            DiskState {
+                extra_ns: self.extra_ms.saturating_mul(1_000_000),
+                ..DiskState::default()
+            },
         )
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        SlowDisk { target: sampler.random_node_or_role(), extra_ms: sampler.uniform_in(sampler.ranges.slow_disk_ms) }
+        SlowDisk {
+            target: sampler.random_node_or_role(),
+            extra_ms: sampler.uniform_in(sampler.ranges.slow_disk_ms),
+        }
     }
 
     single_target!();
@@ -63,6 +69,12 @@ mod tests {
 
     #[test]
     fn invalid_fields_are_reported() {
-        assert!(validation_error(SlowDisk { target: target("n2"), extra_ms: 0 }).contains("0 ms is out of range"));
+        assert!(
+            validation_error(SlowDisk {
+                target: target("n2"),
+                extra_ms: 0
+            })
+            .contains("0 ms is out of range")
+        );
     }
 }

@@ -35,7 +35,9 @@ impl FaultDefinition for Stop {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        Stop { target: sampler.random_node_or_role() }
+        Stop {
+            target: sampler.random_node_or_role(),
+        }
     }
 
     single_target!();

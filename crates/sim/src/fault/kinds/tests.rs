@@ -53,7 +53,9 @@ pub(crate) fn both_directions(pairs: &[(u16, u16)]) -> Vec<(u16, u16)> {
 /// Returns the validation error for a fault in [`two_sites`].
 pub(crate) fn validation_error(kind: impl Into<FaultKind>) -> String {
     let fault = Fault::new(5000, Some(1000), kind);
-    validate_schedule(&[fault], &two_sites(), 10_000).unwrap_err().to_string()
+    validate_schedule(&[fault], &two_sites(), 10_000)
+        .unwrap_err()
+        .to_string()
 }
 
 fn validate_kind(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
@@ -63,10 +65,16 @@ fn validate_kind(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
 
 /// Returns sampled faults of the given kind.
 fn examples(descriptor: &FaultDescriptor, topology: &Topology) -> Vec<FaultKind> {
-    let kind = FaultKindId::ALL.iter().find(|kind| kind.descriptor() == descriptor).unwrap();
+    let kind = FaultKindId::ALL
+        .iter()
+        .find(|kind| kind.descriptor() == descriptor)
+        .unwrap();
     (0..100)
         .map(|seed| {
-            FaultKind::sample(*kind, &mut FaultParameterSampler::new(topology, &NemesisRanges::default(), seed))
+            FaultKind::sample(
+                *kind,
+                &mut FaultParameterSampler::new(topology, &NemesisRanges::default(), seed),
+            )
         })
         .collect()
 }
@@ -108,17 +116,28 @@ fn target_names(kind: &FaultKind) -> BTreeSet<String> {
 #[test]
 fn kind_name_matches_module_and_serialized_name() {
     assert_eq!(FILES, FaultKind::NAMES);
-    assert_eq!(FaultKind::NAMES.iter().collect::<BTreeSet<_>>().len(), FaultKind::NAMES.len());
+    assert_eq!(
+        FaultKind::NAMES.iter().collect::<BTreeSet<_>>().len(),
+        FaultKind::NAMES.len()
+    );
     for descriptor in FaultKind::DESCRIPTORS {
         for kind in examples(descriptor, &two_sites()) {
-            assert_eq!((kind.name(), &to_json_object(&kind)["fault"]), (descriptor.name, &json!(descriptor.name)));
+            assert_eq!(
+                (kind.name(), &to_json_object(&kind)["fault"]),
+                (descriptor.name, &json!(descriptor.name))
+            );
         }
     }
 }
 
 #[test]
 fn every_kind_is_validated() {
-    let five_nodes = SiteSpec { name: "one".into(), nodes: 5, has_clients: false, is_witness: false };
+    let five_nodes = SiteSpec {
+        name: "one".into(),
+        nodes: 5,
+        has_clients: false,
+        is_witness: false,
+    };
     for topology in [two_sites(), Topology::from_sites([five_nodes])] {
         for descriptor in FaultKind::DESCRIPTORS {
             for kind in examples(descriptor, &topology) {
@@ -134,7 +153,9 @@ fn every_kind_is_validated() {
                 };
                 if !target_names(&kind).is_empty() {
                     assert!(
-                        validate_kind(&unknown_target, &topology).unwrap_err().contains("`nobody`"),
+                        validate_kind(&unknown_target, &topology)
+                            .unwrap_err()
+                            .contains("`nobody`"),
                         "{unknown_target:?}"
                     );
                 }
@@ -150,11 +171,20 @@ fn declared_fields_match_serialized_fields() {
         let examples = examples(descriptor, &two_sites());
         for kind in &examples {
             let serialized = to_json_object(kind);
-            assert!(serialized.keys().all(|key| key == "fault" || declared.contains(&key.as_str())), "{serialized:?}");
+            assert!(
+                serialized
+                    .keys()
+                    .all(|key| key == "fault" || declared.contains(&key.as_str())),
+                "{serialized:?}"
+            );
             assert_eq!(from_json_object(serialized.clone()).as_ref(), Ok(kind));
             let mut with_unknown_field = serialized;
             with_unknown_field.insert("ponies".into(), json!(1));
-            assert!(from_json_object(with_unknown_field).unwrap_err().contains("ponies"), "{}", descriptor.name);
+            assert!(
+                from_json_object(with_unknown_field).unwrap_err().contains("ponies"),
+                "{}",
+                descriptor.name
+            );
         }
     }
 }
@@ -177,7 +207,9 @@ fn every_number_except_a_clock_offset_has_an_upper_bound() {
 fn roles_are_accepted_where_declared() {
     for descriptor in FaultKind::DESCRIPTORS {
         let examples = examples(descriptor, &two_sites());
-        let plain = examples.iter().find(|kind| target_names(kind).iter().all(|name| !name.starts_with('@')));
+        let plain = examples
+            .iter()
+            .find(|kind| target_names(kind).iter().all(|name| !name.starts_with('@')));
         let plain = plain.unwrap_or_else(|| panic!("{}: no example without a role", descriptor.name));
         for field in descriptor.fields.iter().filter(|field| holds_targets(field)) {
             let mut object = to_json_object(plain);
@@ -222,7 +254,10 @@ fn every_kind_has_a_distinct_description() {
             target_names(kind)
                 .iter()
                 .for_each(|name| assert!(description.contains(name.as_str()), "{description}: {name}"));
-            assert!(seen.insert(description.clone()), "two kinds have the description {description}");
+            assert!(
+                seen.insert(description.clone()),
+                "two kinds have the description {description}"
+            );
         }
     }
 }
@@ -231,24 +266,44 @@ fn every_kind_has_a_distinct_description() {
 fn every_kind_follows_its_nemesis_policy() {
     for kind in FaultKindId::ALL {
         let descriptor = kind.descriptor();
-        let nemesis = Nemesis { kinds: vec![*kind], ..Nemesis::default() };
+        let nemesis = Nemesis {
+            kinds: vec![*kind],
+            ..Nemesis::default()
+        };
         if let NemesisPolicy::Never(reason) = descriptor.nemesis_policy {
             assert!(!reason.is_empty() && !Nemesis::possible_kinds(&two_sites()).contains(kind));
             continue;
         }
         let sampled: Vec<Fault> = (0..20).flat_map(|seed| nemesis.generate(&two_sites(), seed)).collect();
-        assert!(sampled.iter().any(|fault| fault.kind.name() == descriptor.name), "{}", descriptor.name);
+        assert!(
+            sampled.iter().any(|fault| fault.kind.name() == descriptor.name),
+            "{}",
+            descriptor.name
+        );
         // The nemesis falls back to latency if too many nodes would be down.
         assert!(
-            sampled.iter().all(|fault| [descriptor.name, "latency"].contains(&fault.kind.name())),
+            sampled
+                .iter()
+                .all(|fault| [descriptor.name, "latency"].contains(&fault.kind.name())),
             "{}",
             descriptor.name
         );
         let by_default = (0..20).flat_map(|seed| Nemesis::default().generate(&two_sites(), seed));
-        let is_generated = by_default.map(|fault| fault.kind.name()).any(|name| name == descriptor.name);
-        assert_eq!(is_generated, descriptor.nemesis_policy == NemesisPolicy::ByDefault, "{}", descriptor.name);
-        let too_few =
-            SiteSpec { name: "a".into(), nodes: descriptor.min_nodes as u16 - 1, has_clients: true, is_witness: false };
+        let is_generated = by_default
+            .map(|fault| fault.kind.name())
+            .any(|name| name == descriptor.name);
+        assert_eq!(
+            is_generated,
+            descriptor.nemesis_policy == NemesisPolicy::ByDefault,
+            "{}",
+            descriptor.name
+        );
+        let too_few = SiteSpec {
+            name: "a".into(),
+            nodes: descriptor.min_nodes as u16 - 1,
+            has_clients: true,
+            is_witness: false,
+        };
         // Patterns may inject a fault into a single node, although no majority then remains.
         let is_local = too_few.nodes == 1 && !descriptor.family.affects_links();
         let is_possible = Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(kind);
@@ -259,29 +314,43 @@ fn every_kind_follows_its_nemesis_policy() {
 /// After a node is removed, the fault is still valid and no longer targets that node.
 #[test]
 fn every_kind_can_be_restricted_to_fewer_hosts() {
-    let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, has_clients: true, is_witness: false };
+    let site = |name: &str, nodes| SiteSpec {
+        name: name.into(),
+        nodes,
+        has_clients: true,
+        is_witness: false,
+    };
     let smaller = Topology::from_sites([site("east", 3), site("west", 1)]);
     let without_n5 = |target: &Target| smaller.parse_target(target).is_ok().then(|| target.clone());
     for descriptor in FaultKind::DESCRIPTORS {
         let mut survivors = 0;
         for kind in examples(descriptor, &two_sites()) {
             assert_eq!(
-                kind.restrict_to(&RemainingHosts(&|target| Some(target.clone()))).as_ref(),
+                kind.restrict_to(&RemainingHosts(&|target| Some(target.clone())))
+                    .as_ref(),
                 Some(&kind),
                 "a fault is unchanged if all hosts remain"
             );
             if let Some(restricted) = kind.restrict_to(&RemainingHosts(&without_n5)) {
-                assert_eq!(validate_kind(&restricted, &smaller), Ok(()), "{kind} became {restricted}");
+                assert_eq!(
+                    validate_kind(&restricted, &smaller),
+                    Ok(()),
+                    "{kind} became {restricted}"
+                );
                 survivors += 1;
             }
             match kind.restrict_to(&RemainingHosts(&|_| None)) {
                 Some(restricted) => {
-                    assert!(target_names(&kind).is_empty() && restricted == kind, "{kind} became {restricted}")
+                    assert!(
+                        target_names(&kind).is_empty() && restricted == kind,
+                        "{kind} became {restricted}"
+                    )
                 }
                 None => assert!(!target_names(&kind).is_empty(), "{kind}"),
             }
-            let renamed =
-                kind.restrict_to(&RemainingHosts(&|target| Some(Target(format!("{}-new", target.0))))).unwrap();
+            let renamed = kind
+                .restrict_to(&RemainingHosts(&|target| Some(Target(format!("{}-new", target.0)))))
+                .unwrap();
             let expected: BTreeSet<String> = target_names(&kind).iter().map(|name| format!("{name}-new")).collect();
             assert_eq!((target_names(&renamed), renamed.name()), (expected, descriptor.name));
         }
@@ -292,10 +361,18 @@ fn every_kind_can_be_restricted_to_fewer_hosts() {
 /// The simplified partition affects the same links as the original fault.
 #[test]
 fn simplified_partition_affects_same_links() {
-    for kind in FaultKind::DESCRIPTORS.iter().flat_map(|descriptor| examples(descriptor, &two_sites())) {
-        let Some(plain) = kind.simplified_partition() else { continue };
+    for kind in FaultKind::DESCRIPTORS
+        .iter()
+        .flat_map(|descriptor| examples(descriptor, &two_sites()))
+    {
+        let Some(plain) = kind.simplified_partition() else {
+            continue;
+        };
         assert_eq!(validate_kind(&plain, &two_sites()), Ok(()));
-        assert_eq!(partitioned_links(&started(plain, None)), partitioned_links(&started(kind, None)));
+        assert_eq!(
+            partitioned_links(&started(plain, None)),
+            partitioned_links(&started(kind, None))
+        );
     }
 }
 
@@ -307,7 +384,11 @@ fn declared_family_and_impact_match_effect() {
             let is_stopped = (1..=5).any(|host| active.process_state(HostId(host)) != ProcessState::Running);
             let waits = (1..=5).any(|host| active.disk_state(HostId(host)).power_loss_at.is_some());
             assert_eq!(is_stopped || waits, descriptor.impact == NodeImpact::Stopped, "{kind}");
-            assert_eq!(!partitioned_links(&active).is_empty(), descriptor.family == FaultFamily::Partition, "{kind}");
+            assert_eq!(
+                !partitioned_links(&active).is_empty(),
+                descriptor.family == FaultFamily::Partition,
+                "{kind}"
+            );
             let is_affected = (1..=5).any(|host| active.disk_state(HostId(host)) != Default::default());
             assert!(!is_affected || descriptor.family == FaultFamily::Disk, "{kind}");
             let is_affected = (1..=5).any(|host| active.clock_state(HostId(host)) != Default::default());
@@ -320,28 +401,83 @@ fn declared_family_and_impact_match_effect() {
 fn disk_faults_affect_only_their_target() {
     let (n2, healthy) = (|| target("n2"), DiskState::default());
     let cases: [(FaultKind, DiskState); 6] = [
-        (SlowDisk { target: n2(), extra_ms: 3 }.into(), DiskState { extra_ns: 3_000_000, ..healthy }),
-        (DiskErrors { target: n2(), at_operation: None }.into(), DiskState { fails: true, ..healthy }),
-        (DiskErrors { target: n2(), at_operation: Some(7) }.into(), DiskState { has_single_errors: true, ..healthy }),
+        (
+            SlowDisk {
+                target: n2(),
+                extra_ms: 3,
+            }
+            .into(),
+            DiskState {
+                extra_ns: 3_000_000,
+                ..healthy
+            },
+        ),
+        (
+            DiskErrors {
+                target: n2(),
+                at_operation: None,
+            }
+            .into(),
+            DiskState { fails: true, ..healthy },
+        ),
+        (
+            DiskErrors {
+                target: n2(),
+                at_operation: Some(7),
+            }
+            .into(),
+            DiskState {
+                has_single_errors: true,
+                ..healthy
+            },
+        ),
         (FullDisk { target: n2() }.into(), DiskState { full: true, ..healthy }),
-        (LostSync { target: n2() }.into(), DiskState { loses_syncs: true, ..healthy }),
-        (CorruptReads { target: n2(), ppm: 70 }.into(), DiskState { corrupt_ppm: 70, ..healthy }),
+        (
+            LostSync { target: n2() }.into(),
+            DiskState {
+                loses_syncs: true,
+                ..healthy
+            },
+        ),
+        (
+            CorruptReads { target: n2(), ppm: 70 }.into(),
+            DiskState {
+                corrupt_ppm: 70,
+                ..healthy
+            },
+        ),
     ];
     for (kind, state) in cases {
         let active = started(kind.clone(), None);
-        assert_eq!([1, 2].map(|host| active.disk_state(HostId(host))), [healthy, state], "{kind}");
+        assert_eq!(
+            [1, 2].map(|host| active.disk_state(HostId(host))),
+            [healthy, state],
+            "{kind}"
+        );
     }
 }
 
 #[test]
 fn menu_items_create_valid_faults() {
     for entry in FaultKind::catalogue() {
-        for PlaygroundMenuItem { on, label: description, fault, .. } in entry.clicks {
-            let placeholders: &[&str] =
-                if on == "link" { &[PlaygroundMenuItem::A, PlaygroundMenuItem::B] } else { &[PlaygroundMenuItem::A] };
+        for PlaygroundMenuItem {
+            on,
+            label: description,
+            fault,
+            ..
+        } in entry.clicks
+        {
+            let placeholders: &[&str] = if on == "link" {
+                &[PlaygroundMenuItem::A, PlaygroundMenuItem::B]
+            } else {
+                &[PlaygroundMenuItem::A]
+            };
             assert_eq!(
                 target_names(&fault),
-                placeholders.iter().map(|placeholder| (*placeholder).to_owned()).collect(),
+                placeholders
+                    .iter()
+                    .map(|placeholder| (*placeholder).to_owned())
+                    .collect(),
                 "{description}"
             );
             let filled = serde_json::to_string(&fault)

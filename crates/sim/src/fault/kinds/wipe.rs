@@ -35,7 +35,9 @@ impl FaultDefinition for Wipe {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        Wipe { target: sampler.random_node_or_role() }
+        Wipe {
+            target: sampler.random_node_or_role(),
+        }
     }
 
     single_target!();

@@ -12,16 +12,40 @@ const POLICIES: [DeliveryPolicy; 4] = [
     DeliveryPolicy::AwaitedDatagram,
 ];
 
-const OPEN: LinkState = LinkState { partitioned: false, hold: false, extra_ns: 0 };
-const PARTITIONED: LinkState = LinkState { partitioned: true, ..OPEN };
+const OPEN: LinkState = LinkState {
+    partitioned: false,
+    hold: false,
+    extra_ns: 0,
+};
+const PARTITIONED: LinkState = LinkState {
+    partitioned: true,
+    ..OPEN
+};
 const HELD: LinkState = LinkState { hold: true, ..OPEN };
-const BOTH: LinkState = LinkState { partitioned: true, hold: true, extra_ns: 0 };
-const SLOW: LinkState = LinkState { extra_ns: 7 * MS, ..OPEN };
+const BOTH: LinkState = LinkState {
+    partitioned: true,
+    hold: true,
+    extra_ns: 0,
+};
+const SLOW: LinkState = LinkState {
+    extra_ns: 7 * MS,
+    ..OPEN
+};
 
-const NONE: DeliveryDecision = DeliveryDecision { lost: false, delay_ns: 0, duplicate_ns: None };
+const NONE: DeliveryDecision = DeliveryDecision {
+    lost: false,
+    delay_ns: 0,
+    duplicate_ns: None,
+};
 const LOST: DeliveryDecision = DeliveryDecision { lost: true, ..NONE };
-const LATE: DeliveryDecision = DeliveryDecision { delay_ns: 30 * MS, ..NONE };
-const DUPLICATED: DeliveryDecision = DeliveryDecision { duplicate_ns: Some(5 * MS), ..NONE };
+const LATE: DeliveryDecision = DeliveryDecision {
+    delay_ns: 30 * MS,
+    ..NONE
+};
+const DUPLICATED: DeliveryDecision = DeliveryDecision {
+    duplicate_ns: Some(5 * MS),
+    ..NONE
+};
 
 #[derive(Clone, Copy)]
 enum Step {
@@ -62,7 +86,11 @@ fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
         for (_, step) in steps.iter().filter(|(step_ms, _)| *step_ms == at_ms) {
             let effects = match step {
                 Send(_) | SendJittered => {
-                    let (decision, jitter_ns) = if let Send(decision) = step { (*decision, 0) } else { (NONE, 3 * MS) };
+                    let (decision, jitter_ns) = if let Send(decision) = step {
+                        (*decision, 0)
+                    } else {
+                        (NONE, 3 * MS)
+                    };
                     sent += 1;
                     link.send(now_ns, sent, policy, &decision, jitter_ns)
                 }
@@ -101,14 +129,24 @@ const TABLE: [Row; 22] = [
     same_for_all(&[(0, SendJittered)], "arrives 13"),
     // A message keeps the extra latency that applied when it departed, even if the latency changes while it is in
     // flight.
-    same_for_all(&[(0, SetState(SLOW)), (0, Send(NONE)), (5, SetState(OPEN))], "arrives 17"),
+    same_for_all(
+        &[(0, SetState(SLOW)), (0, Send(NONE)), (5, SetState(OPEN))],
+        "arrives 17",
+    ),
     same_for_all(&[(0, Send(NONE)), (5, SetState(SLOW))], "arrives 10"),
     (&[(0, Send(LOST))], ["loss 0", "late by 200, arrives 210", "loss 0"]),
     same_for_all(&[(0, Send(LATE))], "late by 30, arrives 40"),
-    same_for_all(&[(0, Send(LATE)), (1, Send(NONE))], "late by 30, arrives 11, arrives 40"),
+    same_for_all(
+        &[(0, Send(LATE)), (1, Send(NONE))],
+        "late by 30, arrives 11, arrives 40",
+    ),
     (
         &[(0, Send(DUPLICATED))],
-        ["duplicated, arrives 10, arrives 15", "arrives 10", "duplicated, arrives 10, arrives 15"],
+        [
+            "duplicated, arrives 10, arrives 15",
+            "arrives 10",
+            "duplicated, arrives 10, arrives 15",
+        ],
     ),
     // Message faults apply before a partition.
     (
@@ -117,9 +155,16 @@ const TABLE: [Row; 22] = [
     ),
     (
         &[(20, SetState(PARTITIONED)), (0, Send(LATE)), (100, SetState(OPEN))],
-        ["late by 30, partition 30", "late by 30, held 30, arrives 210", "late by 30, partition 30"],
+        [
+            "late by 30, partition 30",
+            "late by 30, held 30, arrives 210",
+            "late by 30, partition 30",
+        ],
     ),
-    same_for_all(&[(0, SetState(PARTITIONED)), (0, Send(LATE)), (20, SetState(OPEN))], "late by 30, arrives 40"),
+    same_for_all(
+        &[(0, SetState(PARTITIONED)), (0, Send(LATE)), (20, SetState(OPEN))],
+        "late by 30, arrives 40",
+    ),
     // The partition starts either before the message is sent or while it is in flight. A segment is retransmitted 200
     // ms and 600 ms after it was first sent.
     (
@@ -133,18 +178,39 @@ const TABLE: [Row; 22] = [
     // A message that arrives as the partition starts is not lost.
     same_for_all(&[(0, Send(NONE)), (10, SetState(PARTITIONED))], "arrives 10"),
     // A delay applies before a hold, and the link latency applies after the hold.
-    same_for_all(&[(0, SetState(HELD)), (0, Send(NONE)), (100, SetState(OPEN))], "held 0, arrives 110"),
-    same_for_all(&[(0, SetState(HELD)), (0, Send(LATE)), (100, SetState(SLOW))], "late by 30, held 30, arrives 117"),
+    same_for_all(
+        &[(0, SetState(HELD)), (0, Send(NONE)), (100, SetState(OPEN))],
+        "held 0, arrives 110",
+    ),
+    same_for_all(
+        &[(0, SetState(HELD)), (0, Send(LATE)), (100, SetState(SLOW))],
+        "late by 30, held 30, arrives 117",
+    ),
     same_for_all(&[(0, Send(NONE)), (5, SetState(HELD))], "arrives 10"),
     // A copy that departs at the instant of a link change sees the new state.
-    same_for_all(&[(0, Send(LATE)), (30, SetState(HELD)), (100, SetState(OPEN))], "late by 30, held 30, arrives 110"),
+    same_for_all(
+        &[(0, Send(LATE)), (30, SetState(HELD)), (100, SetState(OPEN))],
+        "late by 30, held 30, arrives 110",
+    ),
     // A partition overrides a hold. If the hold outlasts the partition, it applies to later messages.
     (
-        &[(0, SetState(HELD)), (0, Send(NONE)), (50, SetState(BOTH)), (80, SetState(HELD)), (100, SetState(OPEN))],
+        &[
+            (0, SetState(HELD)),
+            (0, Send(NONE)),
+            (50, SetState(BOTH)),
+            (80, SetState(HELD)),
+            (100, SetState(OPEN)),
+        ],
         ["held 0, partition 50", "held 0, arrives 110", "held 0, partition 50"],
     ),
     (
-        &[(0, SetState(BOTH)), (0, Send(NONE)), (80, SetState(HELD)), (90, SendJittered), (100, SetState(OPEN))],
+        &[
+            (0, SetState(BOTH)),
+            (0, Send(NONE)),
+            (80, SetState(HELD)),
+            (90, SendJittered),
+            (100, SetState(OPEN)),
+        ],
         [
             "partition 0, connection 90",
             "held 0, held 90, arrives 110, arrives 113",
@@ -153,10 +219,19 @@ const TABLE: [Row; 22] = [
     ),
     // Crashes. Awaited datagrams have a separate test.
     (
-        &[(0, SetState(HELD)), (0, Send(NONE)), (50, ReceiverCrashes), (60, SenderCrashes), (100, SetState(OPEN))],
+        &[
+            (0, SetState(HELD)),
+            (0, Send(NONE)),
+            (50, ReceiverCrashes),
+            (60, SenderCrashes),
+            (100, SetState(OPEN)),
+        ],
         ["held 0, crash 60", "held 0, arrives 110", "held 0, arrives 110"],
     ),
-    (&[(0, Send(NONE)), (5, ReceiverCrashes)], ["crash 5", "arrives 10", "crash 5"]),
+    (
+        &[(0, Send(NONE)), (5, ReceiverCrashes)],
+        ["crash 5", "arrives 10", "crash 5"],
+    ),
 ];
 
 #[test]
@@ -175,7 +250,10 @@ fn effects_apply_in_order_for_every_message_kind() {
 #[test]
 fn sender_crash_drops_only_awaited_datagrams_in_flight() {
     let steps = [(0, Send(NONE)), (5, SenderCrashes)];
-    assert_eq!(POLICIES.map(|policy| run(policy, &steps)), ["arrives 10", "arrives 10", "arrives 10", "crash 5"]);
+    assert_eq!(
+        POLICIES.map(|policy| run(policy, &steps)),
+        ["arrives 10", "arrives 10", "arrives 10", "crash 5"]
+    );
 }
 
 #[test]
@@ -183,10 +261,16 @@ fn frame_lost_to_partition_breaks_connection_but_idle_one_survives() {
     let partition = [(10, SetState(PARTITIONED)), (20, SetState(OPEN)), (30, Send(NONE))];
     assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), &partition), "arrives 40");
     let lost = [(15, Send(NONE)), partition[0], partition[1], partition[2]];
-    assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), &lost), "partition 15, connection 30");
+    assert_eq!(
+        run(DeliveryPolicy::Frame(CONNECTION), &lost),
+        "partition 15, connection 30"
+    );
     assert_eq!(run(DeliveryPolicy::Datagram, &lost), "partition 15, arrives 40");
     // Random loss drops single frames without breaking the connection.
-    assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), &[(0, Send(LOST)), (1, Send(NONE))]), "loss 0, arrives 11");
+    assert_eq!(
+        run(DeliveryPolicy::Frame(CONNECTION), &[(0, Send(LOST)), (1, Send(NONE))]),
+        "loss 0, arrives 11"
+    );
     // Another connection on the same link is not affected.
     let mut link = link();
     link.open(0, ConnectionId(2));
@@ -196,7 +280,10 @@ fn frame_lost_to_partition_breaks_connection_but_idle_one_survives() {
         [LinkEffect::Lost(1, DropReason::Partition)]
     );
     assert!(link.set_state(1, OPEN).is_empty());
-    assert!(link.send(1, 2, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0).is_empty());
+    assert!(
+        link.send(1, 2, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0)
+            .is_empty()
+    );
     assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), Some(1 + LATENCY_MS * MS));
 }
 
@@ -220,13 +307,29 @@ fn frames_wait_for_connection_and_are_lost_without_one() {
     assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), Some((50 + LATENCY_MS) * MS));
 
     link.start_opening(ConnectionId(2));
-    assert!(link.send(0, 4, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0).is_empty());
-    assert_eq!(link.send(0, 5, DeliveryPolicy::Frame(ConnectionId(2)), &LATE, 0), [LinkEffect::Delayed(5, 30 * MS)]);
-    let both = [LinkEffect::Lost(4, DropReason::Connection), LinkEffect::Lost(5, DropReason::Connection)];
-    assert_eq!(link.abandon(ConnectionId(2)), both, "a refused connection loses its queued frames");
+    assert!(
+        link.send(0, 4, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0)
+            .is_empty()
+    );
+    assert_eq!(
+        link.send(0, 5, DeliveryPolicy::Frame(ConnectionId(2)), &LATE, 0),
+        [LinkEffect::Delayed(5, 30 * MS)]
+    );
+    let both = [
+        LinkEffect::Lost(4, DropReason::Connection),
+        LinkEffect::Lost(5, DropReason::Connection),
+    ];
+    assert_eq!(
+        link.abandon(ConnectionId(2)),
+        both,
+        "a refused connection loses its queued frames"
+    );
 
     link.start_opening(ConnectionId(3));
-    assert!(link.send(0, 6, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, 0).is_empty());
+    assert!(
+        link.send(0, 6, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, 0)
+            .is_empty()
+    );
     assert_eq!(link.on_sender_crash(), [LinkEffect::Lost(6, DropReason::Crash)]);
     assert_eq!(
         link.send(0, 7, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, 0),
@@ -241,14 +344,23 @@ fn frames_sent_before_close_arrive_unless_receiver_closed() {
     closed.set_state(0, HELD);
     assert_eq!(closed.send(0, 1, frame, &NONE, 0), [LinkEffect::Held(1)]);
     closed.close(CONNECTION);
-    assert_eq!(closed.send(1, 2, frame, &NONE, 0), [LinkEffect::Lost(2, DropReason::Connection)]);
+    assert_eq!(
+        closed.send(1, 2, frame, &NONE, 0),
+        [LinkEffect::Lost(2, DropReason::Connection)]
+    );
     assert!(closed.set_state(2, OPEN).is_empty());
     assert_eq!(closed.take_arrived(2 + LATENCY_MS * MS, LinkEnd::Receiver), Some(1));
 
     let mut abandoned = link();
     assert!(abandoned.send(0, 1, frame, &NONE, 0).is_empty());
-    assert_eq!(abandoned.abandon(CONNECTION), [LinkEffect::Lost(1, DropReason::Connection)]);
-    assert_eq!(abandoned.send(1, 2, frame, &NONE, 0), [LinkEffect::Lost(2, DropReason::Connection)]);
+    assert_eq!(
+        abandoned.abandon(CONNECTION),
+        [LinkEffect::Lost(1, DropReason::Connection)]
+    );
+    assert_eq!(
+        abandoned.send(1, 2, frame, &NONE, 0),
+        [LinkEffect::Lost(2, DropReason::Connection)]
+    );
 }
 
 #[test]
@@ -289,20 +401,36 @@ fn external_frame_in_partition_is_dropped_only_by_external_network() {
     let mut link = link();
     assert!(link.set_state(0, PARTITIONED).is_empty());
     for frame in [1, 2] {
-        assert!(link.send(0, frame, DeliveryPolicy::External(CONNECTION), &NONE, 0).is_empty());
+        assert!(
+            link.send(0, frame, DeliveryPolicy::External(CONNECTION), &NONE, 0)
+                .is_empty()
+        );
     }
     let (first, second) = (link.hand_off(0, 0).unwrap(), link.hand_off(0, 0).unwrap());
-    assert_eq!((first.1, second.1, link.next_arrival_ns(LinkEnd::Receiver)), (1, 2, None));
+    assert_eq!(
+        (first.1, second.1, link.next_arrival_ns(LinkEnd::Receiver)),
+        (1, 2, None)
+    );
     // The external network delivers the first frame despite the partition. The receiver gets the payload that the
     // network delivered.
     link.record_external_delivery(first.0, |frame| *frame = 7);
     assert_eq!(link.take_arrived(LATENCY_MS * MS - 1, LinkEnd::Receiver), None);
     assert_eq!(link.take_arrived(LATENCY_MS * MS, LinkEnd::Receiver), Some(7));
-    assert!(link.expire(LATENCY_MS * MS).is_empty(), "the second frame may still arrive");
+    assert!(
+        link.expire(LATENCY_MS * MS).is_empty(),
+        "the second frame may still arrive"
+    );
     assert!(link.set_state(LATENCY_MS * MS + 1, OPEN).is_empty());
-    assert_eq!(link.expire(LATENCY_MS * MS + 1), [LinkEffect::Lost(2, DropReason::Partition)]);
+    assert_eq!(
+        link.expire(LATENCY_MS * MS + 1),
+        [LinkEffect::Lost(2, DropReason::Partition)]
+    );
     let after = link.send(20 * MS, 3, DeliveryPolicy::External(CONNECTION), &NONE, 0);
-    assert_eq!(after, [LinkEffect::Lost(3, DropReason::Connection)], "the loss should break the connection");
+    assert_eq!(
+        after,
+        [LinkEffect::Lost(3, DropReason::Connection)],
+        "the loss should break the connection"
+    );
 }
 
 #[test]
@@ -319,6 +447,8 @@ fn external_frame_waits_for_extra_delay_and_never_reaches_restarted_process() {
         "the first frame is already in flight and survives"
     );
     assert_eq!(link.on_receiver_crash(), [LinkEffect::Lost(1, DropReason::Crash)]);
-    link.record_external_delivery(number, |_| panic!("a frame addressed to the crashed process must not be delivered"));
+    link.record_external_delivery(number, |_| {
+        panic!("a frame addressed to the crashed process must not be delivered")
+    });
     assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), None);
 }

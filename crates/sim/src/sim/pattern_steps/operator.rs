@@ -23,7 +23,9 @@ impl Steps<'_, '_> {
         });
         if context.sim_state.command_successes().is_empty() {
             let reason = "fault_during_command has no effect: the system declares no commands";
-            context.sim_state.report_ineffective_fault(FaultSubject::Pattern(FaultKindId::Command), reason);
+            context
+                .sim_state
+                .report_ineffective_fault(FaultSubject::Pattern(FaultKindId::Command), reason);
         }
         self.sampler.shuffle(&mut names);
         let name = names.first()?;
@@ -37,8 +39,10 @@ impl Steps<'_, '_> {
                 (None, None) => return None,
                 (None, Some(_)) => {
                     let any_node = self.any_node();
-                    let (node, kind) =
-                        (self.sampler.choose(&[nodes[0], nodes[0], nodes[1], any_node]), self.any_kind()?);
+                    let (node, kind) = (
+                        self.sampler.choose(&[nodes[0], nodes[0], nodes[1], any_node]),
+                        self.any_kind()?,
+                    );
                     // A crash also ends the command, if that runs on the same node.
                     let kind = if is_excluded(FaultKindId::Crash) || self.sampler.one_in(2) {
                         kind
@@ -47,7 +51,12 @@ impl Steps<'_, '_> {
                     };
                     let _fault = self.start(kind, node);
                     let is_brief = self.sampler.one_in(3);
-                    self.sleep(if is_brief { [1, failover_ms / 2 + 1] } else { [failover_ms, 2 * failover_ms] }).await;
+                    self.sleep(if is_brief {
+                        [1, failover_ms / 2 + 1]
+                    } else {
+                        [failover_ms, 2 * failover_ms]
+                    })
+                    .await;
                     return Some(());
                 }
             }
@@ -58,15 +67,21 @@ impl Steps<'_, '_> {
     /// Starts a command, and returns the node on which it runs and its peer.
     async fn start_command(&mut self, name: &str) -> Option<[HostId; 2]> {
         let context = self.context;
-        let (leader, nodes) = (context.sim_state.recorder().leader(), context.sim_state.nodes_with_command(name));
+        let (leader, nodes) = (
+            context.sim_state.recorder().leader(),
+            context.sim_state.nodes_with_command(name),
+        );
         let prefers_leader = name == TRANSFER_LEADERSHIP || self.sampler.one_in(3);
-        let node =
-            leader.filter(|leader| prefers_leader && nodes.contains(leader)).unwrap_or(self.sampler.choose(&nodes));
+        let node = leader
+            .filter(|leader| prefers_leader && nodes.contains(leader))
+            .unwrap_or(self.sampler.choose(&nodes));
         let peer = Some(context.peers(node))
             .filter(|peers| !peers.is_empty())
             .map_or(node, |peers| self.sampler.choose(&peers));
         let _request = match name {
-            TRANSFER_LEADERSHIP => context.inject(LeadershipTransfer { target: self.target(peer) }),
+            TRANSFER_LEADERSHIP => context.inject(LeadershipTransfer {
+                target: self.target(peer),
+            }),
             _ => context.inject(Command {
                 name: name.to_owned(),
                 target: self.target(node),
@@ -94,19 +109,31 @@ impl Steps<'_, '_> {
         let mut processes = context.sim_state.process_names();
         if processes.is_empty() {
             let reason = "process_outage has no effect: no process has a `name`";
-            context.sim_state.report_ineffective_fault(FaultSubject::Pattern(FaultKindId::CrashProcess), reason);
+            context
+                .sim_state
+                .report_ineffective_fault(FaultSubject::Pattern(FaultKindId::CrashProcess), reason);
         }
         self.sampler.shuffle(&mut processes);
-        let on_leader = processes.iter().find(|(node, _)| *node == leader).filter(|_| !self.sampler.one_in(4));
+        let on_leader = processes
+            .iter()
+            .find(|(node, _)| *node == leader)
+            .filter(|_| !self.sampler.one_in(4));
         let (node, process) = on_leader.or(processes.first())?.clone();
         let _outage = match self.sampler.one_in(2) {
-            true => context.inject(CrashProcess { target: self.target(node), process }),
-            false => context.inject(PauseProcess { target: self.target(node), process }),
+            true => context.inject(CrashProcess {
+                target: self.target(node),
+                process,
+            }),
+            false => context.inject(PauseProcess {
+                target: self.target(node),
+                process,
+            }),
         };
         if node == leader {
             context.new_leader(leader).await;
         }
-        self.sleep([context.schedule.failover_ms / 4, context.schedule.failover_ms]).await;
+        self.sleep([context.schedule.failover_ms / 4, context.schedule.failover_ms])
+            .await;
         Some(())
     }
 }

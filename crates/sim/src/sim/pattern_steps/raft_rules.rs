@@ -16,14 +16,27 @@ const UNACKNOWLEDGED_REQUESTS: usize = 12;
 impl<'a> Steps<'a, '_> {
     /// Exposes a second vote in one term, and a candidate that does not follow the winner. Needs five nodes.
     pub(super) async fn rival_candidates(&mut self) -> Option<()> {
-        let holds: Vec<_> = self.context.peers(self.leader).into_iter().map(|node| self.hold(node)).collect();
+        let holds: Vec<_> = self
+            .context
+            .peers(self.leader)
+            .into_iter()
+            .map(|node| self.hold(node))
+            .collect();
         let mut first = None;
         // Unlike a vote for itself, the role also shows a candidate in a pre-vote.
         let is_rival = |event: &Event| {
-            let is_candidate = matches!(event.kind, EventKind::Role { role: Role::Candidate, .. });
+            let is_candidate = matches!(
+                event.kind,
+                EventKind::Role {
+                    role: Role::Candidate,
+                    ..
+                }
+            );
             (is_candidate && *first.get_or_insert(event.host) != event.host).then_some(())
         };
-        self.context.event(self.context.election_wait_ms() / 2, is_rival).await?;
+        self.context
+            .event(self.context.election_wait_ms() / 2, is_rival)
+            .await?;
         drop(holds);
         self.context.election(|_| true).await.map(drop)
     }
@@ -48,10 +61,21 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn duplicate_votes(&mut self) -> Option<()> {
         let _isolation = self.isolate(self.leader);
         let nodes: Vec<_> = self.context.topology.node_ids().map(|node| self.target(node)).collect();
-        let chaos = MessageChaos { duplicate_ppm: 1_000_000, reorder_ms: ROUND_TRIPS_MS[1] / 2, ..MessageChaos::NONE };
-        let _duplicates = self.context.inject(Messages { from: nodes.clone(), to: nodes, kinds: Vec::new(), chaos });
+        let chaos = MessageChaos {
+            duplicate_ppm: 1_000_000,
+            reorder_ms: ROUND_TRIPS_MS[1] / 2,
+            ..MessageChaos::NONE
+        };
+        let _duplicates = self.context.inject(Messages {
+            from: nodes.clone(),
+            to: nodes,
+            kinds: Vec::new(),
+            chaos,
+        });
         let candidate = self.campaign(|node| node != self.leader).await?;
-        let voter = self.vote_for(candidate, ROUND_TRIPS_MS[1], |node| node != candidate).await?;
+        let voter = self
+            .vote_for(candidate, ROUND_TRIPS_MS[1], |node| node != candidate)
+            .await?;
         let _cut = self.isolate_except(candidate, voter);
         self.context.sleep(2 * ROUND_TRIPS_MS[1]).await;
         Some(())
@@ -61,7 +85,12 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn stale_vote_request(&mut self) -> Option<()> {
         // The pause keeps the voter's term and log behind during two elections.
         let voter = self.any_follower();
-        let (pause, hold) = (self.context.inject(Pause { target: self.target(voter) }), self.hold(voter));
+        let (pause, hold) = (
+            self.context.inject(Pause {
+                target: self.target(voter),
+            }),
+            self.hold(voter),
+        );
         let isolation = self.isolate(self.leader);
         let first = self.context.new_leader(self.leader).await?;
         let held_request = self.hold_between(first, voter);
@@ -72,7 +101,8 @@ impl<'a> Steps<'a, '_> {
         self.context.new_leader(first).await?;
         drop((pause, voter_isolation));
         // The voter learns of the second term without voting in it.
-        self.vote_for(HostId::WORLD, self.context.election_wait_ms(), |node| node == voter).await?;
+        self.vote_for(HostId::WORLD, self.context.election_wait_ms(), |node| node == voter)
+            .await?;
         let _voter_isolation = self.isolate_except(voter, first);
         drop(held_request);
         self.context.sleep(ROUND_TRIPS_MS[1]).await;
@@ -128,7 +158,11 @@ impl<'a> Steps<'a, '_> {
         let cut = self.cut(old, voter);
         let is_campaign =
             |event: &Event| event.host == voter && matches!(event.kind, EventKind::Send { to, .. } if to == new);
-        self.context.event(self.context.election_wait_ms(), |event| is_campaign(event).then_some(())).await?;
+        self.context
+            .event(self.context.election_wait_ms(), |event| {
+                is_campaign(event).then_some(())
+            })
+            .await?;
         drop(cut);
         self.context.new_leader(new).await.map(drop)
     }
@@ -138,9 +172,22 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn old_term_backlog(&mut self) -> Option<()> {
         let first = self.leader;
         // Collecting the requests beforehand works even if an isolated leader steps down.
-        let clients = self.context.topology.all_clients().iter().map(|client| self.target(client)).collect();
-        let hold = self.context.inject(Hold { a: vec![self.target(first)], b: clients });
-        self.count(BACKLOG_REQUESTS, |event| matches!(event.kind, EventKind::Hold { to, .. } if to == first)).await;
+        let clients = self
+            .context
+            .topology
+            .all_clients()
+            .iter()
+            .map(|client| self.target(client))
+            .collect();
+        let hold = self.context.inject(Hold {
+            a: vec![self.target(first)],
+            b: clients,
+        });
+        self.count(
+            BACKLOG_REQUESTS,
+            |event| matches!(event.kind, EventKind::Hold { to, .. } if to == first),
+        )
+        .await;
         // (a) Only the first leader has the backlog.
         let isolation = self.isolate(first);
         drop(hold);
@@ -193,7 +240,10 @@ impl<'a> Steps<'a, '_> {
     /// the successor, and the faults that keep the old leader from learning of it.
     async fn depose_with_long_log(&self) -> Option<(HostId, [FaultGuard<'a>; 2])> {
         let old = self.leader;
-        let loss = self.context.inject(OneWay { from: self.peer_targets(old), to: vec![self.target(old)] });
+        let loss = self.context.inject(OneWay {
+            from: self.peer_targets(old),
+            to: vec![self.target(old)],
+        });
         let is_request = |event: &Event| match event.kind {
             EventKind::Deliver { from, .. } => event.host == old && self.is_client(from),
             _ => false,
@@ -209,7 +259,11 @@ impl<'a> Steps<'a, '_> {
     async fn campaign(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
         let mut candidate = None;
         let select = |event: &Event| match event.kind {
-            EventKind::Vote { candidate: vote, committed: false, .. } if vote == event.host && is_wanted(vote) => {
+            EventKind::Vote {
+                candidate: vote,
+                committed: false,
+                ..
+            } if vote == event.host && is_wanted(vote) => {
                 candidate = candidate.or(Some(vote));
                 None
             }
@@ -222,7 +276,11 @@ impl<'a> Steps<'a, '_> {
     /// Waits until a node for which `is_wanted` holds votes for `candidate`, and returns that node.
     async fn vote_for(&self, candidate: HostId, limit_ms: u64, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
         let is_vote = |kind| matches!(kind, EventKind::Vote { candidate: vote, .. } if vote == candidate);
-        self.context.event(limit_ms, |event| (is_vote(event.kind) && is_wanted(event.host)).then_some(event.host)).await
+        self.context
+            .event(limit_ms, |event| {
+                (is_vote(event.kind) && is_wanted(event.host)).then_some(event.host)
+            })
+            .await
     }
 
     async fn commit_by(&self, node: HostId) -> Option<()> {
@@ -237,7 +295,9 @@ impl<'a> Steps<'a, '_> {
             count = count.saturating_sub(usize::from(is_counted(event)));
             (count == 0).then_some(())
         };
-        self.context.event(self.context.schedule.attempt_timeout_ms / 2, select).await;
+        self.context
+            .event(self.context.schedule.attempt_timeout_ms / 2, select)
+            .await;
     }
 
     fn is_client(&self, host: HostId) -> bool {
@@ -251,20 +311,32 @@ impl<'a> Steps<'a, '_> {
     }
 
     fn other_than(&self, nodes: [HostId; 2]) -> HostId {
-        self.context.topology.node_ids().find(|node| !nodes.contains(node)).expect("patterns need three nodes")
+        self.context
+            .topology
+            .node_ids()
+            .find(|node| !nodes.contains(node))
+            .expect("patterns need three nodes")
     }
 
     fn hold_between(&self, a: HostId, b: HostId) -> FaultGuard<'a> {
-        self.context.inject(Hold { a: vec![self.target(a)], b: vec![self.target(b)] })
+        self.context.inject(Hold {
+            a: vec![self.target(a)],
+            b: vec![self.target(b)],
+        })
     }
 
     fn isolate_except(&self, node: HostId, peer: HostId) -> FaultGuard<'a> {
         let others = self.context.peers(node).into_iter().filter(|other| *other != peer);
-        let groups = vec![vec![self.target(node)], others.map(|other| self.target(other)).collect()];
+        let groups = vec![
+            vec![self.target(node)],
+            others.map(|other| self.target(other)).collect(),
+        ];
         self.context.inject(Partition { groups })
     }
 
     fn cut(&self, a: HostId, b: HostId) -> FaultGuard<'a> {
-        self.context.inject(Partition { groups: vec![vec![self.target(a)], vec![self.target(b)]] })
+        self.context.inject(Partition {
+            groups: vec![vec![self.target(a)], vec![self.target(b)]],
+        })
     }
 }

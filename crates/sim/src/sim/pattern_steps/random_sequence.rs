@@ -28,7 +28,10 @@ impl<'a> Steps<'a, '_> {
         for _ in 0..self.sampler.uniform_in(STEPS) {
             self.leader = context.sim_state.recorder().leader().unwrap_or(self.leader);
             let any_node = self.any_node();
-            let (node, kind) = (self.sampler.choose(&[self.leader, involved, any_node]), self.any_kind()?);
+            let (node, kind) = (
+                self.sampler.choose(&[self.leader, involved, any_node]),
+                self.any_kind()?,
+            );
             match self.sampler.uniform_between(1, 6) {
                 1 if !lasting.is_empty() => drop(lasting.remove(0)),
                 // The leader fails just as another node returns.
@@ -36,7 +39,11 @@ impl<'a> Steps<'a, '_> {
                 3 | 4 => {
                     // The faults of processes and disks often have a common cause.
                     let is_common = self.sampler.one_in(2) && kind_has_one_node(kind);
-                    let nodes = if is_common { context.topology.node_ids().collect() } else { vec![node] };
+                    let nodes = if is_common {
+                        context.topology.node_ids().collect()
+                    } else {
+                        vec![node]
+                    };
                     let _brief: Vec<_> = nodes.into_iter().map(|node| self.start(kind, node)).collect();
                     context.sleep(self.sampler.log_uniform_in([1, failover_ms])).await;
                 }
@@ -67,12 +74,20 @@ impl<'a> Steps<'a, '_> {
         let max_delay_ms = MAX_WAIT_FAILOVERS * self.context.schedule.failover_ms;
         let operation = self.sampler.log_uniform_in([1, MAX_DISK_OPERATION]);
         match &mut kind {
-            FaultKind::Partition(partition) => *partition = Partition { groups: vec![own, others] },
+            FaultKind::Partition(partition) => {
+                *partition = Partition {
+                    groups: vec![own, others],
+                }
+            }
             FaultKind::OneWay(one_way) if self.sampler.one_in(2) => *one_way = OneWay { from: own, to: others },
             FaultKind::OneWay(one_way) => *one_way = OneWay { from: others, to: own },
             FaultKind::Hold(hold) => *hold = Hold { a: own, b: others },
             FaultKind::Latency(latency) => {
-                *latency = Latency { a: own, b: others, extra_ms: self.sampler.log_uniform_in([1, max_delay_ms]) }
+                *latency = Latency {
+                    a: own,
+                    b: others,
+                    extra_ms: self.sampler.log_uniform_in([1, max_delay_ms]),
+                }
             }
             FaultKind::SlowDisk(disk) => disk.extra_ms = self.sampler.log_uniform_in([1, max_delay_ms]),
             FaultKind::DiskErrors(errors) => errors.at_operation = (!self.sampler.one_in(4)).then_some(operation),
@@ -100,16 +115,25 @@ impl<'a> Steps<'a, '_> {
     /// Waits for a random time or a random kind of event, and returns the node on which the event occurred.
     async fn wait_for_anything(&mut self, node: HostId) -> Option<HostId> {
         let context = self.context;
-        let (recorder, limit_ms) = (context.sim_state.recorder(), MAX_WAIT_FAILOVERS * context.schedule.failover_ms);
+        let (recorder, limit_ms) = (
+            context.sim_state.recorder(),
+            MAX_WAIT_FAILOVERS * context.schedule.failover_ms,
+        );
         match (self.sampler.uniform_between(1, 10), context.seen_triggers()) {
             (1..=4, _) => {
                 let (before, _) = recorder.write_acks();
-                context.wait(limit_ms, || recorder.write_acks().1.filter(|_| recorder.write_acks().0 > before)).await
+                context
+                    .wait(limit_ms, || {
+                        recorder.write_acks().1.filter(|_| recorder.write_acks().0 > before)
+                    })
+                    .await
             }
             (5, _) => context.request(node).await.and(Some(node)),
             (6..=8, triggers) if !triggers.is_empty() => {
                 let trigger = self.sampler.choose(&triggers);
-                context.event(limit_ms, |event| context.firing_node(trigger, event)).await
+                context
+                    .event(limit_ms, |event| context.firing_node(trigger, event))
+                    .await
             }
             _ => {
                 context.sleep(self.sampler.log_uniform_in([1, limit_ms])).await;

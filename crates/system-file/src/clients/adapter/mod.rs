@@ -40,7 +40,11 @@ pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Returns the `PYTHONPATH` of an adapter: the directory of the built-in modules, followed by the user's path.
 pub fn python_path(modules: &Path) -> String {
     let inherited = std::env::var("PYTHONPATH").ok().filter(|path| !path.is_empty());
-    format!("{}{}", modules.display(), inherited.map_or(String::new(), |path| format!(":{path}")))
+    format!(
+        "{}{}",
+        modules.display(),
+        inherited.map_or(String::new(), |path| format!(":{path}"))
+    )
 }
 
 /// A store client that manages the adapter processes of all hosts.
@@ -104,7 +108,9 @@ impl AdapterClient {
         let init =
             json!({ "f": "init", "nodes": nodes, "timeout_ms": self.timeout_ms, "settings": self.config.settings });
         for host in hosts {
-            self.require_ok(*host, init.clone(), RESPONSE_TIMEOUT).await.map_err(|error| error.to_string())?;
+            self.require_ok(*host, init.clone(), RESPONSE_TIMEOUT)
+                .await
+                .map_err(|error| error.to_string())?;
         }
         Ok(())
     }
@@ -115,7 +121,8 @@ impl AdapterClient {
         let limit = limit.max(Duration::from_millis(self.timeout_ms));
         match timeout(limit, call(&process, request)).await {
             Ok(Ok(response)) if f == "init" && response.fields.contains_key("operations") => {
-                self.operations.replace(required_field(&process, &response, "operations").ok());
+                self.operations
+                    .replace(required_field(&process, &response, "operations").ok());
             }
             Ok(Ok(_)) => {}
             Ok(Err(error)) => process.fail(format!("refused {f}: {error}")),
@@ -137,9 +144,19 @@ impl AdapterClient {
         invocation.is_sent.set(true);
         let sent = request.to_string();
         let completion = process.call(request).await.ok_or(StoreError::Indeterminate)?;
-        let returned = format!("{} {:.200}", json!(completion.status), json!(completion.fields).to_string());
-        invocation.exchange.set(Some(format!("the adapter got {sent} and returned {returned}")));
-        let cause = completion.fields.get("error").and_then(|error| error.as_str()).unwrap_or("no details");
+        let returned = format!(
+            "{} {:.200}",
+            json!(completion.status),
+            json!(completion.fields).to_string()
+        );
+        invocation
+            .exchange
+            .set(Some(format!("the adapter got {sent} and returned {returned}")));
+        let cause = completion
+            .fields
+            .get("error")
+            .and_then(|error| error.as_str())
+            .unwrap_or("no details");
         match completion.status {
             CompletionStatus::Fail => Err(invocation.fail(StoreError::Refused, cause)),
             CompletionStatus::Info => Err(invocation.fail(StoreError::Indeterminate, cause)),
@@ -148,14 +165,25 @@ impl AdapterClient {
                     (DataModel::Queue, op) => op.written_value().is_none(),
                     (DataModel::Kv, op) => matches!(op, Op::Get { .. } | Op::Cas { .. }),
                 };
-                if let Some(value) =
-                    completion.fields.get("value").filter(|value| returns_value && !value.is_null() && !value.is_u64())
+                if let Some(value) = completion
+                    .fields
+                    .get("value")
+                    .filter(|value| returns_value && !value.is_null() && !value.is_u64())
                 {
                     let is_queue = self.config.model == DataModel::Queue;
-                    let op = if is_queue { "dequeue".to_owned() } else { invocation.op.to_string() };
-                    return Err(invalid_value(invocation.node, op, value.to_string().replace('"', "").as_bytes()));
+                    let op = if is_queue {
+                        "dequeue".to_owned()
+                    } else {
+                        invocation.op.to_string()
+                    };
+                    return Err(invalid_value(
+                        invocation.node,
+                        op,
+                        value.to_string().replace('"', "").as_bytes(),
+                    ));
                 }
-                self.parse_response(process, invocation, &completion).ok_or(StoreError::Indeterminate)
+                self.parse_response(process, invocation, &completion)
+                    .ok_or(StoreError::Indeterminate)
             }
         }
     }
@@ -186,7 +214,10 @@ impl AdapterClient {
             })
         });
         if acknowledged.is_none() {
-            process.fail(format!("responded with an invalid `node` or `term`: {}", json!(completion.fields)));
+            process.fail(format!(
+                "responded with an invalid `node` or `term`: {}",
+                json!(completion.fields)
+            ));
         }
         acknowledged
     }
@@ -194,7 +225,11 @@ impl AdapterClient {
 
 impl StoreClient for AdapterClient {
     fn start<'a>(&'a self, hosts: &'a [HostId]) -> LocalBoxFuture<'a, Result<(), ClientFailure>> {
-        let remedy = self.config.install.as_ref().map(|install| format!("\nInstall its dependencies with: {install}"));
+        let remedy = self
+            .config
+            .install
+            .as_ref()
+            .map(|install| format!("\nInstall its dependencies with: {install}"));
         let to_error = |problem: String| ClientFailure::AdapterStart(problem + &remedy.unwrap_or_default());
         Box::pin(async move { self.start_processes(hosts).await.map_err(to_error) })
     }
@@ -209,7 +244,10 @@ impl StoreClient for AdapterClient {
             Op::Cas { .. } => "cas",
             Op::Get { .. } | Op::Put { .. } => return true,
         };
-        self.operations.borrow().as_ref().is_none_or(|operations| operations.iter().any(|known| known == name))
+        self.operations
+            .borrow()
+            .as_ref()
+            .is_none_or(|operations| operations.iter().any(|known| known == name))
     }
 
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
@@ -217,8 +255,16 @@ impl StoreClient for AdapterClient {
             let process = &self.process(node);
             let completion = call(process, json!({ "f": "status", "node": host_address(node) })).await?;
             let has_value = completion.fields.get("value").is_some_and(|value| !value.is_null());
-            let StatusResponse { leader, ready, shard, term } =
-                if has_value { required_field(process, &completion, "value")? } else { StatusResponse::default() };
+            let StatusResponse {
+                leader,
+                ready,
+                shard,
+                term,
+            } = if has_value {
+                required_field(process, &completion, "value")?
+            } else {
+                StatusResponse::default()
+            };
             let role = leader.map(|is_leader| if is_leader { Role::Leader } else { Role::Follower });
             Ok(NodeStatus {
                 role,
@@ -237,7 +283,10 @@ impl StoreClient for AdapterClient {
     ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
         Box::pin(async move {
             let id = self.next_session.replace(self.next_session.get() + 1);
-            let session = AdapterSession { process: self.process(from), id };
+            let session = AdapterSession {
+                process: self.process(from),
+                id,
+            };
             let open =
                 json!({ "f": "open", "node": host_address(to), "session_ms": session_timeout.as_millis() as u64 });
             let (_, until) = session.call(open).await?;
@@ -247,9 +296,15 @@ impl StoreClient for AdapterClient {
 
     fn check_health(&self) -> Result<(), ClientFailure> {
         self.processes.borrow().iter().try_for_each(|(host, process)| {
-            let Some(problem) = process.failure() else { return Ok(()) };
+            let Some(problem) = process.failure() else {
+                return Ok(());
+            };
             let stderr = last_lines(&(process.read_stderr)());
-            Err(ClientFailure::Adapter { host: host_address(*host), problem: problem.to_owned(), stderr })
+            Err(ClientFailure::Adapter {
+                host: host_address(*host),
+                problem: problem.to_owned(),
+                stderr,
+            })
         })
     }
 
@@ -285,10 +340,17 @@ fn required_field<T: DeserializeOwned>(
     completion: &AdapterResponse,
     name: &str,
 ) -> io::Result<T> {
-    completion.fields.get(name).and_then(|value| T::deserialize(value).ok()).ok_or_else(|| {
-        process.fail(format!("responded `ok` without a valid `{name}`: {}", json!(completion.fields)));
-        io::ErrorKind::InvalidData.into()
-    })
+    completion
+        .fields
+        .get(name)
+        .and_then(|value| T::deserialize(value).ok())
+        .ok_or_else(|| {
+            process.fail(format!(
+                "responded `ok` without a valid `{name}`: {}",
+                json!(completion.fields)
+            ));
+            io::ErrorKind::InvalidData.into()
+        })
 }
 
 /// The session of a contender for the lock.
@@ -315,7 +377,10 @@ impl LockSession for AdapterSession {
         Box::pin(async move {
             let (completion, until) = self.call(json!({ "f": request })).await?;
             let is_granted = request != LockRequest::Acquire || required_field(&self.process, &completion, "value")?;
-            Ok(LockResponse { is_granted, valid_until: Some(until) })
+            Ok(LockResponse {
+                is_granted,
+                valid_until: Some(until),
+            })
         })
     }
 }

@@ -68,7 +68,11 @@ struct ResponseDispatcher {
 impl AdapterProcess {
     /// Connects to an adapter. `spawn` runs the tasks that write and read its pipes.
     pub(crate) fn new(pipes: AdapterPipes, spawn: impl Fn(LocalBoxFuture<'static, ()>)) -> AdapterProcess {
-        let AdapterPipes { mut input, output, read_stderr } = pipes;
+        let AdapterPipes {
+            mut input,
+            output,
+            read_stderr,
+        } = pipes;
         let (requests, mut queue) = mpsc::unbounded_channel::<String>();
         spawn(Box::pin(async move {
             // A broken pipe means that the adapter has exited, which the reader reports.
@@ -78,7 +82,12 @@ impl AdapterProcess {
         }));
         let dispatcher = Rc::new(ResponseDispatcher::default());
         spawn(Box::pin(dispatcher.clone().read(output)));
-        AdapterProcess { read_stderr, requests, next_id: Cell::new(0), dispatcher }
+        AdapterProcess {
+            read_stderr,
+            requests,
+            next_id: Cell::new(0),
+            dispatcher,
+        }
     }
 
     /// Sends a request, which must be a JSON object, and waits for its response. Returns `None` if the adapter has failed.
@@ -120,7 +129,10 @@ impl ResponseDispatcher {
         let mut output = BufReader::new(output);
         let problem = loop {
             let mut line = Vec::new();
-            if matches!((&mut output).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await, Ok(0) | Err(_)) {
+            if matches!(
+                (&mut output).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await,
+                Ok(0) | Err(_)
+            ) {
                 break "exited".to_owned();
             }
             let text = String::from_utf8_lossy(&line);
@@ -152,7 +164,11 @@ mod tests {
     use tokio::time::timeout;
 
     fn shell(script: &str) -> AdapterProcess {
-        let child = Command::new("sh").args(["-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let child = Command::new("sh")
+            .args(["-c", script])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn();
         let pipes = child.map(|child| AdapterPipes {
             input: Box::new(pipe::Sender::from_owned_fd(child.stdin.unwrap().into()).unwrap()),
             output: Box::new(pipe::Receiver::from_owned_fd(child.stdout.unwrap().into()).unwrap()),
@@ -166,7 +182,11 @@ mod tests {
         let script = r#"read a; read b; echo '{"id":0,"type":"ok"}'; echo '{"id":1,"type":"fail"}'; read c"#;
         let test = async {
             let adapter = shell(script);
-            assert!(timeout(Duration::from_millis(20), adapter.call(json!({}))).await.is_err());
+            assert!(
+                timeout(Duration::from_millis(20), adapter.call(json!({})))
+                    .await
+                    .is_err()
+            );
             assert_eq!(adapter.call(json!({})).await.unwrap().status, CompletionStatus::Fail);
             assert_eq!(adapter.failure(), None);
         };

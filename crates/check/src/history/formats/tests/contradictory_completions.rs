@@ -96,6 +96,9 @@ fn porcupine_output_must_be_understood() {
         (3, r#"{"ok":false}"#, "`ok` is false"),
     ] {
         let input = format!(r#"{{"op":{op},"key":"k","value":"a","expected":null}}"#);
-        assert_parsed(&format!(r#"{{"ClientId":0,"Input":{input},"Call":0,"Output":{output},"Return":5}}"#), reason);
+        assert_parsed(
+            &format!(r#"{{"ClientId":0,"Input":{input},"Call":0,"Output":{output},"Return":5}}"#),
+            reason,
+        );
     }
 }

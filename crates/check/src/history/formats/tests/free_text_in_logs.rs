@@ -29,11 +29,23 @@ fn assert_read_is_checked(before: &str, format: fn(&str) -> String) {
 #[test]
 fn messages_of_other_loggers_are_skipped() {
     for (logger, message) in [
-        ("jepsen.core", "Running test:\n{:db\n #object[shop$db \"0x1\" \"db@1\"]\n :client\n {:type :raw, :f nil}}"),
+        (
+            "jepsen.core",
+            "Running test:\n{:db\n #object[shop$db \"0x1\" \"db@1\"]\n :client\n {:type :raw, :f nil}}",
+        ),
         ("jepsen.core", "Command line:\nlein run test\n{\"nodes\": 3}\n[]"),
-        ("shop.client", "Received {:type :invoke, :process 9, :f :read, :value nil}"),
-        ("jepsen.nemesis.membership", "Resolved:\n[{:type :info,\n  :f :grow,\n  :process :nemesis}]"),
-        ("jepsen.core", "Process 3 crashed\nTimeout: 3 read fail\n\tat jepsen.util$timeout.invoke(util.clj:1)"),
+        (
+            "shop.client",
+            "Received {:type :invoke, :process 9, :f :read, :value nil}",
+        ),
+        (
+            "jepsen.nemesis.membership",
+            "Resolved:\n[{:type :info,\n  :f :grow,\n  :process :nemesis}]",
+        ),
+        (
+            "jepsen.core",
+            "Process 3 crashed\nTimeout: 3 read fail\n\tat jepsen.util$timeout.invoke(util.clj:1)",
+        ),
     ] {
         assert_read_is_checked(&(entry(logger, message) + &logged(WRITE)), logged);
         if !message.starts_with("Running test") {
@@ -61,7 +73,11 @@ fn errors_may_span_several_lines() {
 fn error_text_does_not_hide_events() {
     let error = "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\t:timeout\n";
     assert_rejected(&format!("{error}1\t:okay\t:read\t7\n"), 3, "expected :invoke");
-    assert_rejected(&format!("{error}{{:process 1, :type :ok, :f :read, :value 7}}\n"), 3, "expected an event");
+    assert_rejected(
+        &format!("{error}{{:process 1, :type :ok, :f :read, :value 7}}\n"),
+        3,
+        "expected an event",
+    );
     assert_rejected(&format!("{error}{}hello\n", read(1)), 5, "expected an event");
 }
 
@@ -74,7 +90,12 @@ fn log_of_two_tests_is_rejected() {
 #[test]
 fn log_with_too_many_unclosed_brackets_is_rejected() {
     let log = logged(WRITE) + &"[\n".repeat(60) + &" ".repeat(2 << 20);
-    assert!(parse_history(log.as_bytes(), None).unwrap_err().reason.contains("never closed"));
+    assert!(
+        parse_history(log.as_bytes(), None)
+            .unwrap_err()
+            .reason
+            .contains("never closed")
+    );
 }
 
 #[test]

@@ -8,10 +8,17 @@ use super::{raw, register, write_jepsen, write_json, write_porcupine};
 use crate::history::formats::Edn;
 
 /// A write of 1 and a read that returns 7.
-const EVENTS: [&str; 4] = ["0 :invoke :write 1", "0 :ok :write 1", "1 :invoke :read nil", "1 :ok :read 7"];
+const EVENTS: [&str; 4] = [
+    "0 :invoke :write 1",
+    "0 :ok :write 1",
+    "1 :invoke :read nil",
+    "1 :ok :read 7",
+];
 
 fn lines(prefix: &str, separator: &str) -> String {
-    EVENTS.map(|event| format!("{prefix}{}\n", event.replace(' ', separator))).concat()
+    EVENTS
+        .map(|event| format!("{prefix}{}\n", event.replace(' ', separator)))
+        .concat()
 }
 
 /// The checker detects a read of a value that was never written, in every format that Jepsen and Maelstrom print.
@@ -20,14 +27,23 @@ fn logs_are_parsed_with_any_line_prefix() {
     let formats = [
         lines("INFO  jepsen.util - ", "\t"),
         lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t"),
-        lines("2024-01-05 10:11:12,345{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ", "\t"),
-        lines("2024-01-05T10:11:12.345Z INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "  "),
+        lines(
+            "2024-01-05 10:11:12,345{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ",
+            "\t",
+        ),
+        lines(
+            "2024-01-05T10:11:12.345Z INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ",
+            "  ",
+        ),
         lines("", "\t"),
         lines("", "   "),
         lines("", "\t").replace('\n', "\r\n"),
         lines("    17\t", " "),
         format!("\u{feff}{}", lines("", "\t")),
-        format!("Testing etcd\n\n{{:perf 3}}\nINFO jepsen.core - Begins\n{}", lines("INFO jepsen.util - ", "\t")),
+        format!(
+            "Testing etcd\n\n{{:perf 3}}\nINFO jepsen.core - Begins\n{}",
+            lines("INFO jepsen.util - ", "\t")
+        ),
     ];
     for text in formats {
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Log), "{text}");
@@ -45,7 +61,11 @@ fn nemesis_events_are_parsed_from_logs() {
         let nemesis = format!("INFO {logger}:nemesis\t:info\t:start\tnil\n");
         let columns =
             parse_register_history((nemesis + &lines(&format!("INFO {logger}"), "\t")).as_bytes(), None).unwrap();
-        assert_eq!((columns.len(), columns.nemesis_events.len(), verdict(&columns)), (2, 1, Some(false)), "{logger}");
+        assert_eq!(
+            (columns.len(), columns.nemesis_events.len(), verdict(&columns)),
+            (2, 1, Some(false)),
+            "{logger}"
+        );
     }
 }
 
@@ -66,8 +86,16 @@ fn possibly_truncated_result_is_rejected() {
 fn possible_event_is_never_skipped() {
     let log = lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t").replace('7', "1");
     let entry = "INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.";
-    assert_rejected(&format!("{log}INFO jepsen.util 1\t:begin\t:read\tnil\n"), 5, "expected :invoke");
-    assert_rejected(&format!("{log}INFO jepsen.util 1\t:invoke\t:read\t[\n"), 5, "never closed");
+    assert_rejected(
+        &format!("{log}INFO jepsen.util 1\t:begin\t:read\tnil\n"),
+        5,
+        "expected :invoke",
+    );
+    assert_rejected(
+        &format!("{log}INFO jepsen.util 1\t:invoke\t:read\t[\n"),
+        5,
+        "never closed",
+    );
     assert_rejected(&format!("{log}INFO jepsen.util 1\t:invoke\n"), 5, "operation's name");
     assert_rejected(&format!("{log}1 invoke read nil\n"), 5, "expected :invoke");
     let read = "{:process 1, :type :ok, :f :read, :value 7}";
@@ -118,13 +146,28 @@ fn possible_event_is_never_skipped() {
     ] {
         let text = format!("{log}{event}\n");
         let error = parse_history(text.as_bytes(), None).expect_err(&text);
-        assert!(error.line > 4 && error.reason.contains("a different format"), "{text}{error}");
+        assert!(
+            error.line > 4 && error.reason.contains("a different format"),
+            "{text}{error}"
+        );
     }
     assert_rejected(&format!("{}hello\n", lines("", "\t")), 5, "expected an event");
     let logstash = |event: &str| format!("{{\"message\":\"{event}\",\"logger_name\":\"jepsen.util\"}}\n");
-    assert_rejected(&EVENTS.map(|event| logstash(&event.replace(' ', "\\t"))).concat(), 1, "jq -r");
-    assert_rejected(&format!("{{:process 1, :type :invoke, :f :read, :value 7}}\n{log}"), 2, "expected an event map");
-    assert_rejected("[{\"type\":\"invoke\",\"f\":\"read\",\"process\":0},", 1, "never closed");
+    assert_rejected(
+        &EVENTS.map(|event| logstash(&event.replace(' ', "\\t"))).concat(),
+        1,
+        "jq -r",
+    );
+    assert_rejected(
+        &format!("{{:process 1, :type :invoke, :f :read, :value 7}}\n{log}"),
+        2,
+        "expected an event map",
+    );
+    assert_rejected(
+        "[{\"type\":\"invoke\",\"f\":\"read\",\"process\":0},",
+        1,
+        "never closed",
+    );
     assert_rejected("{\"traceEvents\": []}", 1, "neither events nor operations");
     assert_rejected("[[{:type :invoke}]]", 1, "expected an event map");
 }
@@ -172,15 +215,32 @@ Analysis invalid! (\u{ff89}\u{ca5}\u{76ca}\u{ca5}\u{ff09}\u{ff89} \u{253b}\u{250
 fn completion_without_value_is_rejected() {
     let event = |kind: &str, f: &str, rest: &str| format!("{{:process 1, :type :{kind}, :f :{f}{rest}}}\n");
     let write = event("invoke", "write", ", :value 1") + &event("ok", "write", "");
-    assert_rejected(&(write.clone() + &event("invoke", "read", "") + &event("ok", "read", "")), 4, "has no value");
-    assert_rejected(&(event("invoke", "read", "") + &event("ok", "read", ", :val 7") + &write), 2, "has no value");
+    assert_rejected(
+        &(write.clone() + &event("invoke", "read", "") + &event("ok", "read", "")),
+        4,
+        "has no value",
+    );
+    assert_rejected(
+        &(event("invoke", "read", "") + &event("ok", "read", ", :val 7") + &write),
+        2,
+        "has no value",
+    );
     assert_rejected(
         &(event("invoke", "write", ", :val 1") + &event("ok", "write", ", :val 1")),
         1,
         "has no value in either",
     );
-    assert_rejected(&(event("invoke", "dequeue", "") + &event("ok", "dequeue", "")), 2, "has no value");
-    assert_eq!(parse_register_history((write + &event("invoke", "read", "")).as_bytes(), None).unwrap().len(), 2);
+    assert_rejected(
+        &(event("invoke", "dequeue", "") + &event("ok", "dequeue", "")),
+        2,
+        "has no value",
+    );
+    assert_eq!(
+        parse_register_history((write + &event("invoke", "read", "")).as_bytes(), None)
+            .unwrap()
+            .len(),
+        2
+    );
     let json = r#"{"process":0,"type":"invoke","f":"read"} {"process":0,"type":"ok","f":"read","output":7}"#;
     assert_rejected(json, 1, "has no value");
     for prefix in ["", "INFO jepsen.util ", "INFO jepsen.util - "] {
@@ -205,7 +265,11 @@ fn completion_without_value_is_rejected() {
 /// The order of the elements of a set or map is irrelevant.
 #[test]
 fn sets_and_maps_are_equal_in_any_order() {
-    for (written, read) in [("#{1 2}", "#{2 1}"), ("{:a 1 :b 2}", "{:b 2, :a 1}"), ("[{:a #{1 2}}]", "({:a #{2 1}})")] {
+    for (written, read) in [
+        ("#{1 2}", "#{2 1}"),
+        ("{:a 1 :b 2}", "{:b 2, :a 1}"),
+        ("[{:a #{1 2}}]", "({:a #{2 1}})"),
+    ] {
         let event =
             |kind: &str, f: &str, value: &str| format!("{{:process 1, :type :{kind}, :f :{f}, :value {value}}}");
         let text = event("invoke", "write", written)
@@ -238,11 +302,18 @@ fn json_events_are_parsed_as_json() {
         {"process":"nemesis","type":"info","f":"crash","value":null},
         {"process":1,"type":"invoke","f":"read","value":null},
         {"process":1,"type":"ok","f":"read","value":"\u0031\ud83d\ude00"}"#;
-    for text in [format!("[{events}]"), format!("[\n  {events}\n]\n"), events.replace("},", "}")] {
+    for text in [
+        format!("[{events}]"),
+        format!("[\n  {events}\n]\n"),
+        events.replace("},", "}"),
+    ] {
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
         let columns = parse_register_history(text.as_bytes(), None).unwrap();
         assert_eq!((columns.len(), columns.nemesis_events[0].name.as_str()), (2, "crash"));
-        assert_eq!(columns.interned.values.values().next(), Some(&InternedValue::Text("1\u{1f600}".to_owned())));
+        assert_eq!(
+            columns.interned.values.values().next(),
+            Some(&InternedValue::Text("1\u{1f600}".to_owned()))
+        );
     }
 }
 
@@ -257,17 +328,34 @@ fn any_process_other_than_nemesis_is_a_client() {
     text += &event(":nemesis", ":type :info, :f :start, :value [:cut {\"n1\" #{\"n2\"}}]");
     text += &event(":bob", ":type :ok, :f :read, :value 2");
     let columns = parse_register_history(text.as_bytes(), None).unwrap();
-    let clients: Vec<String> = columns.clients.iter().map(|client| columns.format_client(*client)).collect();
+    let clients: Vec<String> = columns
+        .clients
+        .iter()
+        .map(|client| columns.format_client(*client))
+        .collect();
     assert_eq!(clients, ["client alice", "client :bob", "client -1"]);
-    assert_eq!(columns.nemesis_events.iter().map(|mark| mark.name.as_str()).collect::<Vec<_>>(), ["start :majority"]);
+    assert_eq!(
+        columns
+            .nemesis_events
+            .iter()
+            .map(|mark| mark.name.as_str())
+            .collect::<Vec<_>>(),
+        ["start :majority"]
+    );
     assert_eq!(verdict(&columns), Some(false));
     // Client names and nemesis events survive a round trip.
     assert_eq!(
-        parse_register_history(write_json(&columns).as_bytes(), None).unwrap().interned.clients,
+        parse_register_history(write_json(&columns).as_bytes(), None)
+            .unwrap()
+            .interned
+            .clients,
         columns.interned.clients
     );
     let reparsed = parse_register_history(write_jepsen(&columns).as_bytes(), None).unwrap();
-    assert_eq!((reparsed.interned.clients, reparsed.nemesis_events.len()), (columns.interned.clients, 1));
+    assert_eq!(
+        (reparsed.interned.clients, reparsed.nemesis_events.len()),
+        (columns.interned.clients, 1)
+    );
 }
 
 #[test]
@@ -280,7 +368,11 @@ fn ambiguous_history_is_not_checked_as_a_register() {
     let write = events(":write", "1", "1");
     for (text, line, model) in [
         (events(":enqueue", "1", "1"), 1, "--model queue"),
-        (write.clone() + &events(":add", "1", "1"), 3, "--model set or --model counter"),
+        (
+            write.clone() + &events(":add", "1", "1"),
+            3,
+            "--model set or --model counter",
+        ),
         (events(":read", "nil", "{:alice 10, :bob 10}"), 1, "Elle"),
         (write.clone() + &events(":read", "nil", "#{1 2}"), 3, "set"),
         (events(":read", "nil", "5"), 1, "counter"),
@@ -299,7 +391,11 @@ fn ambiguous_history_is_not_checked_as_a_register() {
     assert_eq!(verdict(&register(&events(":read", "nil", "5"))), Some(false));
     // For an unknown operation, the error suggests renaming it instead of choosing a model.
     assert_rejected(&events(":push", "3", "3"), 1, "rename it");
-    assert_rejected(&events(":cas", "[\"k\" nil \"a\"]", "[\"k\" nil \"a\"]"), 1, "[key [old new]]");
+    assert_rejected(
+        &events(":cas", "[\"k\" nil \"a\"]", "[\"k\" nil \"a\"]"),
+        1,
+        "[key [old new]]",
+    );
 }
 
 /// Treating such a history as a single register would merge all keys.
@@ -316,7 +412,11 @@ fn operation_without_key_is_reported() {
         let text = keyed.clone() + &event("invoke", f, plain) + &event("fail", f, plain);
         assert_rejected(&text, 5, "has no key, but the read at line 3 has one: [7 nil]");
     }
-    assert_rejected(&keyed.replace("[7 nil]", "nil"), 1, "if 7 is a key, every operation needs one");
+    assert_rejected(
+        &keyed.replace("[7 nil]", "nil"),
+        1,
+        "if 7 is a key, every operation needs one",
+    );
 }
 
 #[test]
@@ -351,10 +451,18 @@ fn raw_history_keeps_arguments_and_results() {
         {:process 3, :type :ok, :f :dequeue, :value [:q 8], :time 9}
         {:process 4, :type :info, :f :enqueue, :value [:q 8], :error :timeout}";
     let history = raw(text);
-    let [dequeue, enqueue] = &history.operations[..] else { panic!("{history:?}") };
+    let [dequeue, enqueue] = &history.operations[..] else {
+        panic!("{history:?}")
+    };
     assert_eq!((&*dequeue.f, dequeue.line, dequeue.process), ("dequeue", 1, 3));
-    assert_eq!((dequeue.key.as_ref(), &dequeue.argument), (Some(&Edn::Keyword("q".to_owned())), &Edn::Nil));
-    assert_eq!((&dequeue.result, dequeue.start_ns, dequeue.end_ns), (&Edn::Integer(8), 5, 9));
+    assert_eq!(
+        (dequeue.key.as_ref(), &dequeue.argument),
+        (Some(&Edn::Keyword("q".to_owned())), &Edn::Nil)
+    );
+    assert_eq!(
+        (&dequeue.result, dequeue.start_ns, dequeue.end_ns),
+        (&Edn::Integer(8), 5, 9)
+    );
     assert_eq!(
         (&enqueue.argument, enqueue.completion, enqueue.end_ns),
         (&Edn::Integer(8), CompletionType::Info, NEVER_NS)
@@ -364,11 +472,18 @@ fn raw_history_keeps_arguments_and_results() {
 #[test]
 fn porcupine_round_trip_preserves_calls_and_verdict() {
     for seed in 0..8 {
-        let config = super::GeneratorConfig { stale: seed % 2 == 1, ..super::CONFIG };
+        let config = super::GeneratorConfig {
+            stale: seed % 2 == 1,
+            ..super::CONFIG
+        };
         let columns = super::generate_history(config, seed);
         let reparsed = parse_register_history(write_porcupine(&columns).as_bytes(), None).unwrap();
-        let calls =
-            |columns: &ColumnarHistory| columns.rows().map(|row| (row.client, row.key, row.call)).collect::<Vec<_>>();
+        let calls = |columns: &ColumnarHistory| {
+            columns
+                .rows()
+                .map(|row| (row.client, row.key, row.call))
+                .collect::<Vec<_>>()
+        };
         assert_eq!(calls(&reparsed), calls(&columns));
         assert_eq!(verdict(&reparsed), Some(seed % 2 == 0), "seed {seed}");
     }
@@ -393,10 +508,17 @@ fn equal_numbers_are_the_same_value() {
         ("1766611234.123456789", "1766611234.123456790", false),
         ("9223372036854775808", "9223372036854775809", false),
     ] {
-        assert_eq!(verdict(&register(&events(written, result))), Some(is_same), "{written} {result}");
+        assert_eq!(
+            verdict(&register(&events(written, result))),
+            Some(is_same),
+            "{written} {result}"
+        );
     }
     // EDN distinguishes 1.0 from 1.
-    assert_ne!(raw("{:process 0, :type :invoke, :f :write, :value 1.0}").operations[0].argument, Edn::Integer(1));
+    assert_ne!(
+        raw("{:process 0, :type :invoke, :f :write, :value 1.0}").operations[0].argument,
+        Edn::Integer(1)
+    );
 }
 
 /// `:timed-out` is not a value in any format, and the write may have taken effect.

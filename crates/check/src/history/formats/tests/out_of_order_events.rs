@@ -14,23 +14,49 @@ const EVENTS: [(u32, &str); 6] = [
 
 /// Concatenates the logs of two clients. `position` formats the field that gives an event's position.
 fn merged(position: impl Fn(u32) -> String) -> String {
-    EVENTS.map(|(at, event)| format!("{{{event}{}}}\n", position(at))).concat()
+    EVENTS
+        .map(|(at, event)| format!("{{{event}{}}}\n", position(at)))
+        .concat()
 }
 
 #[test]
 fn index_determines_order() {
     let indexed = merged(|at| format!(r#","index":{at}"#));
-    assert_eq!(verdict(&parse_register_history(indexed.as_bytes(), None).unwrap()), Some(true));
+    assert_eq!(
+        verdict(&parse_register_history(indexed.as_bytes(), None).unwrap()),
+        Some(true)
+    );
     let backwards: String = indexed.lines().rev().map(|line| format!("{line}\n")).collect();
-    assert_eq!(verdict(&parse_register_history(backwards.as_bytes(), None).unwrap()), Some(true));
+    assert_eq!(
+        verdict(&parse_register_history(backwards.as_bytes(), None).unwrap()),
+        Some(true)
+    );
     // The read is stale in index order but not in line order.
-    let stale = indexed.replace("\"index\":2", "\"index\":6").replace("\"index\":3", "\"index\":7");
-    let stale: String = [4, 5, 0, 1, 2, 3].map(|at| stale.lines().nth(at).unwrap().to_owned() + "\n").concat();
-    assert_eq!(verdict(&parse_register_history(stale.as_bytes(), None).unwrap()), Some(false));
+    let stale = indexed
+        .replace("\"index\":2", "\"index\":6")
+        .replace("\"index\":3", "\"index\":7");
+    let stale: String = [4, 5, 0, 1, 2, 3]
+        .map(|at| stale.lines().nth(at).unwrap().to_owned() + "\n")
+        .concat();
+    assert_eq!(
+        verdict(&parse_register_history(stale.as_bytes(), None).unwrap()),
+        Some(false)
+    );
     // Jepsen's timestamps may decrease while the index increases.
-    let stepping = EVENTS[..4].iter().map(|(at, event)| format!("{{{event},\"index\":{at},\"time\":{}}}\n", 9 - at));
-    assert_eq!(parse_register_history(stepping.collect::<String>().as_bytes(), None).unwrap().len(), 2);
-    assert_rejected(&indexed.replace("\"index\":2", "\"index\":0"), 5, "the event on line 1 has the same `index`, 0");
+    let stepping = EVENTS[..4]
+        .iter()
+        .map(|(at, event)| format!("{{{event},\"index\":{at},\"time\":{}}}\n", 9 - at));
+    assert_eq!(
+        parse_register_history(stepping.collect::<String>().as_bytes(), None)
+            .unwrap()
+            .len(),
+        2
+    );
+    assert_rejected(
+        &indexed.replace("\"index\":2", "\"index\":0"),
+        5,
+        "the event on line 1 has the same `index`, 0",
+    );
     assert_rejected(&indexed.replace(",\"index\":1", ""), 2, "no `index`");
 }
 
@@ -39,7 +65,10 @@ fn nemesis_events_need_no_index() {
     let nemesis = "{\"process\":\"nemesis\",\"type\":\"info\",\"f\":\"cut\",\"value\":null}\n";
     let indexed = merged(|at| format!(r#","index":{at}"#));
     let columns = parse_register_history((indexed + nemesis).as_bytes(), None).unwrap();
-    assert_eq!((columns.len(), columns.nemesis_events.len(), verdict(&columns)), (3, 1, Some(true)));
+    assert_eq!(
+        (columns.len(), columns.nemesis_events.len(), verdict(&columns)),
+        (3, 1, Some(true))
+    );
 }
 
 /// The order is ambiguous, so neither source is trusted.
@@ -52,11 +81,17 @@ fn timestamps_that_contradict_line_order_are_rejected() {
         |at| format!(r#","timestamp":{at}"#),
     ] {
         assert_rejected(&merged(position), 5, "sort the events by time");
-        let mut lines: Vec<(u32, String)> =
-            EVENTS.iter().map(|(at, event)| (*at, format!("{{{event}{}}}\n", position(*at)))).collect();
+        let mut lines: Vec<(u32, String)> = EVENTS
+            .iter()
+            .map(|(at, event)| (*at, format!("{{{event}{}}}\n", position(*at))))
+            .collect();
         lines.sort();
         let sorted: String = lines.into_iter().map(|(_, line)| line).collect();
-        assert_eq!(verdict(&parse_register_history(sorted.as_bytes(), None).unwrap()), Some(true), "{sorted}");
+        assert_eq!(
+            verdict(&parse_register_history(sorted.as_bytes(), None).unwrap()),
+            Some(true),
+            "{sorted}"
+        );
     }
     // The relative order of two invocations does not matter.
     let both = r#"{"process":0,"type":"invoke","f":"write","value":1,"time":7}

@@ -8,7 +8,12 @@ use crate::linearizability::{CheckOptions, SearchBudget, check_columns};
 fn verdict_after_write(event: &str, error: &str) -> Option<bool> {
     let (kind, call) = event.split_once(' ').unwrap();
     let (write, mut edn, mut text) = (":write [0 1]", String::new(), String::new());
-    let events = [(":invoke", write, "nil"), (":ok", write, "nil"), (":invoke", call, "nil"), (kind, call, error)];
+    let events = [
+        (":invoke", write, "nil"),
+        (":ok", write, "nil"),
+        (":invoke", call, "nil"),
+        (kind, call, error),
+    ];
     for (kind, call, error) in events {
         let (f, value) = call.split_once(' ').unwrap();
         edn += &format!("{{:process 0, :type {kind}, :f {f}, :value {value}, :error {error}}}\n");
@@ -24,14 +29,38 @@ fn verdict_after_write(event: &str, error: &str) -> Option<bool> {
 #[test]
 fn error_must_agree_with_the_state_of_the_key() {
     for (error, consistent, contradictory) in [
-        ("[:precondition-failed \"no match\"]", ":fail :cas [0 [3 2]]", ":fail :cas [0 [1 2]]"),
-        (":precondition-failed", ":fail :cas [0 [nil 2]]", ":fail :cas [9 [nil 2]]"),
-        ("[:key-does-not-exist \"no key\"]", ":fail :cas [9 [3 2]]", ":fail :cas [0 [3 2]]"),
-        ("[:key-does-not-exist]", ":fail :cas [9 [nil 2]]", ":fail :cas [0 [nil 2]]"),
+        (
+            "[:precondition-failed \"no match\"]",
+            ":fail :cas [0 [3 2]]",
+            ":fail :cas [0 [1 2]]",
+        ),
+        (
+            ":precondition-failed",
+            ":fail :cas [0 [nil 2]]",
+            ":fail :cas [9 [nil 2]]",
+        ),
+        (
+            "[:key-does-not-exist \"no key\"]",
+            ":fail :cas [9 [3 2]]",
+            ":fail :cas [0 [3 2]]",
+        ),
+        (
+            "[:key-does-not-exist]",
+            ":fail :cas [9 [nil 2]]",
+            ":fail :cas [0 [nil 2]]",
+        ),
         (":key-does-not-exist", ":fail :read [9 nil]", ":fail :read [0 nil]"),
     ] {
-        assert_eq!(verdict_after_write(consistent, error), Some(true), "{consistent} {error}");
-        assert_eq!(verdict_after_write(contradictory, error), Some(false), "{contradictory} {error}");
+        assert_eq!(
+            verdict_after_write(consistent, error),
+            Some(true),
+            "{consistent} {error}"
+        );
+        assert_eq!(
+            verdict_after_write(contradictory, error),
+            Some(false),
+            "{contradictory} {error}"
+        );
     }
 }
 
@@ -42,10 +71,23 @@ fn failed_cas_does_not_hide_a_violation_that_needs_no_search() {
             "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :write 2\n0 :ok :write 2\n0 :invoke :cas [7 8]\n\
              0 :fail :cas [7 8] :precondition-failed\n0 :invoke :read nil\n0 :ok :read {read}\n"
         );
-        let budget = SearchBudget { steps: 0, ..SearchBudget::default() };
-        check_columns(&register(&text), CheckOptions { budget, ..CheckOptions::default() }).is_linearizable()
+        let budget = SearchBudget {
+            steps: 0,
+            ..SearchBudget::default()
+        };
+        check_columns(
+            &register(&text),
+            CheckOptions {
+                budget,
+                ..CheckOptions::default()
+            },
+        )
+        .is_linearizable()
     };
-    assert_eq!((verdict_without_search(1), verdict_without_search(2)), (Some(false), None));
+    assert_eq!(
+        (verdict_without_search(1), verdict_without_search(2)),
+        (Some(false), None)
+    );
 }
 
 #[test]

@@ -51,7 +51,11 @@ impl HandwrittenRun {
             spec,
             output: SimOutput::default(),
             history: History::default(),
-            capabilities: SystemCapabilities { disks: true, members: true, leader: true },
+            capabilities: SystemCapabilities {
+                disks: true,
+                members: true,
+                leader: true,
+            },
             uses_node_protocol: false,
         }
     }
@@ -61,9 +65,25 @@ impl HandwrittenRun {
         let operation = |&(client, op, start_s): &(u32, Op, u64)| {
             let start_ns = start_s * 1_000_000_000;
             let end_ns = start_ns + 5_000_000;
-            let request_id = RequestId { session: 0, sequence: 0 };
-            let status = OperationStatus::Ok { outcome: Response::Done, by: None };
-            Operation { id: 0, client, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+            let request_id = RequestId {
+                session: 0,
+                sequence: 0,
+            };
+            let status = OperationStatus::Ok {
+                outcome: Response::Done,
+                by: None,
+            };
+            Operation {
+                id: 0,
+                client,
+                request_id,
+                op,
+                planned_ns: start_ns,
+                start_ns,
+                end_ns,
+                status,
+                attempts: 1,
+            }
         };
         self.history.operations = operations.iter().map(operation).collect();
         self
@@ -88,30 +108,53 @@ impl HandwrittenRun {
 
     /// Adds an event of n1 at 5 s.
     fn with_event(mut self, kind: EventKind) -> HandwrittenRun {
-        self.output.trace.events.push(Event { t_ns: 5_000_000_000, host: HostId(1), seq: 0, kind });
+        self.output.trace.events.push(Event {
+            t_ns: 5_000_000_000,
+            host: HostId(1),
+            seq: 0,
+            kind,
+        });
         self
     }
 
     /// Adds a message from n1 to n2.
     fn with_message(self, class: MessageKind) -> HandwrittenRun {
-        let message = MessageId { host: HostId(1), number: 1 };
-        self.with_event(EventKind::Send { to: HostId(2), message, class, cause: None, payload: 0 })
+        let message = MessageId {
+            host: HostId(1),
+            number: 1,
+        };
+        self.with_event(EventKind::Send {
+            to: HostId(2),
+            message,
+            class,
+            cause: None,
+            payload: 0,
+        })
     }
 
     fn with_role(self, role: Role) -> HandwrittenRun {
-        self.with_event(EventKind::Role { role, scope: KeyScope::All, term: 1 })
+        self.with_event(EventKind::Role {
+            role,
+            scope: KeyScope::All,
+            term: 1,
+        })
     }
 
     fn with_report(mut self, subject: FaultSubject) -> HandwrittenRun {
-        self.output.ineffective.push(IneffectiveFault { subject, reason: "reported".into() });
+        self.output.ineffective.push(IneffectiveFault {
+            subject,
+            reason: "reported".into(),
+        });
         self
     }
 }
 
 /// Returns a run in which `faults` start at 5 s. While they last, one client writes a key and another reads it.
 fn run(faults: &[&str]) -> HandwrittenRun {
-    let tables: Vec<String> =
-        faults.iter().map(|fault| format!("{{ at_ms = 5000, for_ms = 5000, {fault} }}")).collect();
+    let tables: Vec<String> = faults
+        .iter()
+        .map(|fault| format!("{{ at_ms = 5000, for_ms = 5000, {fault} }}"))
+        .collect();
     let mut run = HandwrittenRun::new(&format!("faults = [{}]", tables.join(", ")));
     for fault in 0..faults.len() as u32 {
         run = run.with_event(EventKind::FaultStart { fault, resolved: None });
@@ -130,8 +173,10 @@ fn untested(cause: Cause) -> FaultStatus {
 fn assert_rows<const FAULTS: usize>(rows: &[(HandwrittenRun, [FaultStatus; FAULTS])]) {
     for (index, (run, expected)) in rows.iter().enumerate() {
         let results = run.evidence().results();
-        let statuses: Vec<FaultStatus> =
-            results.iter().map(|result| result.cause().map_or(result.status.clone(), untested)).collect();
+        let statuses: Vec<FaultStatus> = results
+            .iter()
+            .map(|result| result.cause().map_or(result.status.clone(), untested))
+            .collect();
         assert_eq!(statuses, expected, "row {index}: {results:?}");
     }
 }
@@ -141,7 +186,10 @@ fn fault_must_take_effect_last_and_be_observed() {
     assert_rows(&[
         (run(&[CRASH]), [Exercised]),
         (run(&[CRASH]).with_operations(&[]), [untested(Unobserved)]),
-        (run(&[SHORT_FLAPS]).with_message(MessageKind::Vote), [untested(TooShort)]),
+        (
+            run(&[SHORT_FLAPS]).with_message(MessageKind::Vote),
+            [untested(TooShort)],
+        ),
         (run(&[DISK_ERRORS]).with_event(SYNC), [untested(NoEffect)]),
     ]);
     assert_rows(&[(run(&[CRASH, CRASH]), [Exercised, untested(NoEffect)])]);
@@ -160,14 +208,23 @@ fn weaker_rules_examine_only_support() {
 #[test]
 fn fault_on_a_role_needs_a_reported_or_inferred_leader() {
     let crash = || run(&[LEADER_CRASH]);
-    let resolved_start = EventKind::FaultStart { fault: 0, resolved: Some(HostId(1)) };
+    let resolved_start = EventKind::FaultStart {
+        fault: 0,
+        resolved: Some(HostId(1)),
+    };
     assert_rows(&[
         (crash().with_role(Role::Leader), [untested(VacantRole)]),
         (crash().with_role(Role::Follower), [untested(UnreportedLeader)]),
         (crash().with_operations(&[]), [untested(UnreportedLeader)]),
-        (crash().with_operations(&[]).with(|run| run.capabilities.leader = false), [untested(Leaderless)]),
+        (
+            crash().with_operations(&[]).with(|run| run.capabilities.leader = false),
+            [untested(Leaderless)],
+        ),
         // Without roles, the leader is inferred from the writes, so a system need not report it.
-        (crash().with(|run| run.output.trace.events[0].kind = resolved_start), [Exercised]),
+        (
+            crash().with(|run| run.output.trace.events[0].kind = resolved_start),
+            [Exercised],
+        ),
         (crash(), [untested(Leaderless)]),
     ]);
 }
@@ -177,9 +234,18 @@ fn disk_fault_needs_a_disk_in_use() {
     let use_processes = |run: &mut HandwrittenRun| run.output.inputs.machine = [("cpu".into(), "any".into())].into();
     assert_rows(&[
         (run(&[POWER_LOSS]).with_event(SYNC), [Exercised]),
-        (run(&[POWER_LOSS]).with_event(EventKind::PowerOff { lost: 1 }), [Exercised]),
-        (run(&[POWER_LOSS]).with_event(EventKind::PowerOff { lost: 0 }), [untested(UnusedDisk)]),
-        (run(&[POWER_LOSS]).with(|run| run.capabilities.disks = false), [untested(Unsupported)]),
+        (
+            run(&[POWER_LOSS]).with_event(EventKind::PowerOff { lost: 1 }),
+            [Exercised],
+        ),
+        (
+            run(&[POWER_LOSS]).with_event(EventKind::PowerOff { lost: 0 }),
+            [untested(UnusedDisk)],
+        ),
+        (
+            run(&[POWER_LOSS]).with(|run| run.capabilities.disks = false),
+            [untested(Unsupported)],
+        ),
         // A process may lose the contents of a mapped file.
         (run(&[POWER_LOSS]).with(use_processes), [Exercised]),
         (run(&[DISK_ERRORS]).with(use_processes), [untested(UnusedDisk)]),
@@ -194,15 +260,24 @@ fn link_fault_needs_traffic_except_with_the_node_protocol() {
         (run(&[PARTITION]).with_message(MessageKind::Vote), [Exercised]),
         (run(&[PARTITION]).with(use_node_protocol), [Exercised]),
         (run(&[LOSS]).with(use_node_protocol), [Exercised]),
-        (run(&[LOSS]).with(use_node_protocol).with_message(MessageKind::Vote), [untested(NoEffect)]),
+        (
+            run(&[LOSS]).with(use_node_protocol).with_message(MessageKind::Vote),
+            [untested(NoEffect)],
+        ),
     ]);
 }
 
 #[test]
 fn streams_do_not_support_duplication() {
     assert_rows(&[
-        (run(&[DUPLICATION]).with_message(MessageKind::Segment), [untested(Unsupported)]),
-        (run(&[DUPLICATION]).with_message(MessageKind::Vote), [untested(NoEffect)]),
+        (
+            run(&[DUPLICATION]).with_message(MessageKind::Segment),
+            [untested(Unsupported)],
+        ),
+        (
+            run(&[DUPLICATION]).with_message(MessageKind::Vote),
+            [untested(NoEffect)],
+        ),
         (run(&[LOSS]).with_message(MessageKind::Segment), [untested(NoEffect)]),
     ]);
 
@@ -224,21 +299,39 @@ fn streams_do_not_support_duplication() {
 fn report_applies_only_to_its_subject() {
     let reported = |faults: &[&str], subject| run(faults).with_event(SYNC).with_report(subject);
     assert_rows(&[
-        (reported(&[CRASH, OTHER_CRASH], FaultSubject::Scheduled(1)), [Exercised, untested(Unsupported)]),
-        (reported(&[CRASH, OTHER_CRASH], FaultSubject::Pattern(FaultKindId::Crash)), [Exercised, Exercised]),
-        (reported(&[WIPE, MEMBERSHIP], FaultSubject::Reconfigurations), [Exercised, untested(Unsupported)]),
-        (reported(&[WIPE, CRASH], FaultSubject::Reconfigurations), [untested(Unsupported), Exercised]),
+        (
+            reported(&[CRASH, OTHER_CRASH], FaultSubject::Scheduled(1)),
+            [Exercised, untested(Unsupported)],
+        ),
+        (
+            reported(&[CRASH, OTHER_CRASH], FaultSubject::Pattern(FaultKindId::Crash)),
+            [Exercised, Exercised],
+        ),
+        (
+            reported(&[WIPE, MEMBERSHIP], FaultSubject::Reconfigurations),
+            [Exercised, untested(Unsupported)],
+        ),
+        (
+            reported(&[WIPE, CRASH], FaultSubject::Reconfigurations),
+            [untested(Unsupported), Exercised],
+        ),
     ]);
 }
 
 #[test]
 fn faults_that_never_start_follow_those_of_the_schedule() {
-    let untriggered = run(&["fault = 'crash', target = '@there', when = { event = 'snapshot_built' }"]).spec.faults;
+    let untriggered = run(&["fault = 'crash', target = '@there', when = { event = 'snapshot_built' }"])
+        .spec
+        .faults;
     let mut run = run(&[CRASH]).with_report(FaultSubject::Pattern(FaultKindId::Pause));
     run.output.untriggered = untriggered;
     run.spec.skipped_faults = skipped_faults(&run.output);
 
-    assert!(run.spec.skipped_faults[0].reason.starts_with("never triggered: crash"), "{:?}", run.spec.skipped_faults);
+    assert!(
+        run.spec.skipped_faults[0].reason.starts_with("never triggered: crash"),
+        "{:?}",
+        run.spec.skipped_faults
+    );
     assert_rows(&[(run, [Exercised, untested(NeverStarted), untested(NeverStarted)])]);
 }
 
@@ -252,7 +345,11 @@ fn kind_is_untested_only_if_all_of_its_faults_are() {
         (FaultKindId::Pause, FaultStatus::Untested(TooShort, "first".into())),
         (FaultKindId::Pause, FaultStatus::Untested(Unobserved, "second".into())),
     ];
-    let results = results.map(|(kind, status)| FaultResult { kind, origin: Origin::Generated, status });
+    let results = results.map(|(kind, status)| FaultResult {
+        kind,
+        origin: Origin::Generated,
+        status,
+    });
 
     let expected = [(FaultKindId::Pause, "first; run more seeds, or longer faults".to_owned())];
     assert_eq!(untested_kinds(&results), expected.into());

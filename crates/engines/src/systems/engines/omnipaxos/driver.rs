@@ -57,7 +57,11 @@ impl OmniPaxosDriver {
         let promised = disk.vote.unwrap_or_default().promised;
         let queue =
             WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
-        let log = PaxosStorage { disk: Arc::new(Mutex::new(disk)), queue, needs_flush: Rc::default() };
+        let log = PaxosStorage {
+            disk: Arc::new(Mutex::new(disk)),
+            queue,
+            needs_flush: Rc::default(),
+        };
         let machine = Arc::new(Mutex::new(machine));
         *slot.borrow_mut() = Some(machine.clone());
         let config = OmniPaxosConfig {
@@ -112,9 +116,16 @@ impl OmniPaxosDriver {
         let (term, leader) = (u64::from(ballot.n), HostId(ballot.pid as u16));
         if ballot != self.promised {
             self.promised = ballot;
-            self.host.record(EventKind::Vote { term, candidate: leader, committed: false });
+            self.host.record(EventKind::Vote {
+                term,
+                candidate: leader,
+                committed: false,
+            });
         }
-        let is_accepting = self.paxos.get_current_leader().is_some_and(|(_, is_accepting)| is_accepting);
+        let is_accepting = self
+            .paxos
+            .get_current_leader()
+            .is_some_and(|(_, is_accepting)| is_accepting);
         let role = match (leader == self.host.id(), is_accepting) {
             (true, true) => Role::Leader,
             (true, false) => Role::Candidate,
@@ -134,21 +145,35 @@ impl OmniPaxosDriver {
         // Record every change, so that a checker can detect a decided index that moves backwards.
         if decided != self.decided {
             self.decided = decided;
-            self.host.record(EventKind::Commit { upto: log_position(decided) });
+            self.host.record(EventKind::Commit {
+                upto: log_position(decided),
+            });
         }
         if decided <= applied {
             return;
         }
-        let entries: Vec<PaxosEntry> = lock(&self.log.disk).log.range(applied + 1..=decided).map(|(_, e)| *e).collect();
+        let entries: Vec<PaxosEntry> = lock(&self.log.disk)
+            .log
+            .range(applied + 1..=decided)
+            .map(|(_, e)| *e)
+            .collect();
         let mut effects = Effects::default();
         for entry in entries {
             let Command { request_id, op } = entry.command;
             let at = log_position(entry.index);
             let result = machine.apply(entry, DEFAULT_MAX_SESSIONS, &mut effects);
             let payload = hash(&entry);
-            self.host.record(EventKind::ApplyEntry { at, payload, command: Some(request_id) });
+            self.host.record(EventKind::ApplyEntry {
+                at,
+                payload,
+                command: Some(request_id),
+            });
             if let Some(ApplyResult::Fresh(_)) = result {
-                self.host.record(EventKind::Apply { request_id, key: op.key(), entry: Some(at) });
+                self.host.record(EventKind::Apply {
+                    request_id,
+                    key: op.key(),
+                    entry: Some(at),
+                });
             }
             self.completed.extend(result.map(|result| (entry.command, result)));
         }
@@ -187,7 +212,10 @@ impl EngineDriver for OmniPaxosDriver {
     fn handle_input(&mut self, input: NetworkInput) {
         // Ignore call completions: the channel resends unacknowledged messages.
         if let NetworkInput::Message { from, bytes } = input {
-            self.channels.receive_frame(from, &bytes).into_iter().for_each(|event| self.handle_channel_event(event));
+            self.channels
+                .receive_frame(from, &bytes)
+                .into_iter()
+                .for_each(|event| self.handle_channel_event(event));
         }
     }
 
@@ -217,17 +245,34 @@ impl EngineDriver for OmniPaxosDriver {
         self.record_ballot_and_role();
         let now_ns = self.host.local_ns();
         let (overdue, reset_peers) = self.channels.poll_timeouts(now_ns);
-        reset_peers.into_iter().for_each(|peer| self.paxos.reconnected(u64::from(peer.0)));
+        reset_peers
+            .into_iter()
+            .for_each(|peer| self.paxos.reconnected(u64::from(peer.0)));
         for (to, bytes) in overdue {
             batch.send(
                 mailbox,
-                OutgoingMessage { to, kind: MessageKind::Other, is_response: false, bytes, fields: None },
+                OutgoingMessage {
+                    to,
+                    kind: MessageKind::Other,
+                    is_response: false,
+                    bytes,
+                    fields: None,
+                },
             );
         }
         for message in messages {
             let (to, (kind, is_response)) = (HostId(message.get_receiver() as u16), classify(&message));
             let bytes = self.channels.encode_frame(to, message, now_ns);
-            batch.send(mailbox, OutgoingMessage { to, kind, is_response, bytes, fields: None });
+            batch.send(
+                mailbox,
+                OutgoingMessage {
+                    to,
+                    kind,
+                    is_response,
+                    bytes,
+                    fields: None,
+                },
+            );
         }
         self.apply();
         Ok(())

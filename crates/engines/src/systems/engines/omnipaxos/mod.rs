@@ -67,7 +67,10 @@ impl OmniPaxosCluster {
             resend_ticks: 2 * u64::from(TICKS_PER_HEARTBEAT),
             call_timeout: election_min,
         };
-        OmniPaxosCluster { config: Rc::new(config), nodes: ClusterNodes::new(deployment) }
+        OmniPaxosCluster {
+            config: Rc::new(config),
+            nodes: ClusterNodes::new(deployment),
+        }
     }
 }
 
@@ -82,7 +85,10 @@ impl Cluster for OmniPaxosCluster {
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,
-            capabilities: SystemCapabilities { members: false, ..SystemCapabilities::ALL },
+            capabilities: SystemCapabilities {
+                members: false,
+                ..SystemCapabilities::ALL
+            },
             observability: Observability::AppliedLog,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
@@ -93,7 +99,9 @@ impl Cluster for OmniPaxosCluster {
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         let timing = (config.tick, config.call_timeout);
-        self.nodes.process(host, timing, move |host, slot| OmniPaxosDriver::start(&config, host, slot))
+        self.nodes.process(host, timing, move |host, slot| {
+            OmniPaxosDriver::start(&config, host, slot)
+        })
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

@@ -91,20 +91,39 @@ impl OrderedChannels {
             number = out.last_sent;
             out.unacked.insert(
                 number,
-                UnackedMessage { message: message.clone(), first_sent_ns: now_ns, last_sent_ns: now_ns },
+                UnackedMessage {
+                    message: message.clone(),
+                    first_sent_ns: now_ns,
+                    last_sent_ns: now_ns,
+                },
             );
         }
         let session = out.session;
-        encode(&SequencedMessage { session, number, ack: self.ack_for(to), message })
+        encode(&SequencedMessage {
+            session,
+            number,
+            ack: self.ack_for(to),
+            message,
+        })
     }
 
     fn ack_for(&self, peer: HostId) -> (u64, u64) {
-        self.incoming.get(&peer).map_or((0, 0), |from| (from.session, from.last_delivered))
+        self.incoming
+            .get(&peer)
+            .map_or((0, 0), |from| (from.session, from.last_delivered))
     }
 
     /// Decodes a frame from a peer and returns the events that can now be delivered, in order.
     pub(crate) fn receive_frame(&mut self, from: HostId, bytes: &[u8]) -> Vec<ChannelEvent> {
-        let Some(SequencedMessage { session, number, ack, message }) = decode(bytes) else { return Vec::new() };
+        let Some(SequencedMessage {
+            session,
+            number,
+            ack,
+            message,
+        }) = decode(bytes)
+        else {
+            return Vec::new();
+        };
         if let Some(out) = self.outgoing.get_mut(&from).filter(|out| out.session == ack.0) {
             out.unacked = out.unacked.split_off(&(ack.1 + 1));
         }
@@ -118,7 +137,10 @@ impl OrderedChannels {
             if incoming.session > 0 {
                 events.push(ChannelEvent::Lost(u64::from(from.0)));
             }
-            *incoming = ReceiveState { session, ..ReceiveState::default() };
+            *incoming = ReceiveState {
+                session,
+                ..ReceiveState::default()
+            };
         }
         if session == incoming.session && number > incoming.last_delivered {
             incoming.out_of_order.insert(number, message);
@@ -134,19 +156,37 @@ impl OrderedChannels {
     pub(crate) fn poll_timeouts(&mut self, now_ns: u64) -> (Vec<(HostId, Vec<u8>)>, Vec<HostId>) {
         let (mut frames, mut reset_peers) = (Vec::new(), Vec::new());
         for (to, out) in &mut self.outgoing {
-            let Some((_, oldest)) = out.unacked.first_key_value() else { continue };
+            let Some((_, oldest)) = out.unacked.first_key_value() else {
+                continue;
+            };
             if now_ns - oldest.first_sent_ns > SESSION_TIMEOUT_NS {
-                *out = SendState { session: now_ns + 1, ..SendState::default() };
+                *out = SendState {
+                    session: now_ns + 1,
+                    ..SendState::default()
+                };
                 reset_peers.push(*to);
                 continue;
             }
-            let overdue =
-                out.unacked.iter_mut().filter(|(_, unacked)| now_ns - unacked.last_sent_ns > RESEND_TIMEOUT_NS);
+            let overdue = out
+                .unacked
+                .iter_mut()
+                .filter(|(_, unacked)| now_ns - unacked.last_sent_ns > RESEND_TIMEOUT_NS);
             for (number, unacked) in overdue.take(MAX_RESEND_BATCH) {
                 unacked.last_sent_ns = now_ns;
-                let ack = self.incoming.get(to).map_or((0, 0), |from| (from.session, from.last_delivered));
+                let ack = self
+                    .incoming
+                    .get(to)
+                    .map_or((0, 0), |from| (from.session, from.last_delivered));
                 let (session, number, message) = (out.session, *number, unacked.message.clone());
-                frames.push((*to, encode(&SequencedMessage { session, number, ack, message })));
+                frames.push((
+                    *to,
+                    encode(&SequencedMessage {
+                        session,
+                        number,
+                        ack,
+                        message,
+                    }),
+                ));
             }
         }
         (frames, reset_peers)
@@ -164,14 +204,17 @@ mod tests {
     const NONE: [u32; 0] = [];
 
     fn message(n: u32) -> Message<Proposal> {
-        let msg = PaxosMsg::PrepareReq(PrepareReq { n: Ballot::with(1, n, 0, 2) });
+        let msg = PaxosMsg::PrepareReq(PrepareReq {
+            n: Ballot::with(1, n, 0, 2),
+        });
         Message::SequencePaxos(PaxosMessage { from: 2, to: 1, msg })
     }
 
     fn numbers(events: Vec<ChannelEvent>) -> Vec<u32> {
         let number = |events| match events {
             ChannelEvent::Message(Message::SequencePaxos(PaxosMessage {
-                msg: PaxosMsg::PrepareReq(request), ..
+                msg: PaxosMsg::PrepareReq(request),
+                ..
             })) => request.n.n,
             ChannelEvent::Message(_) => panic!("unexpected message"),
             ChannelEvent::Lost(_) => 0,
@@ -184,9 +227,17 @@ mod tests {
         let (mut two, mut one) = (OrderedChannels::default(), OrderedChannels::default());
         let frames: Vec<Vec<u8>> = (1..=3).map(|n| two.encode_frame(ONE, message(n), 7)).collect();
         assert_eq!(numbers(one.receive_frame(TWO, &frames[0])), [1]);
-        assert_eq!(numbers(one.receive_frame(TWO, &frames[2])), NONE, "the second message is missing");
+        assert_eq!(
+            numbers(one.receive_frame(TWO, &frames[2])),
+            NONE,
+            "the second message is missing"
+        );
         assert_eq!(numbers(one.receive_frame(TWO, &frames[1])), [2, 3]);
-        assert_eq!(numbers(one.receive_frame(TWO, &frames[1])), NONE, "duplicates should be dropped");
+        assert_eq!(
+            numbers(one.receive_frame(TWO, &frames[1])),
+            NONE,
+            "duplicates should be dropped"
+        );
         // Any frame in the opposite direction acknowledges all three.
         let back = one.encode_frame(TWO, message(1), 9);
         two.receive_frame(ONE, &back);
@@ -199,7 +250,10 @@ mod tests {
         let lost = two.encode_frame(ONE, message(1), 0);
         let held = two.encode_frame(ONE, message(2), 0);
         assert_eq!(numbers(one.receive_frame(TWO, &held)), NONE);
-        assert!(two.poll_timeouts(RESEND_TIMEOUT_NS).0.is_empty(), "nothing should be resent before the timeout");
+        assert!(
+            two.poll_timeouts(RESEND_TIMEOUT_NS).0.is_empty(),
+            "nothing should be resent before the timeout"
+        );
         let (resent, reset_peers) = two.poll_timeouts(RESEND_TIMEOUT_NS + 1);
         assert!(reset_peers.is_empty());
         assert_eq!(resent.len(), 2);
@@ -210,7 +264,15 @@ mod tests {
             "the sender should be notified of the loss and start a new session"
         );
         let new = two.encode_frame(ONE, message(9), SESSION_TIMEOUT_NS + 2);
-        assert_eq!(numbers(one.receive_frame(TWO, &new)), [0, 9], "the receiver should be notified of the loss");
-        assert_eq!(numbers(one.receive_frame(TWO, &lost)), NONE, "frames of the old session should be dropped");
+        assert_eq!(
+            numbers(one.receive_frame(TWO, &new)),
+            [0, 9],
+            "the receiver should be notified of the loss"
+        );
+        assert_eq!(
+            numbers(one.receive_frame(TWO, &lost)),
+            NONE,
+            "frames of the old session should be dropped"
+        );
     }
 }

@@ -49,7 +49,11 @@ pub(crate) struct Proposal(pub Command);
 
 /// Converts a log index to a trace position.
 pub(crate) fn log_position(index: u64) -> LogPosition {
-    LogPosition { term: 0, leader: HostId(0), index }
+    LogPosition {
+        term: 0,
+        leader: HostId(0),
+        index,
+    }
 }
 
 /// OmniPaxos builds snapshots from entries alone, without the preceding state. The result of a compare-and-set depends
@@ -142,9 +146,13 @@ impl Storage<Proposal> for PaxosStorage {
 
     fn append_entries(&mut self, entries: Vec<Proposal>) -> StorageResult<()> {
         let first = self.len() as u64 + 1;
-        let entries: Vec<PaxosEntry> =
-            (first..).zip(entries).map(|(index, Proposal(command))| PaxosEntry { index, command }).collect();
-        lock(&self.disk).log.extend(entries.iter().map(|entry| (entry.index, *entry)));
+        let entries: Vec<PaxosEntry> = (first..)
+            .zip(entries)
+            .map(|(index, Proposal(command))| PaxosEntry { index, command })
+            .collect();
+        lock(&self.disk)
+            .log
+            .extend(entries.iter().map(|entry| (entry.index, *entry)));
         self.queue.push(Change::Append(entries));
         self.needs_flush.set(true);
         Ok(())
@@ -187,7 +195,11 @@ impl Storage<Proposal> for PaxosStorage {
             return Ok(Vec::new());
         }
         let disk = lock(&self.disk);
-        Ok(disk.log.range(from as u64 + 1..to as u64 + 1).map(|(_, entry)| Proposal(entry.command)).collect())
+        Ok(disk
+            .log
+            .range(from as u64 + 1..to as u64 + 1)
+            .map(|(_, entry)| Proposal(entry.command))
+            .collect())
     }
 
     fn get_log_len(&self) -> StorageResult<usize> {

@@ -20,7 +20,9 @@ pub(super) fn commit(replica: &mut Replica) -> Vec<Completion> {
     let mut completed = Vec::new();
     for (_, entry) in lock(&replica.state.disk).log.range(first..=on_majority) {
         replica.recorder.record_commit(entry.at);
-        let result = entry.command().zip(machine.apply(entry.clone(), DEFAULT_MAX_SESSIONS, &mut Effects::default()));
+        let result = entry
+            .command()
+            .zip(machine.apply(entry.clone(), DEFAULT_MAX_SESSIONS, &mut Effects::default()));
         completed.extend(result.map(|(command, result)| Completion::Command(command, result, term)));
     }
     completed

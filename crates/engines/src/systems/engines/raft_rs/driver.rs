@@ -38,7 +38,11 @@ impl PendingReads {
     fn take_all(&mut self) -> Vec<PendingRequest> {
         let mut all = std::mem::take(&mut self.new);
         all.extend(std::mem::take(&mut self.unconfirmed).into_values());
-        all.extend(std::mem::take(&mut self.confirmed).into_iter().map(|(_, request)| request));
+        all.extend(
+            std::mem::take(&mut self.confirmed)
+                .into_iter()
+                .map(|(_, request)| request),
+        );
         all
     }
 }
@@ -80,7 +84,11 @@ impl RaftRsDriver {
             }));
         }
         let (disk, machine) = (Arc::new(Mutex::new(disk)), Arc::new(Mutex::new(machine)));
-        let state = RaftRsStorage { disk, machine, build_snapshot: config.hooks.snapshot };
+        let state = RaftRsStorage {
+            disk,
+            machine,
+            build_snapshot: config.hooks.snapshot,
+        };
         *slot.borrow_mut() = Some(state.machine.clone());
         Ok(RaftRsDriver {
             host: host.clone(),
@@ -110,7 +118,9 @@ impl RaftRsDriver {
     fn serve_reads(&mut self) {
         let applied = self.replica.applied_index();
         let confirmed = std::mem::take(&mut self.reads.confirmed);
-        let (ready, waiting) = confirmed.into_iter().partition::<Vec<_>, _>(|(index, _)| *index <= applied);
+        let (ready, waiting) = confirmed
+            .into_iter()
+            .partition::<Vec<_>, _>(|(index, _)| *index <= applied);
         self.reads.confirmed = waiting;
         ready.into_iter().for_each(|(_, request)| self.respond_to_read(request));
     }
@@ -138,8 +148,13 @@ impl EngineDriver for RaftRsDriver {
     fn handle_input(&mut self, input: NetworkInput) {
         match input {
             NetworkInput::Message { bytes, .. } => self.replica.receive(&bytes),
-            NetworkInput::CallCompleted { peer, kind, has_response } => {
-                self.replica.report_call_result(peer, kind == MessageKind::InstallSnapshot, has_response);
+            NetworkInput::CallCompleted {
+                peer,
+                kind,
+                has_response,
+            } => {
+                self.replica
+                    .report_call_result(peer, kind == MessageKind::InstallSnapshot, has_response);
             }
         }
     }
@@ -167,7 +182,8 @@ impl EngineDriver for RaftRsDriver {
     }
 
     fn change_members(&mut self, change: MembershipChange, reply_to: ResponseSender) {
-        self.membership_changes.propose(&mut self.replica, change.members, reply_to);
+        self.membership_changes
+            .propose(&mut self.replica, change.members, reply_to);
     }
 
     async fn process_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {
@@ -187,7 +203,9 @@ impl EngineDriver for RaftRsDriver {
                 }
                 Completion::Read(state) => {
                     let request = self.reads.unconfirmed.remove(&Replica::read_id(&state));
-                    self.reads.confirmed.extend(request.map(|request| (state.index, request)));
+                    self.reads
+                        .confirmed
+                        .extend(request.map(|request| (state.index, request)));
                 }
                 Completion::Members(id) => self.membership_changes.on_applied(&self.replica, id),
             }
@@ -200,7 +218,10 @@ impl EngineDriver for RaftRsDriver {
             }
             self.membership_changes.abandon();
             let hint = self.replica.leader_hint();
-            self.reads.take_all().into_iter().for_each(|request| request.reject(hint));
+            self.reads
+                .take_all()
+                .into_iter()
+                .for_each(|request| request.reject(hint));
         }
     }
 }

@@ -11,7 +11,10 @@ use std::collections::BTreeMap;
 /// Discards the stored vote. The current term is reset to the term of the last log entry, because raft-rs requires the
 /// current term to be at least as high as every term in the log.
 fn forget_vote(disk: Disk) -> Disk {
-    let vote = disk.last_position().map(|last| Vote { term: last.term, candidate: 0 });
+    let vote = disk.last_position().map(|last| Vote {
+        term: last.term,
+        candidate: 0,
+    });
     Disk { vote, ..disk }
 }
 
@@ -22,14 +25,30 @@ fn forget_vote(disk: Disk) -> Disk {
 pub(crate) fn hooks_for(bug: Bug) -> RaftRsHooks {
     let correct = RaftRsHooks::default();
     match bug {
-        Bug::RaftAmnesia => RaftRsHooks { recover: forget_vote, ..correct },
-        Bug::AcknowledgedBeforeSync => RaftRsHooks { waits_for_disk: false, ..correct },
-        Bug::SyncErrorIgnored => RaftRsHooks { flush_failure_policy: FlushFailurePolicy::Ignore, ..correct },
-        Bug::BlankStart => RaftRsHooks { open: open_or_empty::<RaftRs>, ..correct },
+        Bug::RaftAmnesia => RaftRsHooks {
+            recover: forget_vote,
+            ..correct
+        },
+        Bug::AcknowledgedBeforeSync => RaftRsHooks {
+            waits_for_disk: false,
+            ..correct
+        },
+        Bug::SyncErrorIgnored => RaftRsHooks {
+            flush_failure_policy: FlushFailurePolicy::Ignore,
+            ..correct
+        },
+        Bug::BlankStart => RaftRsHooks {
+            open: open_or_empty::<RaftRs>,
+            ..correct
+        },
         Bug::SnapshotWithoutSessions => RaftRsHooks {
             snapshot: |machine| {
                 let store = KvStore::from_parts(machine.store.values().clone(), BTreeMap::new());
-                Machine { store, ..machine.clone() }.snapshot()
+                Machine {
+                    store,
+                    ..machine.clone()
+                }
+                .snapshot()
             },
             ..correct
         },
@@ -41,8 +60,14 @@ pub(crate) fn hooks_for(bug: Bug) -> RaftRsHooks {
             },
             ..correct
         },
-        Bug::ReadWithoutReadIndex => RaftRsHooks { confirms_reads: false, ..correct },
-        Bug::RefusedAfterAppend => RaftRsHooks { on_deposed: |request| request.reject(None), ..correct },
+        Bug::ReadWithoutReadIndex => RaftRsHooks {
+            confirms_reads: false,
+            ..correct
+        },
+        Bug::RefusedAfterAppend => RaftRsHooks {
+            on_deposed: |request| request.reject(None),
+            ..correct
+        },
         other => unreachable!("{other} is not ported to raft-rs"),
     }
 }

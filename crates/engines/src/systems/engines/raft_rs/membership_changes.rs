@@ -31,7 +31,12 @@ impl MembershipChanges {
     pub(crate) fn propose(&mut self, replica: &mut Replica, members: Members, reply_to: ResponseSender) {
         let Members { voters, learners } = members;
         if !replica.is_leader() || replica.raw.raft.has_pending_conf() {
-            return reply(reply_to, ReconfigureResult::Refused { hint: replica.leader_hint() });
+            return reply(
+                reply_to,
+                ReconfigureResult::Refused {
+                    hint: replica.leader_hint(),
+                },
+            );
         }
         let mut current: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
         current.sort_unstable();
@@ -40,18 +45,33 @@ impl MembershipChanges {
         if !voters.contains(replica.host_id()) {
             let successor = current.into_iter().find(|node| voters.contains(host_id(*node)));
             successor.into_iter().for_each(|node| replica.raw.transfer_leader(node));
-            return reply(reply_to, ReconfigureResult::Refused { hint: successor.map(host_id) });
+            return reply(
+                reply_to,
+                ReconfigureResult::Refused {
+                    hint: successor.map(host_id),
+                },
+            );
         }
         self.last_id += 1;
         current.extend(replica.raw.raft.prs().conf().learners());
-        let removed = current.into_iter().filter(|node| !members.nodes().contains(host_id(*node)));
+        let removed = current
+            .into_iter()
+            .filter(|node| !members.nodes().contains(host_id(*node)));
         let added = voters.iter().map(|node| (u64::from(node.0), ConfChangeType::AddNode));
-        let demoted = learners.iter().map(|node| (u64::from(node.0), ConfChangeType::AddLearnerNode));
-        let changes = added.chain(demoted).chain(removed.map(|node| (node, ConfChangeType::RemoveNode)));
+        let demoted = learners
+            .iter()
+            .map(|node| (u64::from(node.0), ConfChangeType::AddLearnerNode));
+        let changes = added
+            .chain(demoted)
+            .chain(removed.map(|node| (node, ConfChangeType::RemoveNode)));
         let change = ConfChangeV2 {
             transition: ConfChangeTransition::Auto,
             changes: changes
-                .map(|(node_id, change_type)| ConfChangeSingle { node_id, change_type, ..ConfChangeSingle::default() })
+                .map(|(node_id, change_type)| ConfChangeSingle {
+                    node_id,
+                    change_type,
+                    ..ConfChangeSingle::default()
+                })
                 .collect::<Vec<_>>()
                 .into(),
             context: encode(&self.last_id).into(),
@@ -60,9 +80,19 @@ impl MembershipChanges {
         match replica.raw.propose_conf_change(Vec::new(), change) {
             Ok(()) => {
                 let id = self.last_id;
-                self.pending.push(PendingChange { id, voters, is_applied: false, reply_to });
+                self.pending.push(PendingChange {
+                    id,
+                    voters,
+                    is_applied: false,
+                    reply_to,
+                });
             }
-            Err(_) => reply(reply_to, ReconfigureResult::Refused { hint: replica.leader_hint() }),
+            Err(_) => reply(
+                reply_to,
+                ReconfigureResult::Refused {
+                    hint: replica.leader_hint(),
+                },
+            ),
         }
     }
 
@@ -82,7 +112,9 @@ impl MembershipChanges {
 
     /// Responds to all pending changes with an unknown outcome. Called when the node loses leadership.
     pub(crate) fn abandon(&mut self) {
-        self.pending.drain(..).for_each(|change| reply(change.reply_to, ReconfigureResult::Unknown));
+        self.pending
+            .drain(..)
+            .for_each(|change| reply(change.reply_to, ReconfigureResult::Unknown));
     }
 }
 

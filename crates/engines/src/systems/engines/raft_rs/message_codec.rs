@@ -14,10 +14,13 @@ pub(crate) type LeadersByTerm = BTreeMap<u64, HostId>;
 pub(crate) fn encode_message(message: &Message, leaders: &LeadersByTerm) -> Vec<u8> {
     let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.get_metadata().term);
     let terms = message.entries.iter().map(|entry| entry.term).chain(snapshot);
-    let mut entry_leaders: Vec<(u64, HostId)> =
-        terms.filter_map(|term| leaders.get(&term).map(|leader| (term, *leader))).collect();
+    let mut entry_leaders: Vec<(u64, HostId)> = terms
+        .filter_map(|term| leaders.get(&term).map(|leader| (term, *leader)))
+        .collect();
     entry_leaders.dedup();
-    let bytes = message.write_to_bytes().expect("a raft-rs message should always be encodable");
+    let bytes = message
+        .write_to_bytes()
+        .expect("a raft-rs message should always be encodable");
     encode(&(entry_leaders, bytes))
 }
 
@@ -49,8 +52,22 @@ pub(crate) fn classify(message: &Message) -> (MessageKind, bool) {
 
 /// Returns the fields of `message` as a JSON object, under the names of the Raft paper's figure 2 where it has them.
 pub(crate) fn fields_to_json(message: &Message) -> String {
-    let &Message { term, from, index, log_term, commit, reject, reject_hint, .. } = message;
-    let vote = || format!(r#","candidate_id":"{}","last_log_index":{index},"last_log_term":{log_term}"#, host_id(from));
+    let &Message {
+        term,
+        from,
+        index,
+        log_term,
+        commit,
+        reject,
+        reject_hint,
+        ..
+    } = message;
+    let vote = || {
+        format!(
+            r#","candidate_id":"{}","last_log_index":{index},"last_log_term":{log_term}"#,
+            host_id(from)
+        )
+    };
     let fields = match message.get_msg_type() {
         MessageType::MsgRequestVote => vote(),
         MessageType::MsgRequestPreVote => vote() + r#","pre_vote":true"#,
@@ -70,7 +87,10 @@ pub(crate) fn fields_to_json(message: &Message) -> String {
         MessageType::MsgHeartbeat => format!(r#","leader_commit":{commit}"#),
         MessageType::MsgSnapshot => {
             let last = message.get_snapshot().get_metadata();
-            format!(r#","last_included_index":{},"last_included_term":{}"#, last.index, last.term)
+            format!(
+                r#","last_included_index":{},"last_included_term":{}"#,
+                last.index, last.term
+            )
         }
         _ => String::new(),
     };

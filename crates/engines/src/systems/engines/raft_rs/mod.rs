@@ -119,18 +119,31 @@ impl RaftRsCluster {
     pub(crate) fn with_fixed_election_timeout(deployment: &Deployment) -> RaftRsCluster {
         RaftRsCluster::with_hooks(
             deployment,
-            RaftRsHooks { has_fixed_election_timeout: true, ..RaftRsHooks::default() },
+            RaftRsHooks {
+                has_fixed_election_timeout: true,
+                ..RaftRsHooks::default()
+            },
         )
     }
 
     /// Creates a cluster that follows the Raft paper.
     pub(crate) fn following_paper(deployment: &Deployment) -> RaftRsCluster {
-        RaftRsCluster::with_hooks(deployment, RaftRsHooks { follows_paper: true, ..RaftRsHooks::default() })
+        RaftRsCluster::with_hooks(
+            deployment,
+            RaftRsHooks {
+                follows_paper: true,
+                ..RaftRsHooks::default()
+            },
+        )
     }
 
     /// Creates a cluster that follows the Raft paper, except that its leaders commit by counting replicas.
     pub(crate) fn with_figure_8_bug(deployment: &Deployment) -> RaftRsCluster {
-        let hooks = RaftRsHooks { follows_paper: true, commits_by_counting: true, ..RaftRsHooks::default() };
+        let hooks = RaftRsHooks {
+            follows_paper: true,
+            commits_by_counting: true,
+            ..RaftRsHooks::default()
+        };
         RaftRsCluster::with_hooks(deployment, hooks)
     }
 
@@ -143,15 +156,24 @@ impl RaftRsCluster {
     }
 
     fn with_hooks(deployment: &Deployment, hooks: RaftRsHooks) -> RaftRsCluster {
-        let lease = if hooks.follows_paper { Duration::ZERO } else { effective_timeouts::leader_lease(deployment) };
+        let lease = if hooks.follows_paper {
+            Duration::ZERO
+        } else {
+            effective_timeouts::leader_lease(deployment)
+        };
         let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as usize;
         let min_ticks = ticks(deployment.election_timeout.0);
-        let initial_members =
-            Members { voters: deployment.nodes().map(|node| u64::from(node.0)).collect(), ..Members::default() };
+        let initial_members = Members {
+            voters: deployment.nodes().map(|node| u64::from(node.0)).collect(),
+            ..Members::default()
+        };
         let config = RaftRsNodeConfig {
             initial_members,
-            bootstrap: deployment.nodes().map(|node| (node, BootstrapFlag::new(deployment.bootstrap))).collect(),
+            bootstrap: deployment
+                .nodes()
+                .map(|node| (node, BootstrapFlag::new(deployment.bootstrap)))
+                .collect(),
             tick,
             lease_ticks: ticks(lease),
             election_ticks: (min_ticks, ticks(deployment.election_timeout.1).max(min_ticks + 1)),
@@ -160,7 +182,10 @@ impl RaftRsCluster {
             retained_entries: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
             hooks,
         };
-        RaftRsCluster { config: Rc::new(config), nodes: ClusterNodes::new(deployment) }
+        RaftRsCluster {
+            config: Rc::new(config),
+            nodes: ClusterNodes::new(deployment),
+        }
     }
 }
 
@@ -193,7 +218,10 @@ impl Cluster for RaftRsCluster {
         // The link outlives a restart after a storage failure, because its socket stays bound.
         let link = OnceCell::new();
         self.nodes.process(host, timing, move |host, slot| {
-            let link = config.hooks.follows_paper.then(|| link.get_or_init(|| DatagramLink::start(host)).clone());
+            let link = config
+                .hooks
+                .follows_paper
+                .then(|| link.get_or_init(|| DatagramLink::start(host)).clone());
             RaftRsDriver::start(&config, host, slot, link)
         })
     }

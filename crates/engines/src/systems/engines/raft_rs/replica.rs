@@ -78,8 +78,18 @@ impl Replica {
         let (leaders, last, vote) = {
             let disk = lock(&state.disk);
             let upto = disk.snapshot.as_ref().and_then(|snapshot| snapshot.meta.upto);
-            let known = disk.log.values().map(|entry| entry.at).chain(disk.purged).chain(upto).chain(applied);
-            (known.map(|at| (at.term, at.leader)).collect(), disk.last_position(), disk.vote.unwrap_or_default())
+            let known = disk
+                .log
+                .values()
+                .map(|entry| entry.at)
+                .chain(disk.purged)
+                .chain(upto)
+                .chain(applied);
+            (
+                known.map(|at| (at.term, at.leader)).collect(),
+                disk.last_position(),
+                disk.vote.unwrap_or_default(),
+            )
         };
         let recorder = TraceRecorder::new(host.clone(), vote.term, vote.candidate);
         recorder.record_startup(&node_config.initial_members, last, applied);
@@ -103,7 +113,10 @@ impl Replica {
             completed: Vec::new(),
         };
         // Unlike the paper, raft-rs keeps its commit index across restarts.
-        let committed = lock(&replica.state.disk).log.get(&replica.raw.raft.raft_log.committed).map(|entry| entry.at);
+        let committed = lock(&replica.state.disk)
+            .log
+            .get(&replica.raw.raft.raft_log.committed)
+            .map(|entry| entry.at);
         if let Some(upto) = committed.filter(|_| hooks.follows_paper) {
             replica.recorder.record_commit(upto);
         }
@@ -254,13 +267,16 @@ impl Replica {
             if !self.hooks.follows_paper {
                 self.send_messages(std::mem::take(&mut messages), mailbox, batch);
             }
-            self.completed.extend(ready.take_read_states().into_iter().map(Completion::Read));
+            self.completed
+                .extend(ready.take_read_states().into_iter().map(Completion::Read));
             if !ready.snapshot().is_empty() {
                 self.install_snapshot(ready.snapshot()).await?;
             }
             let committed = ready.take_committed_entries();
             let (from, appended) = self.append(ready.take_entries());
-            let hard_state = ready.hs().map(|hard_state| (hard_state.term, hard_state.vote, hard_state.commit));
+            let hard_state = ready
+                .hs()
+                .map(|hard_state| (hard_state.term, hard_state.vote, hard_state.commit));
             if let Some((term, candidate, _)) = hard_state {
                 self.enqueue(Change::Vote(Vote { term, candidate }));
                 lock(&self.state.disk).vote = Some(Vote { term, candidate });
@@ -310,9 +326,22 @@ impl Replica {
         }
         for message in messages {
             let (kind, is_response) = message_codec::classify(&message);
-            let (to, bytes) = (host_id(message.to), message_codec::encode_message(&message, &self.leaders));
-            let fields = self.host.sim_state().describes_messages().then(|| message_codec::fields_to_json(&message));
-            let message = OutgoingMessage { to, kind, is_response, bytes, fields };
+            let (to, bytes) = (
+                host_id(message.to),
+                message_codec::encode_message(&message, &self.leaders),
+            );
+            let fields = self
+                .host
+                .sim_state()
+                .describes_messages()
+                .then(|| message_codec::fields_to_json(&message));
+            let message = OutgoingMessage {
+                to,
+                kind,
+                is_response,
+                bytes,
+                fields,
+            };
             let Some(link) = &self.link else {
                 batch.send(mailbox, message);
                 continue;
@@ -344,33 +373,50 @@ impl Replica {
     /// entries.
     fn append(&mut self, entries: Vec<Entry>) -> (Option<u64>, Vec<StoredEntry>) {
         let entries: Vec<StoredEntry> = entries.into_iter().map(|entry| self.to_stored_entry(entry)).collect();
-        let Some(first) = entries.first().map(|entry| entry.at.index) else { return (None, entries) };
+        let Some(first) = entries.first().map(|entry| entry.at.index) else {
+            return (None, entries);
+        };
         let mut disk = lock(&self.state.disk);
-        let conflict = disk.log.last_key_value().is_some_and(|(last, _)| *last >= first).then_some(first);
+        let conflict = disk
+            .log
+            .last_key_value()
+            .is_some_and(|(last, _)| *last >= first)
+            .then_some(first);
         if conflict.is_some() {
             disk.log.split_off(&first);
             self.enqueue(Change::Truncate(first));
         }
-        disk.log.extend(entries.iter().map(|entry| (entry.at.index, entry.clone())));
+        disk.log
+            .extend(entries.iter().map(|entry| (entry.at.index, entry.clone())));
         self.enqueue(Change::Append(entries.clone()));
         (conflict, entries)
     }
 
     fn to_stored_entry(&self, entry: Entry) -> StoredEntry {
         let leader = self.leaders.get(&entry.term).copied().unwrap_or(HostId(0));
-        let at = LogPosition { term: entry.term, leader, index: entry.index };
+        let at = LogPosition {
+            term: entry.term,
+            leader,
+            index: entry.index,
+        };
         let kind = match entry.get_entry_type() {
             EntryType::EntryNormal => EntryKind::Normal,
             EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => EntryKind::Members,
         };
-        StoredEntry { at, kind, data: entry.data.to_vec() }
+        StoredEntry {
+            at,
+            kind,
+            data: entry.data.to_vec(),
+        }
     }
 
     /// Stores and records the commit index. The index need not be durable, because a leader serves no read until it has
     /// committed an entry in its own term.
     fn commit(&mut self, index: Option<u64>) {
         let mut disk = lock(&self.state.disk);
-        let Some(upto) = index.and_then(|index| disk.log.get(&index)).map(|entry| entry.at) else { return };
+        let Some(upto) = index.and_then(|index| disk.log.get(&index)).map(|entry| entry.at) else {
+            return;
+        };
         disk.committed = Some(upto);
         self.enqueue(Change::Committed(Some(upto)));
         self.recorder.record_commit(upto);
@@ -386,12 +432,16 @@ impl Replica {
             let stored = logged.unwrap_or_else(|| self.to_stored_entry(entry));
             let applied = {
                 let mut machine = lock(&self.state.machine);
-                stored.command().iter().for_each(|command| (self.hooks.before_apply)(&mut machine, command));
+                stored
+                    .command()
+                    .iter()
+                    .for_each(|command| (self.hooks.before_apply)(&mut machine, command));
                 machine.apply(stored.clone(), DEFAULT_MAX_SESSIONS, &mut effects)
             };
             self.recorder.record_apply(&stored, applied);
             if let (Some(command), Some(applied)) = (stored.command(), applied) {
-                self.completed.push(Completion::Command(command, applied, stored.at.term));
+                self.completed
+                    .push(Completion::Command(command, applied, stored.at.term));
             }
             if stored.kind == EntryKind::Members {
                 self.apply_membership_change(&stored, &mut effects);
@@ -430,12 +480,25 @@ impl Replica {
         let stored = {
             let meta = snapshot.get_metadata();
             let leader = self.leaders.get(&meta.term).copied().unwrap_or(HostId(0));
-            let upto = LogPosition { term: meta.term, leader, index: meta.index };
-            let meta = SnapshotMetadata { upto: Some(upto), members: meta.get_conf_state().into() };
-            StoredSnapshot { meta, data: snapshot.data.to_vec() }
+            let upto = LogPosition {
+                term: meta.term,
+                leader,
+                index: meta.index,
+            };
+            let meta = SnapshotMetadata {
+                upto: Some(upto),
+                members: meta.get_conf_state().into(),
+            };
+            StoredSnapshot {
+                meta,
+                data: snapshot.data.to_vec(),
+            }
         };
         let machine = stored.decode_state().map_err(io::Error::other)?;
-        let upto = stored.meta.upto.expect("the snapshot position should have been set above");
+        let upto = stored
+            .meta
+            .upto
+            .expect("the snapshot position should have been set above");
         let has_later_entries = {
             let mut disk = lock(&self.state.disk);
             let has_later_entries = disk.log.keys().next_back().is_some_and(|last| *last > upto.index);
@@ -463,17 +526,28 @@ impl Replica {
         let (snapshot_index, purged_index) = {
             let disk = lock(&self.state.disk);
             let upto = disk.snapshot.as_ref().and_then(|snapshot| snapshot.meta.upto);
-            (upto.map_or(0, |upto| upto.index), disk.purged.map_or(0, |purged| purged.index))
+            (
+                upto.map_or(0, |upto| upto.index),
+                disk.purged.map_or(0, |purged| purged.index),
+            )
         };
         if self.applied_index() < snapshot_index + self.snapshot_entries {
             return Ok(());
         }
         let stored = (self.hooks.snapshot)(&lock(&self.state.machine)).map_err(io::Error::other)?;
-        let purge_upto = stored.meta.upto.map_or(0, |upto| upto.index).saturating_sub(self.retained_entries);
+        let purge_upto = stored
+            .meta
+            .upto
+            .map_or(0, |upto| upto.index)
+            .saturating_sub(self.retained_entries);
         let purged = {
             let mut disk = lock(&self.state.disk);
             disk.snapshot = Some(stored.clone());
-            let purged = disk.log.get(&purge_upto).map(|entry| entry.at).filter(|at| at.index > purged_index);
+            let purged = disk
+                .log
+                .get(&purge_upto)
+                .map(|entry| entry.at)
+                .filter(|at| at.index > purged_index);
             if let Some(purged) = purged {
                 disk.log = disk.log.split_off(&(purge_upto + 1));
                 disk.purged = Some(purged);
@@ -481,7 +555,9 @@ impl Replica {
             purged
         };
         self.enqueue(Change::Snapshot(stored.clone()));
-        purged.into_iter().for_each(|purged| self.enqueue(Change::Purge(purged)));
+        purged
+            .into_iter()
+            .for_each(|purged| self.enqueue(Change::Purge(purged)));
         self.queue.flushed().await?;
         self.recorder.record_snapshot_built(stored.meta.upto, &stored.data);
         purged.into_iter().for_each(|purged| self.recorder.record_purge(purged));

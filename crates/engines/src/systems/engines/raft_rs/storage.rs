@@ -57,7 +57,9 @@ pub(crate) struct StoredEntry {
 impl StoredEntry {
     /// Returns the client command in this entry, if any.
     pub(crate) fn command(&self) -> Option<Command> {
-        (self.kind == EntryKind::Normal && !self.data.is_empty()).then(|| decode(&self.data)).flatten()
+        (self.kind == EntryKind::Normal && !self.data.is_empty())
+            .then(|| decode(&self.data))
+            .flatten()
     }
 
     /// Converts this entry to a raft-rs entry.
@@ -161,7 +163,10 @@ impl EngineTypes for RaftRs {
     }
 
     fn snapshot_meta(applied: Option<LogPosition>, members: &Members) -> SnapshotMetadata {
-        SnapshotMetadata { upto: applied, members: members.clone() }
+        SnapshotMetadata {
+            upto: applied,
+            members: members.clone(),
+        }
     }
 }
 
@@ -178,7 +183,10 @@ pub(crate) struct RaftRsStorage {
 
 /// Converts a stored snapshot to a raft-rs snapshot.
 pub(crate) fn to_raft_snapshot(stored: &StoredSnapshot) -> Snapshot {
-    let mut snapshot = Snapshot { data: stored.data.clone().into(), ..Snapshot::default() };
+    let mut snapshot = Snapshot {
+        data: stored.data.clone().into(),
+        ..Snapshot::default()
+    };
     let meta = snapshot.mut_metadata();
     meta.set_conf_state((&stored.meta.members).into());
     if let Some(upto) = stored.meta.upto {
@@ -211,7 +219,11 @@ impl Storage for RaftRsStorage {
         if disk.purged.is_some_and(|purged| low <= purged.index) {
             return Err(StorageError::Compacted.into());
         }
-        let mut entries: Vec<Entry> = disk.log.range(low..high).map(|(_, entry)| entry.to_raft_entry()).collect();
+        let mut entries: Vec<Entry> = disk
+            .log
+            .range(low..high)
+            .map(|(_, entry)| entry.to_raft_entry())
+            .collect();
         raft::util::limit_size(&mut entries, max_size.into());
         Ok(entries)
     }
@@ -242,12 +254,25 @@ impl Storage for RaftRsStorage {
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let is_usable = |stored: &StoredSnapshot| {
             let (upto, members) = (stored.meta.upto.map_or(0, |upto| upto.index), &stored.meta.members);
-            let is_member = [&members.voters, &members.outgoing, &members.learners].iter().any(|set| set.contains(&to));
+            let is_member = [&members.voters, &members.outgoing, &members.learners]
+                .iter()
+                .any(|set| set.contains(&to));
             upto >= request_index.max(1) && is_member
         };
-        let latest = lock(&self.disk).snapshot.as_ref().filter(|stored| is_usable(stored)).map(to_raft_snapshot);
-        let build =
-            || (self.build_snapshot)(&lock(&self.machine)).ok().filter(is_usable).as_ref().map(to_raft_snapshot);
-        latest.or_else(build).ok_or_else(|| StorageError::SnapshotTemporarilyUnavailable.into())
+        let latest = lock(&self.disk)
+            .snapshot
+            .as_ref()
+            .filter(|stored| is_usable(stored))
+            .map(to_raft_snapshot);
+        let build = || {
+            (self.build_snapshot)(&lock(&self.machine))
+                .ok()
+                .filter(is_usable)
+                .as_ref()
+                .map(to_raft_snapshot)
+        };
+        latest
+            .or_else(build)
+            .ok_or_else(|| StorageError::SnapshotTemporarilyUnavailable.into())
     }
 }

@@ -49,7 +49,14 @@ impl TraceRecorder {
         applied: Option<LogPosition>,
     ) {
         // The initial configuration has no log entry, so record it at index 0.
-        self.record_members(LogPosition { term: 0, leader: HostId(0), index: 0 }, initial_members);
+        self.record_members(
+            LogPosition {
+                term: 0,
+                leader: HostId(0),
+                index: 0,
+            },
+            initial_members,
+        );
         self.host.record(EventKind::FoundLog { last: log });
         self.host.record(EventKind::Restored { upto: applied });
     }
@@ -78,7 +85,11 @@ impl TraceRecorder {
         let vote = (term, candidate, committed);
         if vote > self.vote {
             self.vote = vote;
-            self.host.record(EventKind::Vote { term, candidate, committed });
+            self.host.record(EventKind::Vote {
+                term,
+                candidate,
+                committed,
+            });
         }
     }
 
@@ -96,13 +107,22 @@ impl TraceRecorder {
 
     /// Records each `nextIndex` and `matchIndex` of a leader that has changed.
     pub(crate) fn record_progress(&mut self, raft: &Raft<RaftRsStorage>) {
-        let followers = raft.prs().iter().filter(|(node, _)| raft.state == StateRole::Leader && **node != raft.id);
+        let followers = raft
+            .prs()
+            .iter()
+            .filter(|(node, _)| raft.state == StateRole::Leader && **node != raft.id);
         // Sort by node, because the order of raft-rs's hash map depends on the platform.
-        let current = followers.map(|(node, progress)| (*node, (progress.next_idx, progress.matched))).collect();
+        let current = followers
+            .map(|(node, progress)| (*node, (progress.next_idx, progress.matched)))
+            .collect();
         let previous = std::mem::replace(&mut self.progress, current);
         for (node, &(next_index, match_index)) in &self.progress {
             if previous.get(node) != Some(&(next_index, match_index)) {
-                self.host.record(EventKind::Progress { follower: host_id(*node), next_index, match_index });
+                self.host.record(EventKind::Progress {
+                    follower: host_id(*node),
+                    next_index,
+                    match_index,
+                });
             }
         }
     }
@@ -121,7 +141,11 @@ impl TraceRecorder {
     pub(crate) fn record_append(&self, entries: &[StoredEntry]) {
         for entry in entries {
             let command = entry.command().map(|command| command.request_id);
-            self.host.record(EventKind::Append { at: entry.at, payload: hash(entry), command });
+            self.host.record(EventKind::Append {
+                at: entry.at,
+                payload: hash(entry),
+                command,
+            });
         }
     }
 
@@ -137,7 +161,11 @@ impl TraceRecorder {
     pub(crate) fn record_apply(&self, entry: &StoredEntry, applied: Option<ApplyResult>) {
         let command = entry.command();
         let (at, request_id) = (entry.at, command.map(|command| command.request_id));
-        self.host.record(EventKind::ApplyEntry { at, payload: hash(entry), command: request_id });
+        self.host.record(EventKind::ApplyEntry {
+            at,
+            payload: hash(entry),
+            command: request_id,
+        });
         if let (Some(command), Some(ApplyResult::Fresh(_))) = (command, applied) {
             self.host.record(EventKind::Apply {
                 request_id: command.request_id,
@@ -151,17 +179,28 @@ impl TraceRecorder {
     pub(crate) fn record_members(&self, at: LogPosition, members: &Members) {
         let set = |nodes: &[u64]| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
         let (voters, joint, learners) = (set(&members.voters), set(&members.outgoing), set(&members.learners));
-        self.host.record(EventKind::Members { at, voters, joint, learners });
+        self.host.record(EventKind::Members {
+            at,
+            voters,
+            joint,
+            learners,
+        });
     }
 
     /// Records that a snapshot was built and is durable.
     pub(crate) fn record_snapshot_built(&self, upto: Option<LogPosition>, data: &[u8]) {
-        self.host.record(EventKind::SnapshotBuilt { upto, payload: Some(rng::hash_bytes(0, data)) });
+        self.host.record(EventKind::SnapshotBuilt {
+            upto,
+            payload: Some(rng::hash_bytes(0, data)),
+        });
     }
 
     /// Records that a snapshot replaced the state.
     pub(crate) fn record_snapshot_installed(&mut self, upto: Option<LogPosition>, data: &[u8]) {
-        self.host.record(EventKind::SnapshotInstalled { upto, payload: rng::hash_bytes(0, data) });
+        self.host.record(EventKind::SnapshotInstalled {
+            upto,
+            payload: rng::hash_bytes(0, data),
+        });
         self.commit = self.commit.max(upto.map_or(0, |upto| upto.index));
     }
 

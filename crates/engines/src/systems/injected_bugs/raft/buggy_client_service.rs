@@ -48,13 +48,28 @@ impl BuggyService {
         inner: RaftClientService<BuggyStateMachine>,
         host: Host,
         raft: Raft<BuggyStateMachine>,
-        (disk, machine, values): (Arc<Mutex<RaftPersistentState>>, Arc<Mutex<RaftAppliedState>>, ValueCache),
+        (disk, machine, values): (
+            Arc<Mutex<RaftPersistentState>>,
+            Arc<Mutex<RaftAppliedState>>,
+            ValueCache,
+        ),
         config: &RaftClusterConfig,
         bug: Bug,
     ) -> BuggyService {
         let lease = Duration::from_millis(config.config.election_timeout_max);
         let (locks, cached_leadership) = Default::default();
-        BuggyService { inner, host, raft, disk, machine, values, locks, lease, cached_leadership, bug }
+        BuggyService {
+            inner,
+            host,
+            raft,
+            disk,
+            machine,
+            values,
+            locks,
+            lease,
+            cached_leadership,
+            bug,
+        }
     }
 
     /// Handles an encoded [`ClientRequest`]. Returns `None` if the payload cannot be decoded.
@@ -84,7 +99,11 @@ impl BuggyService {
         let reply = self.write(Command { op, ..command }).await;
         // An earlier attempt at this compare-and-set may have been proposed as an unconditional write. A retry then
         // gets the stored reply to that write, so convert the reply even if this attempt was not rewritten.
-        if matches!(command.op, Op::Cas { .. }) { to_cas_reply(reply) } else { reply }
+        if matches!(command.op, Op::Cas { .. }) {
+            to_cas_reply(reply)
+        } else {
+            reply
+        }
     }
 
     async fn write(&self, command: Command) -> ClientReply {
@@ -97,7 +116,10 @@ impl BuggyService {
                     }
                     _ => {}
                 }
-                let put = Command { op: Op::Put { key, value: new }, ..command };
+                let put = Command {
+                    op: Op::Put { key, value: new },
+                    ..command
+                };
                 to_cas_reply(self.inner.write(put).await)
             }
             Op::Cas { .. } if self.bug == Bug::UnknownCasAcknowledged => match self.inner.write(command).await {
@@ -127,7 +149,9 @@ impl BuggyService {
                 let result = self.raft.client_write(command).await;
                 match result.as_ref().err().and_then(|error| error.forward_to_leader()) {
                     // Bug: the error for a discarded entry names the leader too.
-                    Some(forward) => ClientReply::Refused { hint: forward.leader_id.map(host_id) },
+                    Some(forward) => ClientReply::Refused {
+                        hint: forward.leader_id.map(host_id),
+                    },
                     None => self.inner.reply_to_write(&command, result),
                 }
             }
@@ -140,7 +164,11 @@ impl BuggyService {
     async fn wait_for_index_applied(&self, command: Command) -> Option<u64> {
         let LogId { leader_id, index } = self.wait_for_append(command).await;
         // Bug: another leader's entry may have replaced the command.
-        self.raft.wait(None).applied_index_at_least(Some(index), "write").await.ok()?;
+        self.raft
+            .wait(None)
+            .applied_index_at_least(Some(index), "write")
+            .await
+            .ok()?;
         Some(leader_id.term)
     }
 
@@ -148,7 +176,11 @@ impl BuggyService {
     async fn wait_for_append(&self, command: Command) -> LogId {
         let is_command = |entry: &&Entry| entry_command(entry) == Some(command);
         loop {
-            let appended = lock(&self.disk).log.values().rfind(is_command).map(|entry| entry.log_id);
+            let appended = lock(&self.disk)
+                .log
+                .values()
+                .rfind(is_command)
+                .map(|entry| entry.log_id);
             match appended {
                 Some(log_id) if self.leader_term().is_some() => return log_id,
                 _ => self.host.sleep(Duration::from_millis(1)).await,
@@ -182,8 +214,13 @@ impl BuggyService {
         if uses_lease {
             // Bug: the lease starts when the response arrives. The followers started their timers earlier, when they
             // received the request, so they can elect another leader before the lease expires.
-            let from_ns = if self.bug == Bug::LeaseFromAnswer { self.host.local_ns() } else { requested_ns };
-            self.cached_leadership.set((from_ns + self.lease.as_nanos() as u64, self.leader_term()));
+            let from_ns = if self.bug == Bug::LeaseFromAnswer {
+                self.host.local_ns()
+            } else {
+                requested_ns
+            };
+            self.cached_leadership
+                .set((from_ns + self.lease.as_nanos() as u64, self.leader_term()));
         }
         match self.values.get(key) {
             Some(value) if self.bug == Bug::ValueCacheKept => {
@@ -203,7 +240,10 @@ impl BuggyService {
         }
         // Bug: at the start of its term, a leader may not know its predecessor's commit index.
         let committed = lock(&self.disk).committed;
-        self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.map_err(|_| None)?;
+        self.raft
+            .get_read_log_id(ReadPolicy::ReadIndex)
+            .await
+            .map_err(|_| None)?;
         if waits_for_apply {
             self.raft
                 .wait(None)
@@ -222,7 +262,8 @@ impl BuggyService {
             return cached_term;
         }
         let term = self.leader_term();
-        self.cached_leadership.set((now_ns + LEADER_CACHE_TTL.as_nanos() as u64, term));
+        self.cached_leadership
+            .set((now_ns + LEADER_CACHE_TTL.as_nanos() as u64, term));
         term
     }
 
@@ -232,16 +273,24 @@ impl BuggyService {
             return self.inner.read_applied(command, key);
         }
         let leader = self.raft.metrics().borrow_watched().current_leader.map(host_id);
-        ClientReply::Refused { hint: leader.filter(|node| *node != self.host.id()) }
+        ClientReply::Refused {
+            hint: leader.filter(|node| *node != self.host.id()),
+        }
     }
 }
 
 /// Converts the reply to an unconditional write into a successful compare-and-set reply.
 fn to_cas_reply(reply: ClientReply) -> ClientReply {
     match reply {
-        ClientReply::Ok { outcome: Response::Done, acknowledged_by, term } => {
-            ClientReply::Ok { outcome: Response::Swapped, acknowledged_by, term }
-        }
+        ClientReply::Ok {
+            outcome: Response::Done,
+            acknowledged_by,
+            term,
+        } => ClientReply::Ok {
+            outcome: Response::Swapped,
+            acknowledged_by,
+            term,
+        },
         other => other,
     }
 }

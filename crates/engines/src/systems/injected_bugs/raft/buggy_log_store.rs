@@ -105,12 +105,17 @@ impl RaftLogReader<TypeConfig> for BuggyLogStore {
         if is_recovering && self.bug == Bug::AppendedMembersForgotten {
             // Bug: these membership entries are hidden from openraft. In Raft, a membership entry takes effect as soon
             // as it is appended, even if it is not known to be committed.
-            let changes = entries.iter_mut().filter(|entry| matches!(entry.payload, EntryPayload::Membership(_)));
+            let changes = entries
+                .iter_mut()
+                .filter(|entry| matches!(entry.payload, EntryPayload::Membership(_)));
             changes.for_each(|entry| entry.payload = EntryPayload::Blank);
         }
         if is_recovering && self.bug == Bug::OldMembersDropped {
             let committed = lock(&self.disk).committed;
-            entries.iter_mut().filter(|entry| Some(entry.log_id) > committed).for_each(leave_joint);
+            entries
+                .iter_mut()
+                .filter(|entry| Some(entry.log_id) > committed)
+                .for_each(leave_joint);
         }
         Ok(entries)
     }
@@ -123,7 +128,10 @@ impl RaftLogReader<TypeConfig> for BuggyLogStore {
         }
         let mut cache = lock(&self.cache);
         // Bug: a truncated entry stays cached and hides its replacement.
-        Ok(entries.into_iter().map(|entry| cache.entry(entry.log_id.index).or_insert(entry).clone()).collect())
+        Ok(entries
+            .into_iter()
+            .map(|entry| cache.entry(entry.log_id.index).or_insert(entry).clone())
+            .collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -184,7 +192,9 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
             return self.inner.append(entries, callback).await;
         }
         self.queue.push(RaftStateChange::Append(entries.clone()));
-        lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+        lock(&self.disk)
+            .log
+            .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
         if !skips_sync {
             let (host, queue) = (self.host.clone(), self.queue.clone());
             self.host.spawn(async move {
@@ -219,7 +229,11 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
             return self.inner.purge(log_id).await;
         }
         let range = log_id.index..=log_id.index + EXTRA_PURGED_ENTRIES;
-        let last = lock(&self.disk).log.range(range).next_back().map(|(_, entry)| entry.log_id);
+        let last = lock(&self.disk)
+            .log
+            .range(range)
+            .next_back()
+            .map(|(_, entry)| entry.log_id);
         self.inner.purge(last.unwrap_or(log_id)).await
     }
 }

@@ -28,8 +28,12 @@ use tokio::sync::oneshot;
 const ENTRIES_PER_READ: usize = 8;
 
 /// The bugs for which [`rewrite_rpc`] changes requests.
-pub(crate) const REWRITING_BUGS: [Bug; 4] =
-    [Bug::TruncatedFrameAccepted, Bug::CommitPastMatch, Bug::VoteIgnoresLog, Bug::VoteComparesLength];
+pub(crate) const REWRITING_BUGS: [Bug; 4] = [
+    Bug::TruncatedFrameAccepted,
+    Bug::CommitPastMatch,
+    Bug::VoteIgnoresLog,
+    Bug::VoteComparesLength,
+];
 
 /// Rewrites an incoming RPC so that the correct implementation behaves as if it had `bug`. Returns `None` if the RPC
 /// cannot be decoded.
@@ -97,7 +101,11 @@ pub(crate) struct BuggyNetwork {
 impl BuggyNetwork {
     /// Creates a network that sends from `host`.
     pub(crate) fn new(host: Host, bug: Bug) -> BuggyNetwork {
-        BuggyNetwork { host, acks: LostAckDetector::default(), bug }
+        BuggyNetwork {
+            host,
+            acks: LostAckDetector::default(),
+            bug,
+        }
     }
 }
 
@@ -105,7 +113,9 @@ impl RaftNetworkFactory<TypeConfig> for BuggyNetwork {
     type Network = BuggyClient;
 
     async fn new_client(&mut self, target: NodeId, node: &EmptyNode) -> BuggyClient {
-        let inner = HostNetworkFactory::new(self.host.clone()).new_client(target, node).await;
+        let inner = HostNetworkFactory::new(self.host.clone())
+            .new_client(target, node)
+            .await;
         BuggyClient {
             inner,
             host: self.host.clone(),
@@ -138,8 +148,13 @@ impl BuggyClient {
     ) -> RpcResult<AppendResult<TypeConfig>> {
         let (vote, previous, last) = (request.vote, request.prev_log_id, request.last_log_id());
         // A stale cache causes this, and openraft assumes that it cannot happen.
-        let log_ids = previous.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
-        assert!(log_ids.is_sorted(), "the log returned an entry that is older than its predecessor");
+        let log_ids = previous
+            .into_iter()
+            .chain(request.entries.iter().map(|entry| entry.log_id));
+        assert!(
+            log_ids.is_sorted(),
+            "the log returned an entry that is older than its predecessor"
+        );
         let response = match self.bug {
             Bug::ReplyToWrongRequest => self.append_uncorrelated(request, heartbeat).await?,
             _ => self.inner.append(request, heartbeat).await?,
@@ -164,7 +179,9 @@ impl BuggyClient {
         request: AppendEntriesRequest<TypeConfig>,
         heartbeat: Duration,
     ) -> RpcResult<AppendResult<TypeConfig>> {
-        let inner = HostNetworkFactory::new(self.host.clone()).new_client(self.target, &EmptyNode {}).await;
+        let inner = HostNetworkFactory::new(self.host.clone())
+            .new_client(self.target, &EmptyNode {})
+            .await;
         let late = self.late.clone();
         let (sender, response) = oneshot::channel();
         self.host.spawn(async move {

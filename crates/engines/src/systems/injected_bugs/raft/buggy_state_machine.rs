@@ -83,7 +83,11 @@ fn apply_with_stale_compare(
     before: &BTreeMap<Key, Value>,
     effects: &mut RaftApplyEffects,
 ) -> Option<ApplyResult> {
-    let EntryPayload::Normal(Command { op: Op::Cas { key, .. }, .. }) = entry.payload else {
+    let EntryPayload::Normal(Command {
+        op: Op::Cas { key, .. },
+        ..
+    }) = entry.payload
+    else {
         return machine.apply(entry, max_sessions, effects);
     };
     let current = machine.store.get(key);
@@ -154,7 +158,10 @@ impl BuggyStateMachine {
         if self.bug == Bug::AppliedIndexFirst {
             // Bug: the applied index is committed to disk before the changes that it covers.
             let last_applied = Some(entry.log_id);
-            self.queue.push(RaftStateChange::Apply(RaftApplyEffects { last_applied, ..RaftApplyEffects::default() }));
+            self.queue.push(RaftStateChange::Apply(RaftApplyEffects {
+                last_applied,
+                ..RaftApplyEffects::default()
+            }));
         }
         if let EntryPayload::Normal(command) = &entry.payload
             && self.should_drop_session(command.request_id.session)
@@ -222,21 +229,32 @@ impl BuggyStateMachine {
             RaftStateChange::Committed(None),
             RaftStateChange::Vote(no_vote),
         ];
-        let state = [RaftStateChange::ReplaceState(Box::new(blank)), RaftStateChange::Snapshot(empty_snapshot)];
+        let state = [
+            RaftStateChange::ReplaceState(Box::new(blank)),
+            RaftStateChange::Snapshot(empty_snapshot),
+        ];
         self.inner.persist_with_snapshot(log.into_iter().chain(state)).await?;
         // Queue the vote and log again for the next commit.
         let disk = lock(&self.disk);
-        disk.vote.into_iter().for_each(|vote| self.queue.push(RaftStateChange::Vote(vote)));
-        disk.purged.into_iter().for_each(|purged| self.queue.push(RaftStateChange::Purge(purged)));
+        disk.vote
+            .into_iter()
+            .for_each(|vote| self.queue.push(RaftStateChange::Vote(vote)));
+        disk.purged
+            .into_iter()
+            .for_each(|purged| self.queue.push(RaftStateChange::Purge(purged)));
         self.queue.push(RaftStateChange::Committed(disk.committed));
-        self.queue.push(RaftStateChange::Append(disk.log.values().cloned().collect()));
+        self.queue
+            .push(RaftStateChange::Append(disk.log.values().cloned().collect()));
         Ok(())
     }
 
     /// Replaces the state with a snapshot. With [`Bug::SnapshotMerged`], keys missing from the snapshot keep their old
     /// values.
     async fn install(&self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
-        let snapshot = StoredSnapshot { meta: meta.clone(), data };
+        let snapshot = StoredSnapshot {
+            meta: meta.clone(),
+            data,
+        };
         let mut machine = snapshot.decode_state().map_err(io::Error::other)?;
         if self.bug == Bug::SnapshotMerged {
             let mut values = lock(&self.inner.shared_state()).store.values().clone();
@@ -253,7 +271,9 @@ impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let mut snapshot = self.snapshot().map_err(io::Error::other)?;
         if self.bug == Bug::SnapshotBehindItsLabel {
-            self.inner.persist_with_snapshot([RaftStateChange::Snapshot(snapshot.clone())]).await?;
+            self.inner
+                .persist_with_snapshot([RaftStateChange::Snapshot(snapshot.clone())])
+                .await?;
             let machine = self.inner.shared_state();
             let machine = lock(&machine);
             snapshot.meta.last_log_id = machine.applied;
@@ -283,7 +303,9 @@ impl RaftStateMachine<TypeConfig> for BuggyStateMachine {
         let before =
             (self.bug == Bug::BatchComparesBefore).then(|| lock(&self.inner.shared_state()).store.values().clone());
         self.inner
-            .apply_with(entries, |machine, entry, effects| self.apply_entry(machine, entry, before.as_ref(), effects))
+            .apply_with(entries, |machine, entry, effects| {
+                self.apply_entry(machine, entry, before.as_ref(), effects)
+            })
             .await
     }
 
@@ -305,7 +327,10 @@ impl RaftStateMachine<TypeConfig> for BuggyStateMachine {
             let older = self.inner.take_effects();
             self.install(meta, data).await?;
             // Bug: these changes are written with the next entries and overwrite the snapshot's newer values.
-            self.inner.buffer_effects(RaftApplyEffects { last_applied: None, ..older });
+            self.inner.buffer_effects(RaftApplyEffects {
+                last_applied: None,
+                ..older
+            });
             return Ok(());
         }
         let mut install = std::pin::pin!(self.install(meta, data));

@@ -35,7 +35,10 @@ impl LostAckDetector {
     /// Panics if `peer` has acknowledged the entry that it now rejects.
     pub(crate) fn check_rejection(&self, peer: NodeId, vote: Vote, rejected: LogId) {
         let acked = lock(&self.0).get(&(peer, vote.leader_id.term)).copied().flatten();
-        assert!(Some(rejected) > acked, "{peer} lost log data: it rejected an entry that it had acknowledged");
+        assert!(
+            Some(rejected) > acked,
+            "{peer} lost log data: it rejected an entry that it had acknowledged"
+        );
     }
 }
 
@@ -45,7 +48,13 @@ pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl S
     let (vote, log_ids): (Vote, Vec<LogId>) = match incoming.kind {
         MessageKind::AppendEntries => {
             let rpc = decode::<Envelope<AppendEntriesRequest<TypeConfig>>>(&incoming.payload)?.request;
-            (rpc.vote, rpc.prev_log_id.into_iter().chain(rpc.entries.iter().map(|entry| entry.log_id)).collect())
+            (
+                rpc.vote,
+                rpc.prev_log_id
+                    .into_iter()
+                    .chain(rpc.entries.iter().map(|entry| entry.log_id))
+                    .collect(),
+            )
         }
         MessageKind::InstallSnapshot => {
             let SnapshotRequest { vote, meta, .. } = decode::<Envelope<_>>(&incoming.payload)?.request;
@@ -58,8 +67,13 @@ pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl S
         && vote >= own_vote
     {
         // Within one log, log IDs increase with the index.
-        let is_consistent = log_ids.iter().all(|id| id.index.cmp(&committed.index) == id.cmp(&committed));
-        assert!(is_consistent, "the leader's log conflicts with an entry that this node has committed");
+        let is_consistent = log_ids
+            .iter()
+            .all(|id| id.index.cmp(&committed.index) == id.cmp(&committed));
+        assert!(
+            is_consistent,
+            "the leader's log conflicts with an entry that this node has committed"
+        );
     }
     Some(())
 }
@@ -68,7 +82,11 @@ pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl S
 pub(crate) fn check_campaign(node: HostId, vote: Vote, disk: &RaftPersistentState) -> io::Result<()> {
     let is_campaign =
         vote.leader_id.node_id.host == node && Some(vote.leader_id) > disk.vote.map(|vote| vote.leader_id);
-    if is_campaign && disk.last_position().is_some_and(|last| last.leader_id >= vote.leader_id) {
+    if is_campaign
+        && disk
+            .last_position()
+            .is_some_and(|last| last.leader_id >= vote.leader_id)
+    {
         return Err(io::Error::other(format!("the vote {vote} is not newer than the log")));
     }
     Ok(())
@@ -85,7 +103,10 @@ pub(crate) async fn read_contiguous<RB: RangeBounds<u64> + Clone + Debug + Optio
     };
     let entries = log.try_get_log_entries(from..end.max(from)).await?;
     if from + entries.len() as u64 != end {
-        return Err(io::Error::other(format!("the log has only {} of the entries {from}..{end}", entries.len())));
+        return Err(io::Error::other(format!(
+            "the log has only {} of the entries {from}..{end}",
+            entries.len()
+        )));
     }
     Ok(entries)
 }

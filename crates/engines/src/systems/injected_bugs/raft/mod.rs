@@ -58,7 +58,10 @@ impl BuggyRaftCluster {
     /// # Panics
     /// Panics under the same conditions as [`RaftCluster::new`].
     pub(crate) fn new(deployment: &Deployment, bug: Bug) -> BuggyRaftCluster {
-        BuggyRaftCluster { cluster: RaftCluster::new(deployment, RaftVariant::default()), bug }
+        BuggyRaftCluster {
+            cluster: RaftCluster::new(deployment, RaftVariant::default()),
+            bug,
+        }
     }
 }
 
@@ -68,8 +71,14 @@ impl Cluster for BuggyRaftCluster {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (config, shared, bug) = (self.cluster.config.clone(), self.cluster.nodes[&host.id()].clone(), self.bug);
-        Box::pin(node_supervisor::supervise(host, async move |host: &Host| start(&config, host, &shared, bug).await))
+        let (config, shared, bug) = (
+            self.cluster.config.clone(),
+            self.cluster.nodes[&host.id()].clone(),
+            self.bug,
+        );
+        Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
+            start(&config, host, &shared, bug).await
+        }))
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
@@ -105,7 +114,9 @@ async fn start(
     let incarnation = match bug {
         // Bug: the node keeps its ID although its data is missing.
         Bug::BlankStart => Incarnation::Founder,
-        _ => shared.bootstrap.load_or_create_incarnation(host, &database, &mut disk)?,
+        _ => shared
+            .bootstrap
+            .load_or_create_incarnation(host, &database, &mut disk)?,
     };
     if bug == Bug::RaftAmnesia {
         disk.vote = None;
@@ -113,7 +124,9 @@ async fn start(
     if bug == Bug::TermFromLog {
         // Bug: the vote is derived from the last log entry. This loses any later vote for a candidate from which the
         // node has received no entries.
-        disk.vote = disk.last_position().map(|last| Vote::new(last.leader_id.term, last.leader_id.node_id));
+        disk.vote = disk
+            .last_position()
+            .map(|last| Vote::new(last.leader_id.term, last.leader_id.node_id));
     }
     if bug == Bug::WholeLogCommitted {
         // Bug: the whole log is treated as committed. Its last entries may exist on no other node, so the next leader
@@ -121,8 +134,11 @@ async fn start(
         disk.committed = disk.last_position();
     }
     let disk = Arc::new(Mutex::new(disk));
-    let failure_policy =
-        if bug == Bug::SyncErrorIgnored { FlushFailurePolicy::Ignore } else { FlushFailurePolicy::Stop };
+    let failure_policy = if bug == Bug::SyncErrorIgnored {
+        FlushFailurePolicy::Ignore
+    } else {
+        FlushFailurePolicy::Stop
+    };
     let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes)
         .with_failure_policy(failure_policy)
         .with_probe(durability_probe(host));
@@ -140,14 +156,28 @@ async fn start(
     *lock(&shared.applied_state) = Some(store.clone());
     let machine = BuggyStateMachine::new(machine, host.clone(), (disk.clone(), queue), config, bug);
     let values = machine.value_cache();
-    let raft =
-        start_raft(config, host, incarnation, BuggyNetwork::new(host.clone(), bug), log.clone(), machine).await?;
+    let raft = start_raft(
+        config,
+        host,
+        incarnation,
+        BuggyNetwork::new(host.clone(), bug),
+        log.clone(),
+        machine,
+    )
+    .await?;
     log.finish_recovery();
     let service = || RaftClientService::new(host.clone(), raft.clone(), store.clone(), config.read_mode);
     let state = (disk.clone(), store.clone(), values);
     let buggy_service = BuggyService::new(service(), host.clone(), raft.clone(), state, config, bug);
     let node = Rc::new(RaftNode::new(host.clone(), raft.clone(), service()));
-    Ok(Rc::new(BuggyNode { node, disk, service: buggy_service, raft, rpc_lock: Default::default(), bug }))
+    Ok(Rc::new(BuggyNode {
+        node,
+        disk,
+        service: buggy_service,
+        raft,
+        rpc_lock: Default::default(),
+        bug,
+    }))
 }
 
 impl node_supervisor::SupervisedNode for BuggyNode {
@@ -156,7 +186,11 @@ impl node_supervisor::SupervisedNode for BuggyNode {
             return self.service.handle_request(&incoming.payload).await;
         }
         let is_serialized = buggy_network::REWRITING_BUGS.contains(&self.bug) && incoming.kind != MessageKind::Members;
-        let _turn = if is_serialized { Some(self.rpc_lock.lock().await) } else { None };
+        let _turn = if is_serialized {
+            Some(self.rpc_lock.lock().await)
+        } else {
+            None
+        };
         let incoming = buggy_network::rewrite_rpc(incoming, &self.disk, self.bug)?;
         invariant_guards::check_commits_kept(&incoming, &self.raft).await?;
         self.node.clone().handle(incoming).await
