@@ -90,21 +90,19 @@ impl KvStore {
             _ => {}
         }
 
-        if self.sessions.len() >= max_sessions.get()
-            && Some(request_id.session) < self.oldest_session()
-            && let Some((&newest_session, _)) = self.sessions.last_key_value()
-        {
+        let is_full = self.sessions.len() >= max_sessions.get();
+        let may_have_expired = is_full && Some(request_id.session) < self.oldest_session();
+        if may_have_expired && let Some((&newest_session, _)) = self.sessions.last_key_value() {
             return ApplyResult::SessionExpired { newest_session };
         }
 
         let outcome = self.execute(&command.op);
-        self.sessions.insert(
-            request_id.session,
-            ClientSession {
-                last: request_id.sequence,
-                outcome,
-            },
-        );
+        let session = ClientSession {
+            last: request_id.sequence,
+            outcome,
+        };
+        self.sessions.insert(request_id.session, session);
+
         if self.sessions.len() > max_sessions.get() {
             self.sessions.pop_first();
         }
@@ -170,11 +168,13 @@ mod tests {
                 new: 10,
             },
         );
+
         assert_eq!(apply(&mut store, &cas), ApplyResult::Fresh(Response::Swapped));
         assert_eq!(
             apply(&mut store, &command(2, 1, Op::Put { key, value: 20 })),
             ApplyResult::Fresh(Response::Done)
         );
+
         assert_eq!(apply(&mut store, &cas), ApplyResult::Repeated(Response::Swapped));
         assert_eq!(store.get(key), Some(20), "the retry must not write again");
     }
@@ -185,6 +185,7 @@ mod tests {
         let key = Key(1);
         apply(&mut store, &command(1, 1, Op::Put { key, value: 1 }));
         apply(&mut store, &command(1, 2, Op::Put { key, value: 2 }));
+
         assert_eq!(
             apply(&mut store, &command(1, 1, Op::Put { key, value: 1 })),
             ApplyResult::Stale
@@ -196,33 +197,18 @@ mod tests {
     fn failed_cas_returns_current_value() {
         let mut store = KvStore::default();
         let key = Key(1);
+        let cas_from = |value| Op::Cas {
+            key,
+            expected: Some(value),
+            new: 6,
+        };
+
         apply(&mut store, &command(1, 1, Op::Put { key, value: 5 }));
-        let missed = apply(
-            &mut store,
-            &command(
-                1,
-                2,
-                Op::Cas {
-                    key,
-                    expected: Some(4),
-                    new: 6,
-                },
-            ),
-        );
+        let missed = apply(&mut store, &command(1, 2, cas_from(4)));
         assert_eq!(missed, ApplyResult::Fresh(Response::Mismatch { found: Some(5) }));
+
         apply(&mut store, &command(1, 3, Op::Delete { key }));
-        let missed = apply(
-            &mut store,
-            &command(
-                1,
-                4,
-                Op::Cas {
-                    key,
-                    expected: Some(5),
-                    new: 6,
-                },
-            ),
-        );
+        let missed = apply(&mut store, &command(1, 4, cas_from(5)));
         assert_eq!(missed, ApplyResult::Fresh(Response::Mismatch { found: None }));
     }
 }

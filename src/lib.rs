@@ -66,14 +66,11 @@ pub const RAFT_LOCAL_READS: System = System::new(&SystemDescriptor {
     title: "Raft with reads from any node's local state",
     kind: SystemKind::Design,
     factory: &|_, deployment| {
-        RaftCluster::new(
-            deployment,
-            RaftVariant {
-                read_mode: ReadMode::Local,
-                ..RaftVariant::default()
-            },
-        )
-        .into()
+        let variant = RaftVariant {
+            read_mode: ReadMode::Local,
+            ..RaftVariant::default()
+        };
+        RaftCluster::new(deployment, variant).into()
     },
     expectations_from: None,
     program: None,
@@ -86,14 +83,11 @@ pub const RAFT_MEMORY: System = System::new(&SystemDescriptor {
     title: "Raft without disk I/O",
     kind: SystemKind::Design,
     factory: &|_, deployment| {
-        RaftCluster::new(
-            deployment,
-            RaftVariant {
-                medium: StorageMedium::Memory,
-                ..RaftVariant::default()
-            },
-        )
-        .into()
+        let variant = RaftVariant {
+            medium: StorageMedium::Memory,
+            ..RaftVariant::default()
+        };
+        RaftCluster::new(deployment, variant).into()
     },
     expectations_from: Some("raft"),
     program: None,

@@ -19,24 +19,19 @@ impl Node {
         if holder == self.id() {
             return self.execute(shard, &command).await;
         }
+
         // Proxy a request at most once, so that two nodes that disagree about the holder do not forward it in a loop. A
         // witness never proxies. If it did, requests would bypass every partition through the witness, making it a
         // hidden single point of failure.
-        if self.memory.borrow().peer_table.is_peer(from) || self.layout.is_witness(self.id()) {
+        let is_proxied = self.memory.borrow().peer_table.is_peer(from);
+        if is_proxied || self.layout.is_witness(self.id()) {
             return ClientReply::Refused { hint: None };
         }
+
         let timeout = self.layout.takeover_after;
-        match self
-            .host
-            .transport()
-            .call(holder, MessageKind::Request, payload, timeout, None)
-            .await
-        {
+        match self.call(holder, MessageKind::Request, payload, timeout).await {
             Ok(bytes) => {
-                self.memory
-                    .borrow_mut()
-                    .peer_table
-                    .on_response(holder, self.host.local_ns());
+                self.on_response(holder);
                 decode(&bytes).unwrap_or(ClientReply::Unknown)
             }
             Err(RpcError::NotSent) => ClientReply::Refused { hint: None },
@@ -51,10 +46,12 @@ impl Node {
         let Some(outcome) = self.apply(command) else {
             return ClientReply::Unknown;
         };
+
         let upto = self.memory.borrow().peer_table.journal_end();
         if !self.wait_for_local_replication(shard, term, upto).await {
             return indeterminate_reply(command);
         }
+
         self.host.record_acknowledge(command.request_id, command.op.key(), term);
         ClientReply::Ok {
             outcome,
@@ -70,6 +67,7 @@ impl Node {
         if let Op::Get { .. } = command.op {
             return Some(Response::Value(disk.replica.get(key)));
         }
+
         let (applied, update) = disk.replica.apply(command, self.host.wall_ns(), self.id());
         if let Some(update) = update {
             if update.write.is_some() {
@@ -78,6 +76,7 @@ impl Node {
             self.memory.borrow_mut().peer_table.push(update);
             self.changed.notify_waiters();
         }
+
         match applied {
             ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => Some(outcome),
             ApplyResult::Stale | ApplyResult::SessionExpired { .. } => None,
@@ -94,23 +93,20 @@ impl Node {
             if self.serving_term(shard) != Some(term) {
                 return false;
             }
-            let now_ns = self.host.local_ns();
-            let is_replicated = {
-                let peer_table = &self.memory.borrow().peer_table;
-                self.neighbours().all(|neighbour| {
-                    let has_updates = |neighbour| {
-                        peer_table
-                            .peer(neighbour)
-                            .is_some_and(|peer| !peer.needs_exchange() && peer.acked >= upto)
-                    };
-                    !peer_table.is_responsive(neighbour, now_ns) || has_updates(neighbour)
-                })
-            };
-            if is_replicated {
+            if self.is_replicated_locally(upto) {
                 return true;
             }
             changed.await;
         }
+    }
+
+    fn is_replicated_locally(&self, upto: u64) -> bool {
+        let now_ns = self.host.local_ns();
+        let peer_table = &self.memory.borrow().peer_table;
+
+        self.neighbours()
+            .filter(|neighbour| peer_table.is_responsive(*neighbour, now_ns))
+            .all(|neighbour| peer_table.has_acknowledged(neighbour, upto))
     }
 }
 

@@ -17,21 +17,24 @@ impl Node {
     pub(crate) fn serving_term(&self, shard: u16) -> Option<u64> {
         let claim = self.claim(shard);
         let memory = self.memory.borrow();
-        let now_ns = self.host.local_ns();
-        let is_fresh = now_ns - memory.last_heartbeat_ns <= self.max_pause().as_nanos() as u64;
         let holds = claim.holder == self.id() && memory.joined && !memory.handing_back.contains(&shard);
-        let barrier = memory.barrier[usize::from(shard)];
+        if !holds {
+            return None;
+        }
+
+        let now_ns = self.host.local_ns();
+        let was_paused = now_ns - memory.last_heartbeat_ns > self.max_pause().as_nanos() as u64;
+        if was_paused {
+            return None;
+        }
+
         // Same-site peers may have updates that the previous holder had not yet acknowledged. Fetch them first.
-        let is_caught_up = || {
-            self.neighbours().all(|peer| {
-                let exchanged = memory
-                    .peer_table
-                    .peer(peer)
-                    .is_some_and(|peer| peer.exchange_done >= barrier);
-                exchanged || !memory.peer_table.is_responsive(peer, now_ns)
-            })
-        };
-        (holds && is_fresh && is_caught_up()).then_some(claim.term)
+        let barrier = memory.barrier[usize::from(shard)];
+        let is_caught_up = self
+            .neighbours()
+            .filter(|peer| memory.peer_table.is_responsive(*peer, now_ns))
+            .all(|peer| memory.peer_table.has_exchanged(peer, barrier));
+        is_caught_up.then_some(claim.term)
     }
 
     /// Returns the other nodes of this site.
@@ -44,6 +47,7 @@ impl Node {
     /// Processes a heartbeat from `peer`.
     pub(crate) fn on_heartbeat(self: &Rc<Self>, peer: HostId, heartbeat: &Heartbeat) {
         self.memory.borrow_mut().peer_table.set_joined(peer, heartbeat.joined);
+
         for (shard, claim) in &heartbeat.claims {
             let index = usize::from(*shard);
             let known = lock(&self.disk).claims.get(index).copied();
@@ -51,6 +55,7 @@ impl Node {
                 self.set_claim(*shard, *claim);
             }
         }
+
         self.update_roles();
     }
 
@@ -67,59 +72,74 @@ impl Node {
     /// Re-evaluates whether this node has caught up, must take over a shard, or must hand one back.
     pub(crate) fn update_roles(self: &Rc<Self>) {
         let now_ns = self.host.local_ns();
-        {
-            let mut memory = self.memory.borrow_mut();
-            let waited_ns = now_ns - memory.joining_since_ns;
-            if !memory.joined {
-                let timed_out = waited_ns >= self.layout.takeover_after.as_nanos() as u64;
-                memory.joined = timed_out || memory.peer_table.all_exchanged();
-            }
-        }
+        self.update_joined(now_ns);
+
         if self.memory.borrow().joined {
             for shard in self.layout.shards() {
-                self.update_shard_role(shard, now_ns);
+                if self.claim(shard).holder == self.id() {
+                    self.hand_back_if_predecessor_returned(shard, now_ns);
+                } else if self.must_take_over(shard, now_ns) {
+                    self.transfer_claim(shard, self.id());
+                }
             }
         }
+
         self.record_roles();
         self.changed.notify_waiters();
     }
 
-    fn update_shard_role(self: &Rc<Self>, shard: u16, now_ns: u64) {
-        let claim = self.claim(shard);
-        let predecessors = || {
-            self.layout
-                .succession_order(shard)
-                .take_while(|node| *node != self.id())
-        };
-        if claim.holder == self.id() {
-            let mut memory = self.memory.borrow_mut();
-            let has_returned = |node: &HostId| {
-                memory.peer_table.is_responsive(*node, now_ns)
-                    && memory.peer_table.peer(*node).is_some_and(|peer| peer.joined)
-            };
-            let Some(successor) = predecessors().find(has_returned) else {
-                return;
-            };
-            if memory.handing_back.insert(shard) {
-                self.host.spawn(self.clone().hand_back(shard, claim, successor));
-            }
+    /// Joins the cluster once this node has the state of every peer, or presumes that the others have crashed.
+    fn update_joined(&self, now_ns: u64) {
+        let mut memory = self.memory.borrow_mut();
+        if memory.joined {
             return;
         }
-        let memory = self.memory.borrow();
-        let is_available = |node: HostId| {
-            memory.peer_table.is_alive(node, now_ns) && memory.peer_table.peer(node).is_some_and(|peer| peer.joined)
+
+        let waited_ns = now_ns - memory.joining_since_ns;
+        let timed_out = waited_ns >= self.layout.takeover_after.as_nanos() as u64;
+        memory.joined = timed_out || memory.peer_table.all_exchanged();
+    }
+
+    /// Returns the nodes that come before this one in the succession order of `shard`.
+    fn predecessors(&self, shard: u16) -> impl Iterator<Item = HostId> + '_ {
+        self.layout
+            .succession_order(shard)
+            .take_while(|node| *node != self.id())
+    }
+
+    fn hand_back_if_predecessor_returned(self: &Rc<Self>, shard: u16, now_ns: u64) {
+        let mut memory = self.memory.borrow_mut();
+        let peers = &memory.peer_table;
+        let has_returned = |node: &HostId| peers.is_responsive(*node, now_ns) && peers.has_joined(*node);
+        let Some(successor) = self.predecessors(shard).find(has_returned) else {
+            return;
         };
-        let is_eligible = self.layout.succession_order(shard).any(|node| node == self.id());
-        if is_eligible && !memory.peer_table.is_alive(claim.holder, now_ns) && !predecessors().any(is_available) {
-            drop(memory);
-            self.set_claim(
-                shard,
-                Claim {
-                    term: claim.term + 1,
-                    holder: self.id(),
-                },
-            );
+
+        let is_new = memory.handing_back.insert(shard);
+        if is_new {
+            let claim = self.claim(shard);
+            self.host.spawn(self.clone().hand_back(shard, claim, successor));
         }
+    }
+
+    /// Returns whether the holder of `shard` is silent, and this node is the first available one in the succession order.
+    ///
+    /// This decision causes the split-brain: a holder behind a partition is just as silent as one that has crashed.
+    fn must_take_over(&self, shard: u16, now_ns: u64) -> bool {
+        let peers = &self.memory.borrow().peer_table;
+        if peers.is_alive(self.claim(shard).holder, now_ns) {
+            return false;
+        }
+
+        let is_eligible = self.layout.succession_order(shard).any(|node| node == self.id());
+        let is_available = |node| peers.is_alive(node, now_ns) && peers.has_joined(node);
+        is_eligible && !self.predecessors(shard).any(is_available)
+    }
+
+    /// Gives `shard` to `holder` in the next term.
+    fn transfer_claim(&self, shard: u16, holder: HostId) {
+        let term = self.claim(shard).term + 1;
+        self.set_claim(shard, Claim { term, holder });
     }
 
     /// Stops serving a shard, sends the full state to the successor, and then transfers the claim.
@@ -127,31 +147,22 @@ impl Node {
         self.record_roles();
         let exchange = self.memory.borrow_mut().peer_table.exchange_with(successor);
         self.changed.notify_waiters();
+
         let deadline_ns = self.host.local_ns() + self.layout.takeover_after.as_nanos() as u64;
         loop {
             let changed = self.changed.notified();
-            let is_done = {
-                let memory = self.memory.borrow();
-                memory
-                    .peer_table
-                    .peer(successor)
-                    .is_some_and(|peer| peer.exchange_done >= exchange)
-            };
             if self.claim(shard) != claim || self.host.local_ns() >= deadline_ns {
                 break;
             }
-            if is_done {
-                self.set_claim(
-                    shard,
-                    Claim {
-                        term: claim.term + 1,
-                        holder: successor,
-                    },
-                );
+
+            let has_full_state = self.memory.borrow().peer_table.has_exchanged(successor, exchange);
+            if has_full_state {
+                self.transfer_claim(shard, successor);
                 break;
             }
             changed.await;
         }
+
         self.memory.borrow_mut().handing_back.remove(&shard);
         self.update_roles();
     }
@@ -161,12 +172,15 @@ impl Node {
         for shard in self.layout.shards() {
             let current = self.serving_term(shard);
             let before = std::mem::replace(&mut self.memory.borrow_mut().serving[usize::from(shard)], current);
-            let (role, term) = match (before, current) {
-                (before, current) if before == current => continue,
-                (_, Some(term)) => (Role::Leader, term),
-                (_, None) => (Role::Follower, self.claim(shard).term),
-            };
-            self.host.record_role(role, KeyScope::Shard(shard), term);
+            if before == current {
+                continue;
+            }
+
+            let scope = KeyScope::Shard(shard);
+            match current {
+                Some(term) => self.host.record_role(Role::Leader, scope, term),
+                None => self.host.record_role(Role::Follower, scope, self.claim(shard).term),
+            }
         }
     }
 }

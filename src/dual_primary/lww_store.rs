@@ -30,7 +30,7 @@ pub(crate) struct VersionedValue {
 }
 
 /// The unit of replication: a write, a session's progress, or usually both.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Update {
     pub write: Option<(Key, VersionedValue)>,
     /// A session's last command.
@@ -70,46 +70,70 @@ impl Replica {
             Some(session) if session.last > request_id.sequence => return (ApplyResult::Stale, None),
             _ => {}
         }
+
         let key = command.op.key();
         let (outcome, written) = command.op.evaluate(self.get(key));
-        let write = written.map(|value| {
-            self.clock = now_ns.max(self.clock + 1);
-            (
-                key,
-                VersionedValue {
-                    value,
-                    version: Version {
-                        timestamp: self.clock,
-                        node,
+        let write = match written {
+            Some(value) => {
+                let version = self.next_version(now_ns, node);
+                Some((
+                    key,
+                    VersionedValue {
+                        value,
+                        version,
+                        request_id,
                     },
-                    request_id,
-                },
-            )
-        });
-        let session = Some((
-            request_id.session,
-            ClientSession {
-                last: request_id.sequence,
-                outcome,
-            },
-        ));
-        let update = Update { write, session };
+                ))
+            }
+            None => None,
+        };
+
+        let session = ClientSession {
+            last: request_id.sequence,
+            outcome,
+        };
+        let update = Update {
+            write,
+            session: Some((request_id.session, session)),
+        };
         self.merge(&update);
         (ApplyResult::Fresh(outcome), Some(update))
     }
 
+    /// Returns a version that is greater than any that this replica has seen.
+    fn next_version(&self, now_ns: u64, node: HostId) -> Version {
+        Version {
+            timestamp: now_ns.max(self.clock + 1),
+            node,
+        }
+    }
+
     /// Merges an update and returns the part of it that was new, if any.
     pub(crate) fn merge(&mut self, update: &Update) -> Option<Update> {
-        let write = update.write.filter(|(key, record)| {
+        let mut new = Update::default();
+
+        if let Some((key, record)) = update.write {
             self.clock = self.clock.max(record.version.timestamp);
-            self.records.get(key).is_none_or(|known| known.version < record.version)
-        });
-        let session = update
-            .session
-            .filter(|(id, session)| self.sessions.get(id).is_none_or(|known| known.last < session.last));
-        self.records.extend(write);
-        self.sessions.extend(session);
-        (write.is_some() || session.is_some()).then_some(Update { write, session })
+            let is_newer = self
+                .records
+                .get(&key)
+                .is_none_or(|known| known.version < record.version);
+            if is_newer {
+                self.records.insert(key, record);
+                new.write = update.write;
+            }
+        }
+
+        if let Some((id, session)) = update.session {
+            let is_newer = self.sessions.get(&id).is_none_or(|known| known.last < session.last);
+            if is_newer {
+                self.sessions.insert(id, session);
+                new.session = update.session;
+            }
+        }
+
+        let has_changed = new.write.is_some() || new.session.is_some();
+        has_changed.then_some(new)
     }
 
     /// Returns the full state as a list of updates.
@@ -140,10 +164,11 @@ mod tests {
         }
     }
 
-    #[test]
-    fn merging_is_commutative_and_idempotent() {
+    /// Returns the updates of two replicas that write the same keys at the same times.
+    fn conflicting_updates() -> Vec<Update> {
         let key = Key(1);
         let mut updates = Vec::new();
+
         for node in [1, 2u16] {
             let mut replica = Replica::default();
             for n in 1..6u64 {
@@ -159,22 +184,32 @@ mod tests {
                         value: n * 10 + u64::from(node),
                     },
                 };
-                updates.extend(replica.apply(&command(u64::from(node), n, op), n * 7, HostId(node)).1);
+                let (_, update) = replica.apply(&command(u64::from(node), n, op), n * 7, HostId(node));
+                updates.push(update.unwrap());
             }
         }
-        let merged = |updates: &[Update]| {
-            let mut replica = Replica::default();
-            for update in updates {
-                replica.merge(update);
-            }
-            replica
-        };
+        updates
+    }
+
+    fn merged(updates: &[Update]) -> Replica {
+        let mut replica = Replica::default();
+        for update in updates {
+            replica.merge(update);
+        }
+        replica
+    }
+
+    #[test]
+    fn merging_is_commutative_and_idempotent() {
+        let updates = conflicting_updates();
         let reference = merged(&updates);
+
         for seed in 0..100 {
             let mut shuffled = [&updates[..], &updates[..3]].concat();
             shuffled.shuffle(&mut rng::stream(seed, "merge"));
             assert_eq!(merged(&shuffled), reference, "seed {seed}");
         }
+
         assert_eq!(
             merged(&reference.to_updates()),
             reference,
@@ -184,11 +219,15 @@ mod tests {
 
     #[test]
     fn write_supersedes_all_versions_that_its_node_has_seen() {
-        let (key, mut ahead, mut behind) = (Key(1), Replica::default(), Replica::default());
+        let key = Key(1);
+        let mut ahead = Replica::default();
+        let mut behind = Replica::default();
+
         let (_, early) = ahead.apply(&command(1, 1, Op::Put { key, value: 1 }), 1_000, HostId(1));
         behind.merge(&early.unwrap());
         let (_, late) = behind.apply(&command(2, 1, Op::Put { key, value: 2 }), 10, HostId(2));
         ahead.merge(&late.unwrap());
+
         assert_eq!(
             ahead.get(key),
             Some(2),
@@ -198,7 +237,9 @@ mod tests {
 
     #[test]
     fn retry_is_deduplicated_by_another_replica() {
-        let (key, mut first, mut second) = (Key(1), Replica::default(), Replica::default());
+        let key = Key(1);
+        let mut first = Replica::default();
+        let mut second = Replica::default();
         let cas = command(
             1,
             1,
@@ -208,20 +249,24 @@ mod tests {
                 new: 5,
             },
         );
+
         let (applied, update) = first.apply(&cas, 1, HostId(1));
         assert_eq!(applied, ApplyResult::Fresh(Response::Swapped));
+
         second.merge(&update.unwrap());
         assert_eq!(
             second.apply(&cas, 2, HostId(2)),
             (ApplyResult::Repeated(Response::Swapped), None)
         );
+
         let older = command(1, 0, Op::Put { key, value: 9 });
         assert_eq!(second.apply(&older, 3, HostId(2)).0, ApplyResult::Stale);
     }
 
     #[test]
     fn failed_cas_is_cached_so_that_a_late_duplicate_cannot_succeed() {
-        let (key, mut replica) = (Key(1), Replica::default());
+        let key = Key(1);
+        let mut replica = Replica::default();
         let cas = command(
             1,
             1,
@@ -231,10 +276,12 @@ mod tests {
                 new: 8,
             },
         );
+
         assert_eq!(
             replica.apply(&cas, 1, HostId(1)).0,
             ApplyResult::Fresh(Response::Mismatch { found: None })
         );
+
         replica.apply(&command(2, 1, Op::Put { key, value: 7 }), 2, HostId(1));
         assert_eq!(
             replica.apply(&cas, 3, HostId(1)).0,

@@ -5,7 +5,7 @@ use super::messages::{Heartbeat, UpdateBatch};
 use super::peer_table::PeerTable;
 use super::shard_layout::{Claim, ShardLayout};
 use schism_core::host::{Host, lock};
-use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::network::rpc_transport::{RpcError, RpcRequest};
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::{HostId, MessageKind};
 use std::cell::RefCell;
@@ -84,19 +84,21 @@ impl Node {
             handing_back: BTreeSet::new(),
             serving: vec![None; shards],
         };
-        let (changed, heartbeat_now) = (Notify::new(), Notify::new());
+
         let node = Rc::new(Node {
             host: host.clone(),
             layout,
             disk,
             memory: RefCell::new(memory),
-            changed,
-            heartbeat_now,
+            changed: Notify::new(),
+            heartbeat_now: Notify::new(),
         });
+
         for peer in node.layout.peers(host.id()) {
             host.spawn(node.clone().replicate_to(peer));
         }
         host.spawn(node.clone().heartbeat_loop());
+
         let handler = Rc::new(move |incoming: RpcRequest| {
             let response: Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> = Box::pin(node.clone().handle(incoming));
             response
@@ -121,6 +123,7 @@ impl Node {
             for peer in self.layout.peers(self.id()) {
                 self.host.spawn(self.clone().send_heartbeat(peer));
             }
+
             tokio::select! {
                 biased;
                 () = self.heartbeat_now.notified() => {}
@@ -150,18 +153,29 @@ impl Node {
     async fn send_heartbeat(self: Rc<Self>, peer: HostId) {
         let heartbeat = encode(&self.heartbeat_for(peer));
         let timeout = self.layout.takeover_after / 2;
-        let response = self
-            .host
-            .transport()
-            .call(peer, MessageKind::Heartbeat, heartbeat, timeout, None)
-            .await;
+        let response = self.call(peer, MessageKind::Heartbeat, heartbeat, timeout).await;
+
         if let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) {
-            self.memory
-                .borrow_mut()
-                .peer_table
-                .on_response(peer, self.host.local_ns());
+            self.on_response(peer);
             self.on_heartbeat(peer, &heartbeat);
         }
+    }
+
+    /// Sends a request to `peer`, and returns its response.
+    pub(crate) async fn call(
+        &self,
+        peer: HostId,
+        kind: MessageKind,
+        payload: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, RpcError> {
+        self.host.transport().call(peer, kind, payload, timeout, None).await
+    }
+
+    /// Records that `peer` has just responded.
+    pub(crate) fn on_response(&self, peer: HostId) {
+        let now_ns = self.host.local_ns();
+        self.memory.borrow_mut().peer_table.on_response(peer, now_ns);
     }
 
     /// Returns the heartbeat to send to `peer`.
@@ -172,6 +186,7 @@ impl Node {
             .layout
             .shards()
             .map(|shard| (shard, disk.claims[usize::from(shard)]));
+
         Heartbeat {
             joined: self.memory.borrow().joined,
             claims: claims.filter(|(_, claim)| is_relevant(claim)).collect(),
@@ -185,10 +200,13 @@ impl Node {
             .borrow_mut()
             .peer_table
             .on_message(from, self.host.local_ns());
+
         match incoming.kind {
-            MessageKind::Request => Some(encode(
-                &self.serve(from, decode(&incoming.payload)?, incoming.payload).await,
-            )),
+            MessageKind::Request => {
+                let request = decode(&incoming.payload)?;
+                let reply = self.serve(from, request, incoming.payload).await;
+                Some(encode(&reply))
+            }
             MessageKind::Heartbeat => {
                 self.on_heartbeat(from, &decode(&incoming.payload)?);
                 Some(encode(&self.heartbeat_for(from)))
@@ -215,9 +233,16 @@ impl Node {
     /// Merges `updates` and returns those that were new.
     pub(crate) fn merge(&self, updates: &[Update]) -> Vec<Update> {
         let mut disk = lock(&self.disk);
-        let new_updates: Vec<Update> = updates.iter().filter_map(|update| disk.replica.merge(update)).collect();
-        for (key, record) in new_updates.iter().filter_map(|update| update.write) {
-            self.host.record_apply(record.request_id, key);
+        let mut new_updates = Vec::new();
+
+        for update in updates {
+            let Some(new) = disk.replica.merge(update) else {
+                continue;
+            };
+            if let Some((key, record)) = new.write {
+                self.host.record_apply(record.request_id, key);
+            }
+            new_updates.push(new);
         }
         new_updates
     }
@@ -227,7 +252,9 @@ impl Node {
     pub(crate) fn merge_and_forward(&self, updates: &[Update]) {
         let new_updates = self.merge(updates);
         let peer_table = &mut self.memory.borrow_mut().peer_table;
-        new_updates.into_iter().for_each(|update| peer_table.push(update));
+        for update in new_updates {
+            peer_table.push(update);
+        }
         self.changed.notify_waiters();
     }
 }

@@ -59,13 +59,14 @@ impl PeerTable {
     /// Resets to the initial state, in which every peer is considered alive and needs a full exchange.
     pub(crate) fn reset(&mut self, now_ns: u64) {
         for peer in self.peers.values_mut() {
-            (peer.last_message_ns, peer.last_response_ns) = (now_ns, now_ns);
+            peer.last_message_ns = now_ns;
+            peer.last_response_ns = now_ns;
         }
         self.exchange_with_all();
     }
 
     /// Returns the state of `peer`, or `None` if it is a client host.
-    pub(crate) fn peer(&self, peer: HostId) -> Option<&PeerState> {
+    fn peer(&self, peer: HostId) -> Option<&PeerState> {
         self.peers.get(&peer)
     }
 
@@ -87,6 +88,7 @@ impl PeerTable {
     /// Records a response from `peer`.
     pub(crate) fn on_response(&mut self, peer: HostId, now_ns: u64) {
         self.on_message(peer, now_ns);
+
         let failure_timeout_ns = self.failure_timeout_ns;
         let Some(state) = self.peers.get_mut(&peer) else { return };
         let was_silent = now_ns.saturating_sub(state.last_response_ns) >= failure_timeout_ns;
@@ -115,6 +117,40 @@ impl PeerTable {
         self.peers
             .get(&peer)
             .is_some_and(|peer| now_ns.saturating_sub(peer.last_response_ns) < self.failure_timeout_ns)
+    }
+
+    /// Returns `true` if `peer` reports that it has caught up.
+    pub(crate) fn has_joined(&self, peer: HostId) -> bool {
+        self.peer(peer).is_some_and(|peer| peer.joined)
+    }
+
+    /// Returns `true` if `peer` has completed the exchange with this number, or a later one.
+    pub(crate) fn has_exchanged(&self, peer: HostId, number: u64) -> bool {
+        self.peer(peer).is_some_and(|peer| peer.exchange_done >= number)
+    }
+
+    /// Returns `true` if `peer` has the full state, and all updates before the journal position `upto`.
+    pub(crate) fn has_acknowledged(&self, peer: HostId, upto: u64) -> bool {
+        self.peer(peer)
+            .is_some_and(|peer| !peer.needs_exchange() && peer.acked >= upto)
+    }
+
+    /// Returns `true` if `peer` needs a full exchange.
+    pub(crate) fn needs_exchange(&self, peer: HostId) -> bool {
+        self.peer(peer).is_some_and(PeerState::needs_exchange)
+    }
+
+    /// Returns `true` if the journal has updates that `peer` has not acknowledged.
+    pub(crate) fn has_pending(&self, peer: HostId) -> bool {
+        self.first_pending(peer) < self.journal_end()
+    }
+
+    /// Returns the position of the first update in the journal that `peer` has not acknowledged.
+    fn first_pending(&self, peer: HostId) -> u64 {
+        match self.peer(peer) {
+            Some(peer) => peer.acked.max(self.base),
+            None => self.journal_end(),
+        }
     }
 
     /// Requests a full exchange with every peer and returns its number.
@@ -151,13 +187,17 @@ impl PeerTable {
         peer.exchange_requested
     }
 
-    /// Ends the exchange with this number.
-    pub(crate) fn end_exchange(&mut self, peer: HostId, number: u64, succeeded: bool) {
+    /// Ends the exchange with this number, which has succeeded.
+    pub(crate) fn complete_exchange(&mut self, peer: HostId, number: u64) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         peer.exchanging = false;
-        if succeeded {
-            peer.exchange_done = peer.exchange_done.max(number);
-        }
+        peer.exchange_done = peer.exchange_done.max(number);
+    }
+
+    /// Ends an exchange that has failed.
+    pub(crate) fn abort_exchange(&mut self, peer: HostId) {
+        let Some(peer) = self.peers.get_mut(&peer) else { return };
+        peer.exchanging = false;
     }
 
     /// Queues an update for every peer.
@@ -172,11 +212,7 @@ impl PeerTable {
 
     /// Returns up to `limit` updates that `peer` has not acknowledged, and the position after the last of them.
     pub(crate) fn pending(&self, peer: HostId, limit: usize) -> (Vec<Update>, u64) {
-        let from = self
-            .peers
-            .get(&peer)
-            .map_or(self.journal_end(), |peer| peer.acked)
-            .max(self.base);
+        let from = self.first_pending(peer);
         let skip = (from - self.base) as usize;
         let updates: Vec<Update> = self.journal.iter().skip(skip).take(limit).copied().collect();
         let upto = from + updates.len() as u64;
@@ -189,6 +225,8 @@ impl PeerTable {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.acked = peer.acked.max(upto);
         }
+
+        // Any other peer will get these updates as part of the full state.
         let in_use = self
             .peers
             .values()
@@ -197,6 +235,7 @@ impl PeerTable {
             .map(|peer| peer.acked)
             .min()
             .unwrap_or_else(|| self.journal_end());
+
         while self.base < keep {
             self.journal.pop_front();
             self.base += 1;
@@ -227,7 +266,7 @@ mod tests {
         for peer in [A, B] {
             assert!(peer_table.peer(peer).unwrap().needs_exchange());
             let number = peer_table.start_exchange(peer);
-            peer_table.end_exchange(peer, number, true);
+            peer_table.complete_exchange(peer, number);
         }
         assert!(peer_table.all_exchanged());
         peer_table
@@ -236,10 +275,14 @@ mod tests {
     #[test]
     fn updates_are_kept_until_all_peers_acknowledge() {
         let mut peer_table = exchanged();
-        (0..5).for_each(|n| peer_table.push(update(n)));
+        for n in 0..5 {
+            peer_table.push(update(n));
+        }
+
         peer_table.on_ack(A, 5);
         assert_eq!(peer_table.pending(A, 9).0.len(), 0);
         assert_eq!(peer_table.pending(B, 2), (vec![update(0), update(1)], 2));
+
         peer_table.on_ack(B, 2);
         assert_eq!(peer_table.pending(B, 9).0.len(), 3);
     }
@@ -248,10 +291,14 @@ mod tests {
     fn returning_peer_needs_a_full_exchange() {
         let mut peer_table = exchanged();
         peer_table.on_message(A, 99);
-        assert!(peer_table.all_exchanged() && peer_table.is_alive(A, 198) && !peer_table.is_alive(A, 199));
+        assert!(peer_table.all_exchanged());
+        assert!(peer_table.is_alive(A, 198));
+        assert!(!peer_table.is_alive(A, 199));
+
         peer_table.on_message(A, 199);
         assert!(peer_table.peer(A).unwrap().needs_exchange());
         assert!(!peer_table.peer(B).unwrap().needs_exchange());
+
         peer_table.on_message(B, 99);
         peer_table.on_response(B, 100);
         assert!(
@@ -267,7 +314,7 @@ mod tests {
         let number = peer_table.start_exchange(B);
         peer_table.push(update(1));
         peer_table.on_ack(A, 1);
-        peer_table.end_exchange(B, number, true);
+        peer_table.complete_exchange(B, number);
         assert_eq!(peer_table.pending(B, 9), (vec![update(1)], 1));
     }
 
@@ -277,7 +324,7 @@ mod tests {
         peer_table.exchange_with(B);
         let older = peer_table.start_exchange(B);
         peer_table.exchange_with_all();
-        peer_table.end_exchange(B, older, true);
+        peer_table.complete_exchange(B, older);
         assert!(peer_table.peer(B).unwrap().needs_exchange());
     }
 }

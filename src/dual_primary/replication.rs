@@ -15,13 +15,18 @@ impl Node {
     /// Keeps `peer` up to date for as long as the process runs.
     pub(crate) async fn replicate_to(self: Rc<Self>, peer: HostId) {
         let is_neighbour = self.layout.are_neighbours(peer, self.id());
+        // Clients wait for a neighbour, so it is retried sooner.
+        let retry_delay = if is_neighbour {
+            self.layout.heartbeat / 8
+        } else {
+            self.layout.heartbeat / 2
+        };
+
         loop {
             let changed = self.changed.notified();
-            let (needs_exchange, has_pending) = {
-                let peer_table = &self.memory.borrow().peer_table;
-                let needs = peer_table.peer(peer).is_some_and(|peer| peer.needs_exchange());
-                (needs, !peer_table.pending(peer, 1).0.is_empty())
-            };
+            let needs_exchange = self.memory.borrow().peer_table.needs_exchange(peer);
+            let has_pending = self.memory.borrow().peer_table.has_pending(peer);
+
             let succeeded = if needs_exchange {
                 self.exchange(peer).await
             } else if has_pending {
@@ -29,72 +34,64 @@ impl Node {
                     // Clients do not wait for cross-site replication, so delay to accumulate a batch.
                     self.host.sleep(self.layout.heartbeat / 4).await;
                 }
-                self.send_batch(peer, is_neighbour).await
+                self.send_batch(peer).await
             } else {
                 changed.await;
-                true
+                continue;
             };
+
             if !succeeded {
-                self.host
-                    .sleep(self.layout.heartbeat / if is_neighbour { 8 } else { 2 })
-                    .await;
+                self.host.sleep(retry_delay).await;
             }
         }
     }
 
-    async fn send_batch(self: &Rc<Self>, peer: HostId, is_neighbour: bool) -> bool {
+    /// Sends the next updates that `peer` lacks. Returns whether it has acknowledged them.
+    async fn send_batch(self: &Rc<Self>, peer: HostId) -> bool {
         let (updates, upto) = self.memory.borrow().peer_table.pending(peer, MAX_BATCH_SIZE);
         let batch = encode(&UpdateBatch {
             heartbeat: self.heartbeat_for(peer),
             updates,
         });
-        let timeout = if is_neighbour {
+
+        let timeout = if self.layout.are_neighbours(peer, self.id()) {
             self.layout.heartbeat
         } else {
             self.layout.takeover_after / 2
         };
-        let response = self
-            .host
-            .transport()
-            .call(peer, MessageKind::Replicate, batch, timeout, None)
-            .await;
+        let response = self.call(peer, MessageKind::Replicate, batch, timeout).await;
         let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) else {
             return false;
         };
-        {
-            let peer_table = &mut self.memory.borrow_mut().peer_table;
-            peer_table.on_response(peer, self.host.local_ns());
-            peer_table.on_ack(peer, upto);
-        }
+
+        self.on_response(peer);
+        self.memory.borrow_mut().peer_table.on_ack(peer, upto);
         self.on_heartbeat(peer, &heartbeat);
         true
     }
 
-    /// Exchanges the full state with `peer`. Both sides keep the newer version of each record.
+    /// Exchanges the full state with `peer`. Both sides keep the newer version of each record. Returns whether the peer
+    /// has responded.
     async fn exchange(self: &Rc<Self>, peer: HostId) -> bool {
         let number = self.memory.borrow_mut().peer_table.start_exchange(peer);
         let full_state = UpdateBatch {
             heartbeat: self.heartbeat_for(peer),
             updates: lock(&self.disk).replica.to_updates(),
         };
+
         let timeout = self.layout.takeover_after / 2;
-        let transport = self.host.transport();
-        let call = transport.call(peer, MessageKind::AntiEntropy, encode(&full_state), timeout, None);
-        let response = call.await.ok().and_then(|bytes| decode::<UpdateBatch>(&bytes));
-        if let Some(batch) = &response {
-            self.memory
-                .borrow_mut()
-                .peer_table
-                .on_response(peer, self.host.local_ns());
-            self.merge_and_forward(&batch.updates);
-        }
-        self.memory
-            .borrow_mut()
-            .peer_table
-            .end_exchange(peer, number, response.is_some());
-        if let Some(batch) = &response {
-            self.on_heartbeat(peer, &batch.heartbeat);
-        }
-        response.is_some()
+        let response = self
+            .call(peer, MessageKind::AntiEntropy, encode(&full_state), timeout)
+            .await;
+        let Some(batch) = response.ok().and_then(|bytes| decode::<UpdateBatch>(&bytes)) else {
+            self.memory.borrow_mut().peer_table.abort_exchange(peer);
+            return false;
+        };
+
+        self.on_response(peer);
+        self.merge_and_forward(&batch.updates);
+        self.memory.borrow_mut().peer_table.complete_exchange(peer, number);
+        self.on_heartbeat(peer, &batch.heartbeat);
+        true
     }
 }

@@ -28,25 +28,27 @@ impl ShardLayout {
     /// # Panics
     /// Panics if there is no home site.
     pub(crate) fn new(deployment: &Deployment) -> ShardLayout {
-        let sites = deployment.sites.iter().enumerate();
-        let site_nodes = |standby| {
-            let holders = deployment
-                .sites
-                .iter()
-                .filter(move |site| !site.witness && site.standby == standby);
-            holders.map(|site| site.nodes.clone()).filter(|nodes| !nodes.is_empty())
-        };
-        let homes = site_nodes(false).count();
+        let mut sites = BTreeMap::new();
+        for (index, site) in deployment.sites.iter().enumerate() {
+            for node in &site.nodes {
+                sites.insert(*node, index);
+            }
+        }
+
+        let holders = deployment
+            .sites
+            .iter()
+            .filter(|site| !site.witness && !site.nodes.is_empty());
+        let (standbys, homes): (Vec<_>, Vec<_>) = holders.partition(|site| site.standby);
         assert!(
-            homes > 0,
+            !homes.is_empty(),
             "expected at least one site that has nodes and is neither a witness nor a standby"
         );
+
         ShardLayout {
-            holders: site_nodes(false).chain(site_nodes(true)).collect(),
-            homes,
-            sites: sites
-                .flat_map(|(index, site)| site.nodes.iter().map(move |node| (*node, index)))
-                .collect(),
+            holders: homes.iter().chain(&standbys).map(|site| site.nodes.clone()).collect(),
+            homes: homes.len(),
+            sites,
             heartbeat: deployment.heartbeat,
             takeover_after: deployment.takeover_after,
         }
@@ -105,6 +107,7 @@ mod tests {
             witness,
             standby: name == standby,
         };
+
         ShardLayout::new(&Deployment {
             sites: vec![
                 site("east", &[1, 2], false),
@@ -127,14 +130,19 @@ mod tests {
 
     #[test]
     fn succession_order_starts_at_home_and_skips_witnesses() {
-        let layout = || layout("");
-        let order = |shard| layout().succession_order(shard).map(|node| node.0).collect::<Vec<_>>();
+        let layout = layout("");
+        let order = |shard| layout.succession_order(shard).map(|node| node.0).collect::<Vec<_>>();
+
         assert_eq!(order(0), [1, 2, 3, 4]);
         assert_eq!(order(1), [3, 4, 1, 2]);
-        assert_eq!(layout().shard_for_key(Key(7)), 1);
-        assert!(layout().are_neighbours(HostId(3), HostId(4)) && !layout().are_neighbours(HostId(5), HostId(4)));
-        assert_eq!(layout().peers(HostId(5)).count(), 4);
-        assert!(layout().is_witness(HostId(5)) && !layout().is_witness(HostId(4)));
+        assert_eq!(layout.shard_for_key(Key(7)), 1);
+
+        assert!(layout.are_neighbours(HostId(3), HostId(4)));
+        assert!(!layout.are_neighbours(HostId(5), HostId(4)));
+
+        assert_eq!(layout.peers(HostId(5)).count(), 4);
+        assert!(layout.is_witness(HostId(5)));
+        assert!(!layout.is_witness(HostId(4)));
     }
 
     #[test]

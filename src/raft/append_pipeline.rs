@@ -29,15 +29,20 @@ pub fn pipeline<'a, F: Future<Output = RpcResult<AppendResult<TypeConfig>>> + Se
     let mut requests = requests.fuse();
     let mut unacknowledged: Option<Request> = None;
     let mut in_flight: Vec<Pin<Box<F>>> = Vec::new();
+
     let results = stream::poll_fn(move |context| {
         loop {
             if let Some(result) = take_newest_result(&mut in_flight, context) {
-                if let (Ok(Ok(matched)), Some(request)) = (&result, &mut unacknowledged) {
+                // Later appends need not repeat what the follower has acknowledged.
+                if let Ok(Ok(matched)) = &result
+                    && let Some(request) = &mut unacknowledged
+                {
                     request.entries.retain(|entry| Some(entry.log_id) > *matched);
                     request.prev_log_id = *matched;
                 }
                 return Poll::Ready(Some(result));
             }
+
             if in_flight.len() == MAX_IN_FLIGHT {
                 return Poll::Pending;
             }
@@ -48,6 +53,7 @@ pub fn pipeline<'a, F: Future<Output = RpcResult<AppendResult<TypeConfig>>> + Se
                     Poll::Pending
                 };
             };
+
             let request = match &mut unacknowledged {
                 None => unacknowledged.insert(next),
                 // As in the Raft paper, a new commit index is sent with the next entries or heartbeat.
@@ -61,6 +67,7 @@ pub fn pipeline<'a, F: Future<Output = RpcResult<AppendResult<TypeConfig>>> + Se
             in_flight.push(Box::pin(send(request.clone())));
         }
     });
+
     Box::pin(future::ready(Ok(results.boxed())))
 }
 
@@ -101,41 +108,64 @@ mod tests {
         }
     }
 
+    /// The log indexes in an append.
+    #[derive(Debug, PartialEq)]
+    struct SentAppend {
+        previous: u64,
+        entries: Vec<u64>,
+        commit: u64,
+    }
+
+    fn append(previous: u64, entries: &[u64], commit: u64) -> SentAppend {
+        SentAppend {
+            previous,
+            entries: entries.to_vec(),
+            commit,
+        }
+    }
+
     #[test]
     fn append_repeats_unacknowledged_entries_and_its_response_replaces_earlier_ones() {
-        let (sent, responders) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
+        let sent = Mutex::new(Vec::new());
+        let responders = Mutex::new(Vec::new());
         let requests = stream::iter([1..3, 3..3, 3..4, 4..5, 5..6].map(request));
         let opened = pipeline(requests, |request: Request| {
-            let indexes: Vec<u64> = request.entries.iter().map(|entry| entry.log_id.index).collect();
-            lock(&sent).push((
-                request.prev_log_id.unwrap().index,
-                indexes,
-                request.leader_commit.unwrap().index,
-            ));
+            lock(&sent).push(SentAppend {
+                previous: request.prev_log_id.unwrap().index,
+                entries: request.entries.iter().map(|entry| entry.log_id.index).collect(),
+                commit: request.leader_commit.unwrap().index,
+            });
+
             let (responder, response) = oneshot::channel();
             lock(&responders).push(Some(responder));
             response.map(|matched| Ok(Ok(matched.unwrap())))
         });
         let mut results = opened.now_or_never().unwrap().unwrap();
+
         let take_sent = || std::mem::take(&mut *lock(&sent));
-        let mut next = || {
-            results
-                .next()
-                .now_or_never()
-                .map(|result| result.map(|result| result.unwrap().unwrap()))
+        let mut poll_matched = || {
+            let polled = results.poll_next_unpin(&mut Context::from_waker(std::task::Waker::noop()));
+            polled.map(|result| result.map(|result| result.unwrap().unwrap().unwrap().index))
         };
         let respond = |call: usize, index| lock(&responders)[call].take().unwrap().send(log_id(index)).is_ok();
 
-        assert_eq!(next(), None);
-        assert_eq!(take_sent(), [(0, vec![1, 2], 0), (0, vec![1, 2, 3], 2)]);
+        assert_eq!(poll_matched(), Poll::Pending);
+        assert_eq!(take_sent(), [append(0, &[1, 2], 0), append(0, &[1, 2, 3], 2)]);
+
         assert!(respond(0, 2));
-        assert_eq!((next(), next()), (Some(Some(log_id(2))), None));
-        assert_eq!(take_sent(), [(2, vec![3, 4], 3)]);
+        assert_eq!(poll_matched(), Poll::Ready(Some(2)));
+        assert_eq!(poll_matched(), Poll::Pending);
+        assert_eq!(take_sent(), [append(2, &[3, 4], 3)]);
+
+        // The response to the third call overtakes that to the second.
         assert!(respond(2, 4));
-        assert_eq!((next(), next()), (Some(Some(log_id(4))), None));
+        assert_eq!(poll_matched(), Poll::Ready(Some(4)));
+        assert_eq!(poll_matched(), Poll::Pending);
         assert!(!respond(1, 3), "a late response should be discarded");
-        assert_eq!(take_sent(), [(4, vec![5], 4)]);
+        assert_eq!(take_sent(), [append(4, &[5], 4)]);
+
         assert!(respond(3, 5));
-        assert_eq!((next(), next()), (Some(Some(log_id(5))), Some(None)));
+        assert_eq!(poll_matched(), Poll::Ready(Some(5)));
+        assert_eq!(poll_matched(), Poll::Ready(None));
     }
 }

@@ -57,13 +57,15 @@ impl<M: StateMachine> RaftClientService<M> {
     /// decoded.
     pub async fn handle_request(&self, payload: &[u8]) -> Option<Vec<u8>> {
         let ClientRequest { command } = decode(payload)?;
-        let reply = match (command.op, self.raft.as_leader()) {
-            (Op::Get { key }, _) if self.read_mode == ReadMode::Local => self.read_applied(&command, key),
-            (_, Err(_)) => ClientReply::Refused {
+        let is_leader = self.raft.as_leader().is_ok();
+
+        let reply = match command.op {
+            Op::Get { key } if self.read_mode == ReadMode::Local => self.read_applied(&command, key),
+            _ if !is_leader => ClientReply::Refused {
                 hint: self.responsive_leader(),
             },
-            (Op::Get { key }, Ok(_)) => self.read(&command, key).await,
-            (_, Ok(_)) => self.write(command).await,
+            Op::Get { key } => self.read(&command, key).await,
+            _ => self.write(command).await,
         };
         Some(encode(&reply))
     }
@@ -73,16 +75,20 @@ impl<M: StateMachine> RaftClientService<M> {
     fn responsive_leader(&self) -> Option<HostId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
+
         let timeout = Duration::from_millis(self.raft.config().election_timeout_max);
-        let is_responsive = metrics
-            .last_leader_contact
-            .is_some_and(|contact| contact.elapsed() < timeout);
-        metrics.current_leader.filter(|_| is_responsive).map(host_id)
+        let silence = metrics.last_leader_contact?.elapsed();
+        if silence >= timeout {
+            return None;
+        }
+
+        metrics.current_leader.map(host_id)
     }
 
     /// Executes a command through the log.
     pub async fn write(&self, command: Command) -> ClientReply {
-        self.reply_to_write(&command, Box::pin(self.raft.client_write(command)).await)
+        let result = Box::pin(self.raft.client_write(command)).await;
+        self.reply_to_write(&command, result)
     }
 
     /// Returns the reply for a command that was passed to Raft.
@@ -121,10 +127,10 @@ impl<M: StateMachine> RaftClientService<M> {
     pub async fn confirm_leadership(&self) -> Result<(), Option<HostId>> {
         match Box::pin(self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
             Ok(_) => Ok(()),
-            Err(error) => Err(error
-                .forward_to_leader()
-                .and_then(|forward| forward.leader_id)
-                .map(host_id)),
+            Err(error) => {
+                let leader = error.forward_to_leader().and_then(|forward| forward.leader_id);
+                Err(leader.map(host_id))
+            }
         }
     }
 

@@ -45,11 +45,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         &mut self,
         range: RB,
     ) -> io::Result<Vec<Entry>> {
-        Ok(lock(&self.state)
-            .log
-            .range(range)
-            .map(|(_, entry)| entry.clone())
-            .collect())
+        let state = lock(&self.state);
+        Ok(state.log.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -75,6 +72,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         lock(&self.state).vote = Some(*vote);
         self.enqueue(|| RaftStateChange::Vote(*vote));
+
         // A vote must be durable before the node responds. A node that forgot its vote could vote twice in one term,
         // which could elect two leaders (Raft paper, section 5.2).
         match &self.queue {
@@ -104,6 +102,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         lock(&self.state)
             .log
             .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+
         // Do not wait for the disk, so that a leader writes in parallel with its followers (Raft dissertation, section
         // 10.2.1). openraft counts this node towards a majority only after the callback.
         match &self.queue {

@@ -29,14 +29,13 @@ pub async fn handle_reconfigure_request(
 ) -> Option<Vec<u8>> {
     let change = decode(payload)?;
     let timeout = Duration::from_millis(raft.config().election_timeout_max);
-    let result = Reconfiguration {
+    let reconfiguration = Reconfiguration {
         host,
         raft,
         change,
         timeout,
-    }
-    .run()
-    .await;
+    };
+    let result = reconfiguration.run().await;
 
     let response = result.unwrap_or_else(|error| match error.forward_to_leader() {
         Some(forward) => ReconfigureResult::Refused {
@@ -61,17 +60,22 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
         if let Err(forward) = self.raft.as_leader() {
             return Err(RaftError::APIError(forward.into()));
         }
+
         let current = self.raft.metrics().borrow_watched().membership_config.clone();
         let current_voters: BTreeSet<NodeId> = current.voter_ids().collect();
         let mut configuration = *current.log_id();
 
+        // New nodes join as learners.
         let nodes = self.identify_nodes(&current_voters).await;
-        if nodes.keys().any(|id| current.membership().get_node(id).is_none()) {
+        let has_new_nodes = nodes.keys().any(|id| current.membership().get_node(id).is_none());
+        if has_new_nodes {
             configuration = self
                 .commit(ChangeMembers::AddNodes(nodes.clone()), configuration)
                 .await?;
         }
-        if nodes.len() < self.change.members.nodes().len() {
+
+        let is_any_unidentified = nodes.len() < self.change.members.nodes().len();
+        if is_any_unidentified {
             return Ok(ReconfigureResult::Unknown);
         }
 
@@ -95,9 +99,12 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
     /// ID, and is omitted if it does not respond.
     async fn identify_nodes(&self, voters: &BTreeSet<NodeId>) -> BTreeMap<NodeId, EmptyNode> {
         let identify = async |node| {
+            if node == self.host.id() {
+                return Some(*self.raft.node_id());
+            }
+
             let known: Vec<NodeId> = voters.iter().copied().filter(|voter| voter.host == node).collect();
             match known[..] {
-                _ if node == self.host.id() => Some(*self.raft.node_id()),
                 [voter] if !self.change.replaced.contains(node) => Some(voter),
                 _ => request_node_id(self.host, node, self.timeout).await,
             }
@@ -114,6 +121,7 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
             let matched = |learner| *metrics.replication.as_ref()?.get(learner)?;
             learners.iter().all(|learner| matched(learner) >= committed)
         };
+
         self.raft
             .wait(Some(self.timeout))
             .metrics(have_caught_up, "learners catch up")
@@ -132,6 +140,7 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
             last_membership_log_id: expected,
         };
         let keeps_former_voters_as_learners = true;
+
         let response = self
             .raft
             .change_membership_if(change, keeps_former_voters_as_learners, [is_unchanged])

@@ -82,7 +82,8 @@ pub(super) trait MessageFields: Serialize + Sync {
 
 /// Formats the fields `{prefix}_index` and `{prefix}_term`.
 fn position(prefix: &str, id: Option<LogId>) -> String {
-    let (index, term) = (json!(id.map(|id| id.index)), json!(id.map(|id| id.leader_id.term)));
+    let index = json!(id.map(|id| id.index));
+    let term = json!(id.map(|id| id.leader_id.term));
     format!(r#""{prefix}_index":{index},"{prefix}_term":{term}"#)
 }
 
@@ -95,7 +96,8 @@ impl<T: MessageFields> MessageFields for Envelope<&T> {
 impl MessageFields for VoteCall {
     fn to_json(&self) -> String {
         let VoteRequest { vote, last_log_id, .. } = self.request;
-        let (term, candidate) = (vote.leader_id.term, host_id(vote.leader_id.node_id));
+        let term = vote.leader_id.term;
+        let candidate = host_id(vote.leader_id.node_id);
         let pre_vote = if self.is_pre_vote { r#","pre_vote":true"# } else { "" };
         format!(
             r#"{{"term":{term},"candidate_id":"{candidate}",{}{pre_vote}}}"#,
@@ -119,7 +121,9 @@ impl MessageFields for AppendEntriesRequest<TypeConfig> {
         let entries: Vec<_> = entries
             .map(|id| format!(r#"{{"index":{},"term":{}}}"#, id.index, id.leader_id.term))
             .collect();
-        let (term, previous) = (self.vote.leader_id.term, position("prev_log", self.prev_log_id));
+
+        let term = self.vote.leader_id.term;
+        let previous = position("prev_log", self.prev_log_id);
         let commit = json!(self.leader_commit.map(|id| id.index));
         format!(
             r#"{{"term":{term},{previous},"entries":[{}],"leader_commit":{commit}}}"#,
@@ -141,17 +145,16 @@ impl MessageFields for AppendResponse {
 
 impl MessageFields for SnapshotRequest {
     fn to_json(&self) -> String {
-        let (term, last) = (
-            self.vote.leader_id.term,
-            position("last_included", self.meta.last_log_id),
-        );
+        let term = self.vote.leader_id.term;
+        let last = position("last_included", self.meta.last_log_id);
         format!(r#"{{"term":{term},{last}}}"#)
     }
 }
 
 impl MessageFields for TransferLeaderRequest<TypeConfig> {
     fn to_json(&self) -> String {
-        let (term, successor) = (self.from_leader().leader_id.term, host_id(*self.to_node_id()));
+        let term = self.from_leader().leader_id.term;
+        let successor = host_id(*self.to_node_id());
         format!(r#"{{"term":{term},"transfer_to":"{successor}"}}"#)
     }
 }

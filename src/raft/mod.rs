@@ -75,65 +75,63 @@ impl RaftCluster {
     /// # Panics
     /// Panics if the deployment's timeouts are not a valid Raft configuration. Scenario validation rules this out.
     pub fn new(deployment: &Deployment, variant: RaftVariant) -> RaftCluster {
-        let millis = |span: Duration| span.as_millis() as u64;
         let snapshot_entries = deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT);
-        let defaults = Config::default();
-        let config = Config {
-            cluster_name: "schism".to_owned(),
-            heartbeat_interval: millis(deployment.heartbeat),
-            // A recent append replaces a heartbeat, as long as the two stay within an election timeout.
-            heartbeat_min_interval: Some(
-                millis(
-                    deployment
-                        .heartbeat
-                        .min(deployment.election_timeout.0 - deployment.heartbeat),
-                ) / 2,
-            ),
-            election_timeout_min: millis(deployment.election_timeout.0),
-            election_timeout_max: millis(deployment.election_timeout.1),
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries),
-            max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
-            max_payload_entries: deployment.entries_per_message.unwrap_or(defaults.max_payload_entries),
-            // A snapshot is sent again at this interval, but may take much longer to arrive.
-            install_snapshot_timeout: millis(deployment.election_timeout.0),
-            // A node that cannot win an election does not depose the leader (Raft dissertation, section 9.6).
-            enable_pre_vote: deployment.pre_vote.or(Some(true)),
-            // By default, a restarted leader skips the pre-vote, and so can depose its successor.
-            enable_leader_restore: Some(false),
-            // A leader without a quorum suspends its heartbeats, so that its remaining followers can vote for another
-            // node. This is the shortest interval that openraft accepts.
-            quorum_loss_probe_interval: Some(2 * millis(deployment.election_timeout.1)),
-            // Retry an unreachable node at a constant rate. The transport already backs off between connections.
-            backoff: Some(format!("{0}us ...{0}us", (deployment.heartbeat / 2).as_micros())),
-            ..defaults
-        };
-        let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
-        let members = deployment
-            .nodes()
-            .map(|node| (NodeId::founder(node), EmptyNode {}))
-            .collect();
-
         let max_sessions = deployment.max_sessions.unwrap_or(DEFAULT_MAX_SESSIONS);
-        let state_machine = StateMachineOptions::new(snapshot_entries, max_sessions);
         let mut journal = JournalOptions::default();
         journal.slack_bytes = deployment.journal_slack_bytes.unwrap_or(journal.slack_bytes);
 
-        let RaftVariant { medium, read_mode } = variant;
+        let founders = deployment.nodes().map(NodeId::founder);
+        let config = RaftClusterConfig {
+            config: Arc::new(openraft_config(deployment, snapshot_entries)),
+            members: founders.map(|id| (id, EmptyNode {})).collect(),
+            medium: variant.medium,
+            read_mode: variant.read_mode,
+            state_machine: StateMachineOptions::new(snapshot_entries, max_sessions),
+            journal,
+        };
+
         RaftCluster {
-            config: Rc::new(RaftClusterConfig {
-                config,
-                members,
-                medium,
-                read_mode,
-                state_machine,
-                journal,
-            }),
+            config: Rc::new(config),
             nodes: deployment
                 .nodes()
                 .map(|node| (node, SharedNodeState::new(deployment.bootstrap)))
                 .collect(),
         }
     }
+}
+
+fn openraft_config(deployment: &Deployment, snapshot_entries: u64) -> Config {
+    let millis = |span: Duration| span.as_millis() as u64;
+    let heartbeat = deployment.heartbeat;
+    let (election_min, election_max) = deployment.election_timeout;
+    // A recent append replaces a heartbeat, as long as the two stay within an election timeout.
+    let heartbeat_min_interval = heartbeat.min(election_min - heartbeat) / 2;
+
+    let defaults = Config::default();
+    let config = Config {
+        cluster_name: "schism".to_owned(),
+        heartbeat_interval: millis(heartbeat),
+        heartbeat_min_interval: Some(millis(heartbeat_min_interval)),
+        election_timeout_min: millis(election_min),
+        election_timeout_max: millis(election_max),
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries),
+        max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
+        max_payload_entries: deployment.entries_per_message.unwrap_or(defaults.max_payload_entries),
+        // A snapshot is sent again at this interval, but may take much longer to arrive.
+        install_snapshot_timeout: millis(election_min),
+        // A node that cannot win an election does not depose the leader (Raft dissertation, section 9.6).
+        enable_pre_vote: deployment.pre_vote.or(Some(true)),
+        // By default, a restarted leader skips the pre-vote, and so can depose its successor.
+        enable_leader_restore: Some(false),
+        // A leader without a quorum suspends its heartbeats, so that its remaining followers can vote for another
+        // node. This is the shortest interval that openraft accepts.
+        quorum_loss_probe_interval: Some(2 * millis(election_max)),
+        // Retry an unreachable node at a constant rate. The transport already backs off between connections.
+        backoff: Some(format!("{0}us ...{0}us", (heartbeat / 2).as_micros())),
+        ..defaults
+    };
+
+    config.validate().expect("scenario timeouts are validated")
 }
 
 impl Cluster for RaftCluster {
@@ -145,6 +143,7 @@ impl Cluster for RaftCluster {
         } = *self.config.config;
         let vote_timeout = RPCOption::new(Duration::from_millis(election_timeout_min)).soft_ttl();
         let append_timeout = Duration::from_millis(heartbeat_interval) * rpc_network::MAX_APPEND_HEARTBEATS;
+
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
             availability: PromisedAvailability::WithMajority,
@@ -168,7 +167,8 @@ impl Cluster for RaftCluster {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (config, shared) = (self.config.clone(), self.nodes[&host.id()].clone());
+        let config = self.config.clone();
+        let shared = self.nodes[&host.id()].clone();
         Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
             node::start_node(&config, host, &shared).await
         }))
@@ -176,7 +176,10 @@ impl Cluster for RaftCluster {
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         let machine = lock(&self.nodes[&node].applied_state).clone();
-        Some(machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone()))
+        match machine {
+            Some(machine) => Some(lock(&machine).store.values().clone()),
+            None => Some(BTreeMap::new()),
+        }
     }
 }
 

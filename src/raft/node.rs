@@ -85,6 +85,40 @@ pub struct RaftNode<M: StateMachine> {
     service: RaftClientService<M>,
 }
 
+/// The state from which a process starts, and the queue through which it changes that state.
+struct NodeStorage {
+    incarnation: Incarnation,
+    persistent: Arc<Mutex<RaftPersistentState>>,
+    applied: RaftAppliedState,
+    queue: Option<WriteQueue<RaftStateChange>>,
+}
+
+impl NodeStorage {
+    fn in_memory(shared: &SharedNodeState) -> NodeStorage {
+        NodeStorage {
+            incarnation: Incarnation::Founder,
+            persistent: shared.memory.clone(),
+            // openraft rebuilds the state machine from the snapshot and the log.
+            applied: RaftAppliedState::default(),
+            queue: None,
+        }
+    }
+
+    fn on_disk(host: &Host, journal: JournalOptions, bootstrap: &BootstrapFlag) -> Result<NodeStorage, Box<dyn Error>> {
+        let database = Database::open_with_options(host.disk(), TypeConfig::FORMAT, journal)?;
+        let (mut persistent, applied) = disk_layout::load_node_state(&database)?;
+        let incarnation = bootstrap.load_or_create_incarnation(host, &database, &mut persistent)?;
+        let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes);
+
+        Ok(NodeStorage {
+            incarnation,
+            persistent: Arc::new(Mutex::new(persistent)),
+            applied,
+            queue: Some(queue.with_probe(durability_probe(host))),
+        })
+    }
+}
+
 /// Starts a node from the state on its disk.
 ///
 /// # Errors
@@ -95,33 +129,19 @@ pub(crate) async fn start_node(
     host: &Host,
     shared: &SharedNodeState,
 ) -> Result<Rc<RaftNode<KvStateMachine>>, Box<dyn Error>> {
-    let (incarnation, disk, machine, queue) = match config.medium {
-        // openraft rebuilds the state machine from the snapshot and the log.
-        StorageMedium::Memory => (
-            Incarnation::Founder,
-            shared.memory.clone(),
-            RaftAppliedState::default(),
-            None,
-        ),
-        StorageMedium::Disk => {
-            let database = Database::open_with_options(host.disk(), TypeConfig::FORMAT, config.journal)?;
-            let (mut disk, machine) = disk_layout::load_node_state(&database)?;
-            let incarnation = shared
-                .bootstrap
-                .load_or_create_incarnation(host, &database, &mut disk)?;
-            let queue: WriteQueue<RaftStateChange> =
-                WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
-            (incarnation, Arc::new(Mutex::new(disk)), machine, Some(queue))
-        }
+    let storage = match config.medium {
+        StorageMedium::Memory => NodeStorage::in_memory(shared),
+        StorageMedium::Disk => NodeStorage::on_disk(host, config.journal, &shared.bootstrap)?,
     };
 
-    let log = LogStore::new(disk.clone(), queue.clone());
-    let machine = KvStateMachine::new(host.clone(), machine, disk, queue).with_options(config.state_machine);
+    let log = LogStore::new(storage.persistent.clone(), storage.queue.clone());
+    let machine = KvStateMachine::new(host.clone(), storage.applied, storage.persistent, storage.queue)
+        .with_options(config.state_machine);
     let store = machine.shared_state();
     *lock(&shared.applied_state) = Some(store.clone());
 
     let network = HostNetworkFactory::new(host.clone());
-    let raft = start_raft(config, host, incarnation, network, log, machine).await?;
+    let raft = start_raft(config, host, storage.incarnation, network, log, machine).await?;
     let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
     Ok(Rc::new(RaftNode::new(host.clone(), raft, service)))
 }
@@ -143,6 +163,7 @@ pub async fn start_raft<M: StateMachine>(
         host: host.id(),
         incarnation,
     };
+
     let request_id = |entry: &Entry| entry_command(entry).map(|command| command.request_id);
     let log = ObservedLog::new(log, host.clone())
         .without_disk_faults()
@@ -153,7 +174,8 @@ pub async fn start_raft<M: StateMachine>(
     let raft = Raft::new(id, config.config.clone(), network, log, machine).await?;
 
     // The other nodes wait for a leader to send them the log. That includes a node with a new disk on the same host.
-    if config.members.keys().next() == Some(&id) && !raft.is_initialized().await? {
+    let is_first_founder = config.members.keys().next() == Some(&id);
+    if is_first_founder && !raft.is_initialized().await? {
         raft.initialize(config.members.clone()).await?;
     }
     Ok(raft)
@@ -189,12 +211,9 @@ impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
         match incoming.kind {
             MessageKind::Request => self.service.handle_request(&incoming.payload).await,
             MessageKind::Members => {
-                Box::pin(membership_changes::handle_reconfigure_request(
-                    &self.host,
-                    &self.raft,
-                    &incoming.payload,
-                ))
-                .await
+                let response =
+                    membership_changes::handle_reconfigure_request(&self.host, &self.raft, &incoming.payload);
+                Box::pin(response).await
             }
             _ => rpc_network::handle_rpc(&self.raft, &incoming).await,
         }

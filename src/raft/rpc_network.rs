@@ -78,11 +78,14 @@ impl PeerClient {
     ) -> RpcResult<AppendResult<TypeConfig>> {
         let timeout = lock(&self.append_timeout).unwrap_or(heartbeat);
         let timeout = timeout.clamp(heartbeat / 3, heartbeat * MAX_APPEND_HEARTBEATS);
+
         let sent_ns = self.host.local_ns();
         let reply = self.send(MessageKind::AppendEntries, &request, timeout).await;
         if matches!(reply, Ok(_) | Err(RpcError::Deadline)) {
-            *lock(&self.append_timeout) = Some(2 * Duration::from_nanos(self.host.local_ns() - sent_ns));
+            let elapsed = Duration::from_nanos(self.host.local_ns() - sent_ns);
+            *lock(&self.append_timeout) = Some(2 * elapsed);
         }
+
         decode_reply(reply).map(AppendResponse::into)
     }
 
@@ -104,11 +107,14 @@ impl PeerClient {
         let mut attempts = self.attempts(MessageKind::InstallSnapshot, &request, SNAPSHOT_ATTEMPTS, timeout);
 
         loop {
-            match select_all(attempts).await {
-                // The peer may be installing this copy. After an error, openraft would start again with a newer snapshot.
-                (Err(RPCError::Network(_)), _, remaining) if !remaining.is_empty() => attempts = remaining,
-                (result, ..) => return result,
+            let (result, _, remaining) = select_all(attempts).await;
+
+            // The peer may be installing this copy. After an error, openraft would start again with a newer snapshot.
+            let is_unanswered = matches!(result, Err(RPCError::Network(_)));
+            if !is_unanswered || remaining.is_empty() {
+                return result;
             }
+            attempts = remaining;
         }
     }
 
@@ -161,6 +167,7 @@ fn decode_reply<T: DeserializeOwned>(reply: Result<Vec<u8>, RpcError>) -> RpcRes
         RpcError::NotSent => RPCError::Unreachable(Unreachable::new(&error)),
         RpcError::Deadline | RpcError::Broken => RPCError::Network(NetworkError::new(&error)),
     })?;
+
     if bytes == WRONG_RECIPIENT {
         return Err(Unreachable::from_string("another member has this address").into());
     }
@@ -191,14 +198,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<TypeConfig>> {
-        self.request_vote(
-            VoteCall {
-                request,
-                is_pre_vote: false,
-            },
-            option,
-        )
-        .await
+        let call = VoteCall {
+            request,
+            is_pre_vote: false,
+        };
+        self.request_vote(call, option).await
     }
 
     /// The default implementation grants every pre-vote without asking the peer, which disables the feature.
@@ -207,14 +211,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<TypeConfig>> {
-        self.request_vote(
-            VoteCall {
-                request,
-                is_pre_vote: true,
-            },
-            option,
-        )
-        .await
+        let call = VoteCall {
+            request,
+            is_pre_vote: true,
+        };
+        self.request_vote(call, option).await
     }
 
     async fn full_snapshot(
@@ -229,6 +230,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             meta: snapshot.meta,
             data: snapshot.snapshot,
         };
+
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
@@ -261,38 +263,39 @@ pub async fn handle_rpc(raft: &Raft<impl StateMachine>, incoming: &RpcRequest) -
         return Some(encode(raft.node_id()));
     }
 
+    // The type of the request depends on its kind, so only the recipient is decoded here.
     let (Envelope { recipient, request: () }, payload) = postcard::take_from_bytes(&incoming.payload).ok()?;
     if recipient != *raft.node_id() {
         return Some(WRONG_RECIPIENT.to_vec());
     }
 
-    Some(match incoming.kind {
+    match incoming.kind {
         MessageKind::AppendEntries => {
             let result = Box::pin(raft.append_entries(decode(payload)?)).await.ok()?;
-            encode_described(&AppendResponse::from(result))
+            Some(encode_described(&AppendResponse::from(result)))
         }
-        MessageKind::Vote => encode_described(&match decode(payload)? {
-            VoteCall {
-                request,
-                is_pre_vote: true,
-            } => Box::pin(raft.pre_vote(request)).await.ok()?,
-            VoteCall {
-                request,
-                is_pre_vote: false,
-            } => Box::pin(raft.vote(request)).await.ok()?,
-        }),
+        MessageKind::Vote => {
+            let VoteCall { request, is_pre_vote } = decode(payload)?;
+            let response = if is_pre_vote {
+                Box::pin(raft.pre_vote(request)).await.ok()?
+            } else {
+                Box::pin(raft.vote(request)).await.ok()?
+            };
+            Some(encode_described(&response))
+        }
         MessageKind::InstallSnapshot => {
             let SnapshotRequest { vote, meta, data } = decode(payload)?;
-            encode(
-                &Box::pin(raft.install_full_snapshot(vote, Snapshot { meta, snapshot: data }))
-                    .await
-                    .ok()?,
-            )
+            let snapshot = Snapshot { meta, snapshot: data };
+            let response = Box::pin(raft.install_full_snapshot(vote, snapshot)).await.ok()?;
+            Some(encode(&response))
         }
         // The trace has no kind of its own for a leadership transfer.
-        MessageKind::Other => encode(&Box::pin(raft.handle_transfer_leader(decode(payload)?)).await.ok()?),
-        _ => return None,
-    })
+        MessageKind::Other => {
+            let response = Box::pin(raft.handle_transfer_leader(decode(payload)?)).await.ok()?;
+            Some(encode(&response))
+        }
+        _ => None,
+    }
 }
 
 /// Encodes a message, and records its fields if the run is for a report.

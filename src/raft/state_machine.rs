@@ -101,17 +101,22 @@ impl KvStateMachine {
         apply: impl Fn(&mut RaftAppliedState, Entry, &mut RaftApplyEffects) -> Option<ApplyResult>,
     ) -> io::Result<()> {
         while let Some((entry, responder)) = entries.try_next().await? {
-            let (command, at) = (entry_command(&entry), log_position(&entry.log_id));
+            let command = entry_command(&entry);
+            let position = log_position(&entry.log_id);
+
             let mut effects = RaftApplyEffects::default();
             let result = apply(&mut lock(&self.machine), entry, &mut effects);
             self.buffer_effects(effects);
-            if let (Some(Command { request_id, op }), Some(ApplyResult::Fresh(_))) = (command, result) {
+
+            let was_executed = matches!(result, Some(ApplyResult::Fresh(_)));
+            if was_executed && let Some(Command { request_id, op }) = command {
                 self.host.record(EventKind::Apply {
                     request_id,
                     key: op.key(),
-                    entry: Some(at),
+                    entry: Some(position),
                 });
             }
+
             if let Some(responder) = responder {
                 responder.send(result);
             }
@@ -125,6 +130,7 @@ impl KvStateMachine {
         let Some(queue) = &self.queue else { return };
         let mut unwritten = lock(&self.unwritten);
         unwritten.extend(effects);
+
         // Each command updates one session.
         if unwritten.sessions.len() >= self.options.apply_batch {
             queue.push(RaftStateChange::Apply(std::mem::take(&mut *unwritten)));
@@ -154,6 +160,7 @@ impl KvStateMachine {
     pub async fn replace_state(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> io::Result<()> {
         lock(&self.machine).clone_from(&machine);
         lock(&self.persistent).snapshot = Some(snapshot.clone());
+
         self.persist_with_snapshot([
             RaftStateChange::ReplaceState(Box::new(machine)),
             RaftStateChange::Snapshot(snapshot),
@@ -167,9 +174,13 @@ impl KvStateMachine {
     /// Returns an error if the write fails.
     pub async fn persist_with_snapshot(&self, changes: impl IntoIterator<Item = RaftStateChange>) -> io::Result<()> {
         let Some(queue) = &self.queue else { return Ok(()) };
+
         // Write the buffered effects first, because their entries are purged from the log after the snapshot.
         queue.push(RaftStateChange::Apply(self.take_effects()));
-        changes.into_iter().for_each(|change| queue.push(change));
+        for change in changes {
+            queue.push(change);
+        }
+
         queue.flushed().await
     }
 }

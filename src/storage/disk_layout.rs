@@ -17,13 +17,14 @@ use super::state_types::{AppliedState, ApplyEffects, DurableLog, EngineTypes, St
 use crate::kv::KvStore;
 use schism_core::disk::block_device::BlockDevice;
 use schism_core::kv::Key;
-use schism_core::systems::row_database::{self, Database, DatabaseOpenError};
+use schism_core::systems::row_database::{Database, DatabaseOpenError, RowChange};
 use schism_core::systems::typed_rows::decode_row;
 use schism_core::systems::wire_codec::encode;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
+use std::ops::RangeInclusive;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::FromRepr, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
@@ -43,50 +44,68 @@ enum RowKind {
     Incarnation,
 }
 
+impl RowKind {
+    /// Returns the key of the row with this number.
+    fn at(self, number: u64) -> RowKey {
+        RowKey { kind: self, number }
+    }
+
+    /// Sets the only row of this kind.
+    fn set(self, value: &impl Serialize) -> RowChange {
+        self.at(0).set(value)
+    }
+
+    /// Removes the rows of this kind with these numbers.
+    fn remove(self, numbers: RangeInclusive<u64>) -> RowChange {
+        RowChange::Remove {
+            first: self.at(*numbers.start()).encode(),
+            last: self.at(*numbers.end()).encode(),
+        }
+    }
+
+    fn remove_all(self) -> RowChange {
+        self.remove(0..=u64::MAX)
+    }
+}
+
 /// The key of a row: its kind and its number within that kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct RowKey(RowKind, u64);
+struct RowKey {
+    kind: RowKind,
+    number: u64,
+}
 
 impl RowKey {
     /// Encodes the key so that rows of one kind sort by number.
     fn encode(self) -> Vec<u8> {
-        [&[self.0 as u8][..], &self.1.to_be_bytes()].concat()
+        [&[self.kind as u8][..], &self.number.to_be_bytes()].concat()
     }
 
     fn decode(bytes: &[u8]) -> Option<RowKey> {
         let (kind, number) = bytes.split_first()?;
-        Some(RowKey(
-            RowKind::from_repr(*kind)?,
-            u64::from_be_bytes(number.try_into().ok()?),
-        ))
+        Some(RowKey {
+            kind: RowKind::from_repr(*kind)?,
+            number: u64::from_be_bytes(number.try_into().ok()?),
+        })
     }
 
-    fn set(self, value: &impl Serialize) -> row_database::RowChange {
-        row_database::RowChange::Set {
+    fn set(self, value: &impl Serialize) -> RowChange {
+        RowChange::Set {
             row: self.encode(),
             value: encode(value),
         }
     }
 
-    /// Removes this row and all later rows of the same kind.
-    fn remove_from(self) -> row_database::RowChange {
-        self.remove_through(u64::MAX)
-    }
-
-    /// Removes the rows of this kind from this one through number `last`, inclusive.
-    fn remove_through(self, last: u64) -> row_database::RowChange {
-        row_database::RowChange::Remove {
-            first: self.encode(),
-            last: RowKey(self.0, last).encode(),
-        }
+    fn remove(self) -> RowChange {
+        self.kind.remove(self.number..=self.number)
     }
 }
 
 impl fmt::Display for RowKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind: &str = self.0.into();
-        match self.0 {
-            RowKind::Value | RowKind::Session | RowKind::Entry => write!(f, "{kind} {}", self.1),
+        let kind: &str = self.kind.into();
+        match self.kind {
+            RowKind::Value | RowKind::Session | RowKind::Entry => write!(f, "{kind} {}", self.number),
             _ => write!(f, "{kind}"),
         }
     }
@@ -108,7 +127,7 @@ pub fn open_database<E: EngineTypes>(device: impl BlockDevice) -> Result<Databas
 pub fn load_node_state<E: EngineTypes>(
     database: &Database,
 ) -> Result<(DurableLog<E>, AppliedState<E>), DatabaseOpenError> {
-    read_state(database, true)
+    database.read(|rows| decode_state(rows.iter()))
 }
 
 /// Loads a node's state with only the last log entry.
@@ -118,45 +137,57 @@ pub fn load_node_state<E: EngineTypes>(
 pub(crate) fn load_with_last_entry<E: EngineTypes>(
     database: &Database,
 ) -> Result<(DurableLog<E>, AppliedState<E>), DatabaseOpenError> {
-    read_state(database, false)
+    database.read(|rows| {
+        let is_entry = |name: &Vec<u8>| name.first() == Some(&(RowKind::Entry as u8));
+        let last_entry = rows.keys().rfind(|name| is_entry(name));
+        let wanted = rows
+            .iter()
+            .filter(|(name, _)| !is_entry(name) || Some(*name) == last_entry);
+        decode_state(wanted)
+    })
 }
 
-fn read_state<E: EngineTypes>(
-    database: &Database,
-    with_full_log: bool,
+/// Decodes a node's state from the names and values of its rows.
+fn decode_state<'a, E: EngineTypes>(
+    rows: impl Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>,
 ) -> Result<(DurableLog<E>, AppliedState<E>), DatabaseOpenError> {
-    let (mut disk, mut applied_state) = (DurableLog::default(), AppliedState::default());
-    let (mut values, mut sessions) = (BTreeMap::new(), BTreeMap::new());
-    let (mut data, mut meta) = (None, None);
-    let mut load_row = |(name, value): (&Vec<u8>, &Vec<u8>)| -> Result<(), DatabaseOpenError> {
-        let corrupt = || DatabaseOpenError::Corrupt {
-            part: format!("the row {name:?}"),
+    let mut disk = DurableLog::default();
+    let mut applied_state = AppliedState::default();
+    let mut values = BTreeMap::new();
+    let mut sessions = BTreeMap::new();
+    let mut snapshot_data = None;
+    let mut snapshot_meta = None;
+
+    for (name, value) in rows {
+        let Some(row) = RowKey::decode(name) else {
+            let part = format!("the row {name:?}");
+            return Err(DatabaseOpenError::Corrupt { part });
         };
-        let row = RowKey::decode(name).ok_or_else(corrupt)?;
-        match row.0 {
-            RowKind::Snapshot => data = Some(decode_row(row, value)?),
-            RowKind::SnapshotMeta => meta = Some(decode_row(row, value)?),
+
+        match row.kind {
+            RowKind::Snapshot => snapshot_data = Some(decode_row(row, value)?),
+            RowKind::SnapshotMeta => snapshot_meta = Some(decode_row(row, value)?),
             RowKind::Purged => disk.purged = Some(decode_row(row, value)?),
             RowKind::Membership => applied_state.membership = decode_row(row, value)?,
-            RowKind::Value => drop(values.insert(Key(row.1 as u32), decode_row(row, value)?)),
-            RowKind::Session => drop(sessions.insert(row.1, decode_row(row, value)?)),
-            RowKind::Entry => drop(disk.log.insert(row.1, decode_row(row, value)?)),
+            RowKind::Value => {
+                values.insert(Key(row.number as u32), decode_row(row, value)?);
+            }
+            RowKind::Session => {
+                sessions.insert(row.number, decode_row(row, value)?);
+            }
+            RowKind::Entry => {
+                disk.log.insert(row.number, decode_row(row, value)?);
+            }
             RowKind::Applied => applied_state.applied = Some(decode_row(row, value)?),
             RowKind::Committed => disk.committed = Some(decode_row(row, value)?),
             RowKind::Incarnation => disk.incarnation = Some(decode_row(row, value)?),
             RowKind::Vote => disk.vote = Some(decode_row(row, value)?),
         }
-        Ok(())
-    };
-    database.read(|rows| {
-        let is_entry = |name: &Vec<u8>| name.first() == Some(&(RowKind::Entry as u8));
-        let last = rows.keys().rfind(|name| is_entry(name));
-        let is_wanted = |name: &Vec<u8>| with_full_log || !is_entry(name) || Some(name) == last;
-        rows.iter()
-            .filter(|(name, _)| is_wanted(name))
-            .try_for_each(&mut load_row)
-    })?;
-    disk.snapshot = meta.zip(data).map(|(meta, data)| StoredSnapshot { meta, data });
+    }
+
+    if let (Some(meta), Some(data)) = (snapshot_meta, snapshot_data) {
+        disk.snapshot = Some(StoredSnapshot { meta, data });
+    }
     applied_state.store = KvStore::from_parts(values, sessions);
     Ok((disk, applied_state))
 }
@@ -167,87 +198,76 @@ fn read_state<E: EngineTypes>(
 /// Returns an error if the disk fails or is full.
 pub fn write_changes<E: EngineTypes>(database: &Database, changes: Vec<StateChange<E>>) -> io::Result<()> {
     let mut rows = Vec::with_capacity(2 * changes.len());
-    changes.iter().for_each(|change| push_row_changes(change, &mut rows));
+    for change in &changes {
+        push_row_changes(change, &mut rows);
+    }
     database.write(rows)
 }
 
 /// Appends the row changes that implement `change`.
-fn push_row_changes<E: EngineTypes>(change: &StateChange<E>, rows: &mut Vec<row_database::RowChange>) {
+fn push_row_changes<E: EngineTypes>(change: &StateChange<E>, rows: &mut Vec<RowChange>) {
     match change {
-        StateChange::Incarnation(incarnation) => rows.push(RowKey(RowKind::Incarnation, 0).set(incarnation)),
-        StateChange::Vote(vote) => rows.push(RowKey(RowKind::Vote, 0).set(vote)),
-        StateChange::Committed(Some(committed)) => rows.push(RowKey(RowKind::Committed, 0).set(committed)),
-        StateChange::Committed(None) => rows.push(RowKey(RowKind::Committed, 0).remove_from()),
+        StateChange::Incarnation(incarnation) => rows.push(RowKind::Incarnation.set(incarnation)),
+        StateChange::Vote(vote) => rows.push(RowKind::Vote.set(vote)),
+        StateChange::Committed(Some(committed)) => rows.push(RowKind::Committed.set(committed)),
+        StateChange::Committed(None) => rows.push(RowKind::Committed.remove_all()),
         StateChange::Append(entries) => {
-            rows.extend(
-                entries
-                    .iter()
-                    .map(|entry| RowKey(RowKind::Entry, E::index(&E::position(entry))).set(entry)),
-            );
+            for entry in entries {
+                let index = E::index(&E::position(entry));
+                rows.push(RowKind::Entry.at(index).set(entry));
+            }
         }
-        StateChange::Truncate(from) => rows.push(RowKey(RowKind::Entry, *from).remove_from()),
+        StateChange::Truncate(from) => rows.push(RowKind::Entry.remove(*from..=u64::MAX)),
         StateChange::Purge(upto) => {
-            rows.push(RowKey(RowKind::Entry, 0).remove_through(E::index(upto)));
-            rows.push(RowKey(RowKind::Purged, 0).set(upto));
+            rows.push(RowKind::Entry.remove(0..=E::index(upto)));
+            rows.push(RowKind::Purged.set(upto));
         }
         StateChange::Apply(effects) => push_effects(effects, rows),
-        StateChange::ReplaceState(applied_state) => {
-            rows.extend([RowKind::Value, RowKind::Session].map(|kind| RowKey(kind, 0).remove_from()));
-            let effects = ApplyEffects {
-                last_applied: applied_state.applied,
-                membership: Some(applied_state.membership.clone()),
-                values: applied_state
-                    .store
-                    .values()
-                    .iter()
-                    .map(|(key, value)| (*key, Some(*value)))
-                    .collect(),
-                sessions: applied_state
-                    .store
-                    .sessions()
-                    .iter()
-                    .map(|(id, session)| (*id, *session))
-                    .collect(),
-                expired_sessions: Vec::new(),
-            };
-            push_effects::<E>(&effects, rows);
-        }
+        StateChange::ReplaceState(state) => push_replacement(state, rows),
         StateChange::Snapshot(snapshot) => {
-            rows.push(RowKey(RowKind::SnapshotMeta, 0).set(&snapshot.meta));
-            rows.push(RowKey(RowKind::Snapshot, 0).set(&snapshot.data));
+            rows.push(RowKind::SnapshotMeta.set(&snapshot.meta));
+            rows.push(RowKind::Snapshot.set(&snapshot.data));
         }
     }
 }
 
-fn push_effects<E: EngineTypes>(effects: &ApplyEffects<E>, rows: &mut Vec<row_database::RowChange>) {
-    rows.extend(effects.values.iter().map(|(key, value)| {
-        let row = RowKey(RowKind::Value, u64::from(key.0));
-        value
-            .as_ref()
-            .map_or_else(|| row.remove_through(row.1), |value| row.set(value))
-    }));
-    rows.extend(
-        effects
-            .sessions
-            .iter()
-            .map(|(id, session)| RowKey(RowKind::Session, *id).set(session)),
-    );
-    rows.extend(
-        effects
-            .expired_sessions
-            .iter()
-            .map(|id| RowKey(RowKind::Session, *id).remove_through(*id)),
-    );
-    rows.extend(
-        effects
-            .membership
-            .as_ref()
-            .map(|members| RowKey(RowKind::Membership, 0).set(members)),
-    );
-    rows.extend(
-        effects
-            .last_applied
-            .as_ref()
-            .map(|upto| RowKey(RowKind::Applied, 0).set(upto)),
-    );
+/// Appends the row changes that replace the applied state with `state`.
+fn push_replacement<E: EngineTypes>(state: &AppliedState<E>, rows: &mut Vec<RowChange>) {
+    rows.push(RowKind::Value.remove_all());
+    rows.push(RowKind::Session.remove_all());
+
+    let values = state.store.values().iter();
+    let sessions = state.store.sessions().iter();
+    let effects = ApplyEffects {
+        last_applied: state.applied,
+        membership: Some(state.membership.clone()),
+        values: values.map(|(key, value)| (*key, Some(*value))).collect(),
+        sessions: sessions.map(|(id, session)| (*id, *session)).collect(),
+        expired_sessions: Vec::new(),
+    };
+    push_effects::<E>(&effects, rows);
+}
+
+fn push_effects<E: EngineTypes>(effects: &ApplyEffects<E>, rows: &mut Vec<RowChange>) {
+    for (key, value) in &effects.values {
+        let row = RowKind::Value.at(u64::from(key.0));
+        match value {
+            Some(value) => rows.push(row.set(value)),
+            None => rows.push(row.remove()),
+        }
+    }
+
+    for (id, session) in &effects.sessions {
+        rows.push(RowKind::Session.at(*id).set(session));
+    }
+    for id in &effects.expired_sessions {
+        rows.push(RowKind::Session.at(*id).remove());
+    }
+
+    if let Some(members) = &effects.membership {
+        rows.push(RowKind::Membership.set(members));
+    }
+    if let Some(upto) = &effects.last_applied {
+        rows.push(RowKind::Applied.set(upto));
+    }
 }

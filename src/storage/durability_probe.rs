@@ -41,6 +41,60 @@ struct ProbeState {
     synced_operations: Option<u64>,
 }
 
+/// The data that a probe reads.
+#[derive(PartialEq, Eq)]
+enum ProbeSource {
+    LiveDatabase,
+    DiskCopy,
+}
+
+impl ProbeState {
+    /// Starts counting probes again if the journal has been compacted since the previous commit.
+    fn observe_generation(&mut self, host: &Host, generation: u64) {
+        let previous = self.generation.replace(generation);
+        if previous.is_some_and(|previous| previous != generation) {
+            host.record(EventKind::JournalCompacted);
+            self.probes = 0;
+            self.was_routine = false;
+        }
+    }
+
+    /// Notes the commit of `changes`, and returns what to read before it, or `None` if no probe is due.
+    fn observe_commit<E: EngineTypes>(&mut self, host: &Host, changes: &[StateChange<E>]) -> Option<ProbeSource> {
+        let is_routine = changes.iter().all(is_routine_change);
+        let was_routine = std::mem::replace(&mut self.was_routine, is_routine);
+        let operations = host.disk_operations_if_synced();
+        let previous_operations = std::mem::replace(&mut self.synced_operations, operations);
+
+        let now_ns = host.now_ns();
+        let was_probed_recently = now_ns - self.probed_at_ns < ROUTINE_PROBE_INTERVAL_NS;
+        if is_routine && was_routine && was_probed_recently {
+            return None;
+        }
+
+        self.probed_at_ns = now_ns;
+        self.probes += 1;
+        if self.probes <= INITIAL_COPY_PROBES {
+            return Some(ProbeSource::DiskCopy);
+        }
+
+        // If the previous commit caused no disk operation, its data may exist only in memory, so the live database
+        // cannot be trusted.
+        match (previous_operations, operations) {
+            (Some(before), Some(after)) if before < after => Some(ProbeSource::LiveDatabase),
+            _ => Some(ProbeSource::DiskCopy),
+        }
+    }
+}
+
+/// Returns whether `change` leaves the vote, the snapshot and the existing entries as they are.
+fn is_routine_change<E: EngineTypes>(change: &StateChange<E>) -> bool {
+    matches!(
+        change,
+        StateChange::Append(_) | StateChange::Apply(_) | StateChange::Committed(_)
+    )
+}
+
 /// Returns a probe that inspects the disk of `host` before a commit.
 ///
 /// The probe always runs before a commit that changes votes, snapshots or existing entries, and again before the next
@@ -49,7 +103,7 @@ pub fn durability_probe<E: EngineTypes>(
     host: &Host,
 ) -> impl Fn(&Database, &[StateChange<E>]) -> Option<[EventKind; 2]> + Send + Sync + 'static {
     let host = host.clone();
-    let last = Mutex::new(ProbeState {
+    let state = Mutex::new(ProbeState {
         generation: None,
         probes: 0,
         probed_at_ns: 0,
@@ -58,63 +112,44 @@ pub fn durability_probe<E: EngineTypes>(
     });
 
     move |database, changes| {
-        let now_ns = host.now_ns();
-        let is_routine = changes.iter().all(|change| {
-            matches!(
-                change,
-                StateChange::Append(_) | StateChange::Apply(_) | StateChange::Committed(_)
-            )
-        });
-        let can_use_live_database = {
-            let mut last = lock(&last);
-            let generation = database.generation();
-            if last
-                .generation
-                .replace(generation)
-                .is_some_and(|previous| previous != generation)
-            {
-                host.record(EventKind::JournalCompacted);
-                last.probes = 0;
-                last.was_routine = false;
-            }
+        lock(&state).observe_generation(&host, database.generation());
+        let source = lock(&state).observe_commit(&host, changes)?;
 
-            let settled = host.disk_operations_if_synced();
-            let before = std::mem::replace(&mut last.synced_operations, settled);
-            let was_routine = std::mem::replace(&mut last.was_routine, is_routine);
-            if is_routine && was_routine && now_ns - last.probed_at_ns < ROUTINE_PROBE_INTERVAL_NS {
-                return None;
-            }
-            (last.probed_at_ns, last.probes) = (now_ns, last.probes + 1);
-            // If the previous commit caused no disk operation, its data may exist only in memory, so the live database
-            // cannot be trusted.
-            last.probes > INITIAL_COPY_PROBES && before.zip(settled).is_some_and(|(before, settled)| before < settled)
-        };
-        if can_use_live_database && let Ok(seen) = disk_layout::load_with_last_entry::<E>(database) {
-            return Some(surviving_state_events(&seen));
+        if source == ProbeSource::LiveDatabase
+            && let Ok((disk, applied)) = disk_layout::load_with_last_entry::<E>(database)
+        {
+            return Some([surviving_log(&disk), surviving_state(&disk, &applied)]);
         }
+
         let copy = host.durable_disk_copy()?;
         let recovered = disk_layout::open_database::<E>(copy)
             .and_then(|database| disk_layout::load_with_last_entry::<E>(&database));
         // A node that cannot start has no surviving state.
-        Some(surviving_state_events(&recovered.unwrap_or_default()))
+        let (disk, applied) = recovered.unwrap_or_default();
+        Some([surviving_log(&disk), surviving_state(&disk, &applied)])
     }
 }
 
-fn surviving_state_events<E: EngineTypes>((disk, applied_state): &(DurableLog<E>, AppliedState<E>)) -> [EventKind; 2] {
+fn surviving_log<E: EngineTypes>(disk: &DurableLog<E>) -> EventKind {
     let (term, candidate) = disk.vote.as_ref().map_or((0, HostId::WORLD), E::term_and_candidate);
-    let log = EventKind::SurvivingLog {
+    EventKind::SurvivingLog {
         term,
         candidate,
         last: disk.last_position().as_ref().map(E::trace_position),
-    };
+    }
+}
+
+fn surviving_state<E: EngineTypes>(disk: &DurableLog<E>, applied_state: &AppliedState<E>) -> EventKind {
     let index = |at: &Option<E::Position>| at.as_ref().map_or(0, E::index);
     let purged = index(&disk.purged);
+
     // A follower that needs purged entries is sent the snapshot. If the snapshot ends before the purge point, that
     // outdated snapshot is the only state that this node can provide.
-    let outdated = disk.snapshot.as_ref().and_then(|snapshot| snapshot.decode_state().ok());
-    let outdated = outdated.filter(|snapshot| index(&snapshot.applied) < purged);
+    let snapshot = disk.snapshot.as_ref().and_then(|snapshot| snapshot.decode_state().ok());
+    let outdated = snapshot.filter(|snapshot| index(&snapshot.applied) < purged);
     let applied_state = outdated.as_ref().unwrap_or(applied_state);
     let applied = index(&applied_state.applied);
+
     // Hash the state in the same way as a snapshot. At index 0, the state may have either no members or openraft's
     // initial membership. The store is the same in both cases, so hash only the store.
     let state = if applied == 0 {
@@ -123,5 +158,6 @@ fn surviving_state_events<E: EngineTypes>((disk, applied_state): &(DurableLog<E>
         encode(applied_state)
     };
     let state = rng::hash_bytes(0, &state);
-    [log, EventKind::SurvivingState { purged, applied, state }]
+
+    EventKind::SurvivingState { purged, applied, state }
 }

@@ -46,30 +46,20 @@ pub trait SupervisedNode: 'static {
 /// The server task panics if the node's port is already in use.
 pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl AsyncFn(&Host) -> Result<Rc<N>, E>) {
     let current: Rc<RefCell<Option<Rc<N>>>> = Rc::default();
-    let handler_node = current.clone();
-    let handler = Rc::new(move |incoming: RpcRequest| {
-        let node = handler_node.borrow().clone();
-        let response: Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> =
-            Box::pin(async move { node?.handle(incoming).await });
-        response
-    });
-    let server_host = host.clone();
-    host.spawn(async move {
-        server_host
-            .serve(handler)
-            .await
-            .expect("the node's port should be free")
-    });
+    spawn_server(&host, current.clone());
+
     loop {
         match start(&host).await {
             Ok(node) => {
                 *current.borrow_mut() = Some(node.clone());
                 node.spawn_tasks();
+
                 tokio::select! {
                     biased;
                     () = node.wait_for_storage_failure() => {}
                     never = forward_election_faults(&host, &*node), if N::HAS_ELECTION_FAULTS => match never {},
                 }
+
                 *current.borrow_mut() = None;
                 node.shutdown().await;
             }
@@ -78,13 +68,33 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
                 host.record_exit(error);
             }
         }
+
         host.record(EventKind::Crash);
         // Leftover tasks still hold a disk handle and must no longer write through it.
         host.detach_disk();
+
         // As for any other restart, the delay is true time.
         tokio::time::sleep(RESTART_DELAY).await;
         host.record(EventKind::Start);
     }
+}
+
+/// Passes each request to the `current` node. While there is none, requests get no response.
+fn spawn_server<N: SupervisedNode>(host: &Host, current: Rc<RefCell<Option<Rc<N>>>>) {
+    let handler = Rc::new(move |incoming: RpcRequest| {
+        let node = current.borrow().clone();
+        let response: Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> =
+            Box::pin(async move { node?.handle(incoming).await });
+        response
+    });
+
+    let server_host = host.clone();
+    host.spawn(async move {
+        server_host
+            .serve(handler)
+            .await
+            .expect("the node's port should be free")
+    });
 }
 
 /// Passes each election fault to `node`.

@@ -153,27 +153,40 @@ impl<E: EngineTypes> AppliedState<E> {
     ) -> Option<ApplyResult> {
         self.applied = Some(E::position(&entry));
         effects.last_applied = self.applied;
+
         match E::payload(entry) {
             LogPayload::Blank => None,
-            LogPayload::Command(command) => {
-                let oldest_session = self.store.oldest_session();
-                let applied = self.store.apply(&command, max_sessions);
-
-                effects
-                    .expired_sessions
-                    .extend(oldest_session.filter(|oldest| self.store.session(*oldest).is_none()));
-                let (key, session) = (command.op.key(), command.request_id.session);
-                effects.values.push((key, self.store.get(key)));
-                effects
-                    .sessions
-                    .extend(self.store.session(session).map(|last| (session, *last)));
-                Some(applied)
-            }
+            LogPayload::Command(command) => Some(self.apply_command(&command, max_sessions, effects)),
             LogPayload::Members(members) => {
                 self.set_membership(members, effects);
                 None
             }
         }
+    }
+
+    fn apply_command(
+        &mut self,
+        command: &Command,
+        max_sessions: NonZeroUsize,
+        effects: &mut ApplyEffects<E>,
+    ) -> ApplyResult {
+        let oldest_session = self.store.oldest_session();
+        let result = self.store.apply(command, max_sessions);
+
+        if let Some(oldest) = oldest_session
+            && self.store.session(oldest).is_none()
+        {
+            effects.expired_sessions.push(oldest);
+        }
+
+        let key = command.op.key();
+        effects.values.push((key, self.store.get(key)));
+
+        let session_id = command.request_id.session;
+        if let Some(session) = self.store.session(session_id) {
+            effects.sessions.push((session_id, *session));
+        }
+        result
     }
 
     /// Replaces the membership and records the change in `effects`.

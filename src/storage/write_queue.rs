@@ -44,17 +44,13 @@ pub struct WriteQueue<C> {
 // A derived impl would require changes to be cloneable.
 impl<C> Clone for WriteQueue<C> {
     fn clone(&self) -> WriteQueue<C> {
-        let (host, database, queued) = (self.host.clone(), self.database.clone(), self.queued.clone());
-        let WriteQueue {
-            write, failure_policy, ..
-        } = *self;
         WriteQueue {
-            host,
-            database,
-            write,
-            failure_policy,
+            host: self.host.clone(),
+            database: self.database.clone(),
+            write: self.write,
+            failure_policy: self.failure_policy,
             probe: self.probe.clone(),
-            queued,
+            queued: self.queued.clone(),
         }
     }
 }
@@ -70,18 +66,18 @@ struct QueueState<C> {
 impl<C: 'static> WriteQueue<C> {
     /// Creates a queue that writes to `database` on the disk of `host`.
     pub fn new(host: Host, database: Database, write: WriteBatchFn<C>) -> WriteQueue<C> {
-        let (database, failure_policy) = (Arc::new(database), FlushFailurePolicy::Stop);
         let queued = QueueState {
             changes: Vec::new(),
             waiters: Vec::new(),
             is_flushing: false,
             failed: None,
         };
+
         WriteQueue {
             host,
-            database,
+            database: Arc::new(database),
             write,
-            failure_policy,
+            failure_policy: FlushFailurePolicy::Stop,
             probe: None,
             queued: Arc::new(Mutex::new(queued)),
         }
@@ -111,15 +107,16 @@ impl<C: 'static> WriteQueue<C> {
 
     /// Calls `waiter` when everything queued so far is durable.
     pub fn flush(&self, waiter: impl FnOnce(io::Result<()>) + Send + 'static) {
-        let must_start = {
-            let mut queued = lock(&self.queued);
-            queued.waiters.push(Box::new(waiter));
-            !std::mem::replace(&mut queued.is_flushing, true)
-        };
-        if must_start {
-            let this = self.clone();
-            self.host.spawn(async move { this.run().await });
+        let mut queued = lock(&self.queued);
+        queued.waiters.push(Box::new(waiter));
+        if queued.is_flushing {
+            return;
         }
+        queued.is_flushing = true;
+        drop(queued);
+
+        let this = self.clone();
+        self.host.spawn(async move { this.run().await });
     }
 
     /// Waits until everything queued so far is durable.
@@ -130,44 +127,34 @@ impl<C: 'static> WriteQueue<C> {
         let (sender, receiver) = oneshot::channel();
         // The receiver may have been dropped.
         self.flush(|result| drop(sender.send(result)));
+
         receiver
             .await
             .unwrap_or_else(|_| Err(io::Error::other("the process ended before the flush completed")))
     }
 
+    /// Commits batches until no task waits for a flush.
     async fn run(&self) {
         loop {
-            let (changes, waiters, failed) = {
-                let mut queued = lock(&self.queued);
-                (
-                    std::mem::take(&mut queued.changes),
-                    std::mem::take(&mut queued.waiters),
-                    queued.failed.clone(),
-                )
-            };
-            let probe_events = self.probe.as_ref().and_then(|probe| probe(&self.database, &changes));
-            let written = failed.map_or_else(
-                || (self.write)(&self.database, changes),
-                |failed| Err(io::Error::other(failed)),
-            );
-            tokio::time::sleep(self.host.disk_latency()).await;
-            // After a failure, another process may own the disk by now.
-            let owns_disk = written.is_ok() && self.database.is_usable();
-            probe_events
-                .filter(|_| owns_disk)
-                .into_iter()
-                .flatten()
-                .for_each(|event| self.host.record(event));
-            let failed = match written.and_then(|()| self.database.sync()) {
+            let changes = std::mem::take(&mut lock(&self.queued).changes);
+            let waiters = std::mem::take(&mut lock(&self.queued).waiters);
+
+            let failed = match self.commit(changes).await {
+                Ok(()) => None,
                 Err(error) if self.failure_policy == FlushFailurePolicy::Ignore => {
                     tracing::warn!("flush failed: {error}");
                     None
                 }
-                flushed => flushed.err().map(|error| error.to_string()),
+                Err(error) => Some(error.to_string()),
             };
+
             for waiter in waiters {
-                waiter(failed.clone().map_or(Ok(()), |failed| Err(io::Error::other(failed))));
+                match &failed {
+                    None => waiter(Ok(())),
+                    Some(message) => waiter(Err(io::Error::other(message.clone()))),
+                }
             }
+
             let mut queued = lock(&self.queued);
             queued.failed = failed;
             if queued.waiters.is_empty() {
@@ -175,5 +162,29 @@ impl<C: 'static> WriteQueue<C> {
                 return;
             }
         }
+    }
+
+    /// Writes `changes`, and syncs them after the disk's latency.
+    async fn commit(&self, changes: Vec<C>) -> io::Result<()> {
+        let probe_events = self.probe.as_ref().and_then(|probe| probe(&self.database, &changes));
+
+        let earlier_failure = lock(&self.queued).failed.clone();
+        let written = match earlier_failure {
+            Some(message) => Err(io::Error::other(message)),
+            None => (self.write)(&self.database, changes),
+        };
+        tokio::time::sleep(self.host.disk_latency()).await;
+        written?;
+
+        // After a failure, another process may own the disk by now.
+        if self.database.is_usable()
+            && let Some(events) = probe_events
+        {
+            for event in events {
+                self.host.record(event);
+            }
+        }
+
+        self.database.sync()
     }
 }
