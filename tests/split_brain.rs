@@ -21,7 +21,7 @@ mod property_runner;
 
 use generated_cases::machine_events::{MachineEvent, machine_events};
 use generated_cases::{check_property, config, situations};
-use property_runner::scenarios::{BASE, timed_fault};
+use property_runner::scenarios::{FIRST_LEADER, ScenarioBuilder};
 use property_runner::{Failure, is_safe_and_recovers, run};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -33,13 +33,16 @@ use schism_core::fault::kinds::{Clock, FaultKindId, Messages};
 use schism_core::fault::pattern::FaultPattern;
 use schism_core::fault::schedule::MessageChaos;
 use schism_core::run::{CompletedRun, RunOptions, System, execute};
-use schism_core::scenario::{Nemesis, Recording, Scenario};
+use schism_core::scenario::{Nemesis, Recording};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::num::NonZeroUsize;
 use strum::VariantArray;
 
 /// The patterns after which a node with a long but outdated log campaigns. Independent faults rarely achieve that.
 const DIVERGENT_LOGS: &[FaultPattern] = &[FaultPattern::LeaderChurn, FaultPattern::LongLogCandidate];
+
+/// Converts percentages to parts per million.
+const PPM_PER_PERCENT: u32 = 10_000;
 
 /// A cluster, its settings, its clients and its faults.
 #[derive(Debug, Clone, PartialEq)]
@@ -142,66 +145,81 @@ fn raft_patterns() -> Vec<FaultPattern> {
 
 impl Case {
     fn run(&self, system: System) -> CompletedRun {
-        let mut scenario = BASE.clone();
-        self.configure_cluster(&mut scenario);
-        self.configure_faults(&mut scenario);
-        run(&scenario, system, self.seed)
+        let mut scenario = ScenarioBuilder::new(self.nodes);
+        scenario.settings.timing.duration_ms = self.duration_ms;
+
+        self.configure_nodes(&mut scenario);
+        self.configure_clients(&mut scenario);
+        self.configure_nemesis(&mut scenario.nemesis);
+        self.inject_faults(&mut scenario);
+
+        run(&scenario.build(), system, self.seed)
     }
 
-    fn configure_cluster(&self, scenario: &mut Scenario) {
-        let swarm = scenario.swarm.as_mut().unwrap();
-        swarm.nodes = [self.nodes; 2];
-        swarm.clients = [self.clients; 2];
-        swarm.snapshot_entries = [self.snapshot_entries; 2];
-
+    fn configure_nodes(&self, scenario: &mut ScenarioBuilder) {
+        scenario.set_snapshot_entries(self.snapshot_entries);
         scenario.settings.retained_entries = Some(self.snapshot_entries / 4);
         scenario.settings.pre_vote = Some(self.pre_vote);
         scenario.settings.entries_per_message = Some(self.entries_per_message);
         scenario.settings.journal_slack_bytes = Some(self.journal_slack_bytes);
         scenario.settings.max_sessions = NonZeroUsize::new(self.max_sessions);
+    }
 
+    fn configure_clients(&self, scenario: &mut ScenarioBuilder) {
+        scenario.set_clients(self.clients);
         scenario.workload.operations = self.operations;
         scenario.settings.timing.attempt_timeout_ms = self.attempt_timeout_ms;
         scenario.settings.timing.late_refusal_ms = Some(50);
-        scenario.settings.timing.duration_ms = self.duration_ms;
     }
 
-    fn configure_faults(&self, scenario: &mut Scenario) {
-        let nemesis = scenario.nemesis.as_mut().unwrap();
+    fn configure_nemesis(&self, nemesis: &mut Nemesis) {
+        // The cluster gets the time for one failover before the workload ends.
         nemesis.until_ms = self.duration_ms - nemesis.failover_ms;
         nemesis.faults = self.faults;
         nemesis.patterns.clone_from(&self.patterns);
         self.fault_mix.configure(nemesis);
+    }
 
-        let chaos = MessageChaos {
-            loss_ppm: self.loss_percent * 10_000,
-            reorder_ppm: self.reorder_percent * 10_000,
-            duplicate_ppm: self.duplicate_percent * 10_000,
-            reorder_ms: self.max_delay_ms,
-            jitter_ms: 0,
-        };
-        if self.loss_percent + self.reorder_percent + self.duplicate_percent > 0 {
+    fn inject_faults(&self, scenario: &mut ScenarioBuilder) {
+        let whole_case = 0..self.duration_ms;
+
+        if let Some(chaos) = self.message_chaos() {
             let all_messages = Messages {
                 from: Vec::new(),
                 to: Vec::new(),
                 kinds: Vec::new(),
                 chaos,
             };
-            scenario.faults.push(timed_fault(0..self.duration_ms, all_messages));
+            scenario.inject(whole_case.clone(), all_messages);
         }
 
         if self.has_slow_clock {
             let slow_clock = Clock {
-                target: "n1".into(),
+                target: FIRST_LEADER.into(),
                 offset_ms: 0,
                 drift_ppm: -667_000,
             };
-            scenario.faults.push(timed_fault(0..self.duration_ms, slow_clock));
+            scenario.inject(whole_case, slow_clock);
         }
 
         if let Some(event) = &self.machine_event {
-            event.add_to(scenario, self.nodes);
+            event.add_to(scenario);
         }
+    }
+
+    /// Returns the rates of message faults, or `None` if all of them are zero.
+    fn message_chaos(&self) -> Option<MessageChaos> {
+        if self.loss_percent == 0 && self.reorder_percent == 0 && self.duplicate_percent == 0 {
+            return None;
+        }
+
+        Some(MessageChaos {
+            loss_ppm: self.loss_percent * PPM_PER_PERCENT,
+            reorder_ppm: self.reorder_percent * PPM_PER_PERCENT,
+            duplicate_ppm: self.duplicate_percent * PPM_PER_PERCENT,
+            reorder_ms: self.max_delay_ms,
+            jitter_ms: 0,
+        })
     }
 }
 
@@ -221,6 +239,7 @@ impl FaultMix {
                 [DiskErrors, FullDisk, PowerLoss, SlowDisk, PowerLoss, Crash]
             }
         };
+
         // Each seed enables a random part of this list, so a kind that is listed twice is rarely left out.
         nemesis.kinds = kinds.repeat(2);
     }
@@ -246,12 +265,10 @@ fn raft_never_split_brains_in_generated_cases() -> Result<(), Failure> {
 #[test]
 fn no_guarded_situation_occurs_without_faults() {
     for nodes in 2..=7 {
-        let mut scenario = Scenario {
-            nemesis: None,
-            ..BASE.clone()
-        };
-        scenario.swarm.as_mut().unwrap().nodes = [nodes; 2];
-        for situation in situations::find(&run(&scenario, RAFT, nodes.into())) {
+        let scenario = ScenarioBuilder::new(nodes).build_without_nemesis();
+        let run = run(&scenario, RAFT, nodes.into());
+
+        for situation in situations::find(&run) {
             assert!(
                 !situation.has_occurred,
                 "{} occurred on {nodes} nodes without faults",
@@ -273,6 +290,7 @@ fn generated_cases_find_a_dual_primary_split_brain_and_shrink_it_to_one_fault() 
         failure_persistence: None,
         ..config(100)
     };
+
     let has_no_split_brain = |run: &CompletedRun| !run.outcome.violates(CheckName::SplitBrain);
     let Err(failure) = check_property(config, cases(), DUAL_PRIMARY, Case::run, has_no_split_brain) else {
         panic!("dual-primary never split-brained");
@@ -297,6 +315,7 @@ fn recording_of_a_fully_shrunk_case_replays() {
         let original = case.run(RAFT);
         let recording = Recording::parse("recording", &original.to_recording().to_toml()).unwrap();
         let replayed = execute(&recording.spec, RAFT, &RunOptions::default()).unwrap();
+
         assert_eq!(replayed.outcome.digest, original.outcome.digest, "{case:?}");
     }
 }

@@ -5,7 +5,7 @@
 
 mod property_runner;
 
-use property_runner::scenarios::{BASE, snapshot_often, stall_first_leader, timed_fault};
+use property_runner::scenarios::{BASE, FIRST_LEADER, ScenarioBuilder};
 use property_runner::{Failure, is_safe_and_recovers, run, run_in_parallel};
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::{Crash, Membership, Messages, SlowDisk};
@@ -91,21 +91,18 @@ fn dual_primary_split_brains_under_every_long_partition() {
 /// generated cases, other faults often prevent both situations.
 #[test]
 fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
-    let mut scenario = Scenario {
-        nemesis: None,
-        faults: stall_first_leader(3),
-        ..BASE.clone()
-    };
-    scenario.swarm.as_mut().unwrap().nodes = [3; 2];
+    let mut scenario = ScenarioBuilder::new(3);
     scenario.settings.timing.duration_ms = 1300;
     scenario.settings.timing.late_refusal_ms = Some(50);
-    snapshot_often(&mut scenario);
+    scenario.snapshot_often();
+    scenario.stall_first_leader();
 
     let mut cases = Vec::new();
-    for (seed, attempt_timeout_ms) in (1..).zip([100, 1000].repeat(30)) {
-        scenario.settings.timing.attempt_timeout_ms = attempt_timeout_ms;
+    for seed in 1..=60 {
+        // With the long timeout, a client waits for the leader until the stall has ended.
+        scenario.settings.timing.attempt_timeout_ms = if seed % 2 == 0 { 1000 } else { 100 };
         cases.push(Case {
-            scenario: scenario.clone(),
+            scenario: scenario.build_without_nemesis(),
             seed,
         });
     }
@@ -143,18 +140,16 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
     let removals = (2..=4).flat_map(|voters| (1..=voters).map(move |removed| (voters, HostId(removed))));
     let mut cases = Vec::new();
     for (seed, (voters, removed)) in (1..).zip(removals) {
-        let scenario = remove_and_add(voters, removed);
-        let mut undisturbed = scenario.clone();
+        let mut undisturbed = remove_and_add(voters, removed);
         undisturbed.settings.requires_available_reconfiguration = true;
 
-        cases.push(Case {
-            scenario: undisturbed,
-            seed,
-        });
-        cases.push(Case {
-            scenario: interrupt_removal(scenario),
-            seed,
-        });
+        let mut interrupted = remove_and_add(voters, removed);
+        interrupt_removal(&mut interrupted);
+
+        for scenario in [undisturbed, interrupted] {
+            let scenario = scenario.build_without_nemesis();
+            cases.push(Case { scenario, seed });
+        }
     }
 
     let outcomes = check_raft(&cases, is_safe_and_recovers)?;
@@ -165,41 +160,33 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
 
 /// Returns a scenario with `voters` voters, one learner and a healthy network. The voter `removed` leaves, and returns
 /// with a slow disk.
-fn remove_and_add(voters: u16, removed: HostId) -> Scenario {
-    let target = |node: HostId| Target(node.to_string());
-    let learners = vec![target(HostId(voters + 1))];
-    let initial = Membership {
-        voters: (1..=voters).map(HostId).map(target).collect(),
-        learners,
-    };
-    let mut reduced = initial.clone();
-    reduced.voters.retain(|voter| *voter != target(removed));
-
-    let mut scenario = Scenario {
-        nemesis: None,
-        ..BASE.clone()
-    };
-    scenario.swarm.as_mut().unwrap().nodes = [voters + 1; 2];
+fn remove_and_add(voters: u16, removed: HostId) -> ScenarioBuilder {
+    let mut scenario = ScenarioBuilder::new(voters + 1);
     // A pre-vote would keep the removed node from requesting votes at all.
     scenario.settings.pre_vote = Some(false);
-    scenario.faults = vec![
-        timed_fault(0..REMOVAL_MS.end, initial),
-        timed_fault(REMOVAL_MS, reduced),
-        timed_fault(
-            REMOVAL_MS.end..BASE.settings.timing.duration_ms,
-            SlowDisk {
-                target: target(removed),
-                extra_ms: 40,
-            },
-        ),
-    ];
+
+    let nodes = scenario.nodes();
+    let (voters, learners) = nodes.split_at(voters.into());
+    let mut members = Membership {
+        voters: voters.to_vec(),
+        learners: learners.to_vec(),
+    };
+    scenario.inject(0..REMOVAL_MS.end, members.clone());
+
+    let target = Target::from(removed);
+    members.voters.retain(|voter| *voter != target);
+    scenario.inject(REMOVAL_MS, members);
+
+    let end_ms = scenario.settings.timing.duration_ms;
+    scenario.inject(REMOVAL_MS.end..end_ms, SlowDisk { target, extra_ms: 40 });
     scenario
 }
 
 /// Changes a scenario of [`remove_and_add`], so that the leader restarts while only its own log has the removal.
-fn interrupt_removal(mut scenario: Scenario) -> Scenario {
+fn interrupt_removal(scenario: &mut ScenarioBuilder) {
+    let leader = Target::from(FIRST_LEADER);
     let lost_entries = Messages {
-        from: vec!["n1".into()],
+        from: vec![leader.clone()],
         to: Vec::new(),
         kinds: vec![MessageKind::AppendEntries],
         chaos: MessageChaos {
@@ -208,13 +195,8 @@ fn interrupt_removal(mut scenario: Scenario) -> Scenario {
         },
     };
 
-    let start_ms = REMOVAL_MS.start;
-    scenario
-        .faults
-        .push(timed_fault(start_ms..start_ms + 150, lost_entries));
-    scenario.faults.push(timed_fault(
-        start_ms + 100..start_ms + 150,
-        Crash { target: "n1".into() },
-    ));
-    scenario
+    let crash_ms = REMOVAL_MS.start + 100;
+    let restart_ms = crash_ms + 50;
+    scenario.inject(REMOVAL_MS.start..restart_ms, lost_entries);
+    scenario.inject(crash_ms..restart_ms, Crash { target: leader });
 }

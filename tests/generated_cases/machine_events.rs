@@ -1,13 +1,13 @@
 //! The events in the life of a machine that independent faults do not produce.
 
-use crate::property_runner::scenarios::{STALL_MS, snapshot_often, stall_first_leader, timed_fault};
+use crate::property_runner::scenarios::{FIRST_LEADER, STALL_MS, ScenarioBuilder};
 use proptest::prelude::*;
 use schism_core::fault::kinds::{
     CorruptFile, CorruptReads, Crash, DiskErrors, ElectionTimeout, FullDisk, Isolate, LeadershipTransfer, Membership,
     Partition, PowerLoss, SlowDisk, Wipe,
 };
 use schism_core::fault::schedule::{Fault, Target};
-use schism_core::scenario::Scenario;
+use schism_core::fault::topology::TargetRole;
 use std::ops::Range;
 
 /// The time that an administrator allows for a membership change.
@@ -80,6 +80,7 @@ pub(crate) fn machine_events() -> impl Strategy<Value = MachineEvent> {
         1 => (1..=4u64).prop_map(|at_operation| TornWrite { at_operation }),
         2 => (1..=3u64).prop_map(|at_operation| TornCompaction { at_operation }),
     ];
+
     (kinds, 0..7usize, 100..=600u64, 10..=150u64).prop_map(|(kind, machine, at_ms, downtime_ms)| MachineEvent {
         kind,
         machine,
@@ -89,93 +90,73 @@ pub(crate) fn machine_events() -> impl Strategy<Value = MachineEvent> {
 }
 
 impl MachineEvent {
-    /// Adds this event to a `scenario` with `nodes` nodes, together with the settings that it needs to have an effect.
-    pub(crate) fn add_to(&self, scenario: &mut Scenario, nodes: u16) {
-        scenario
-            .faults
-            .extend(self.to_faults(nodes, scenario.settings.timing.duration_ms));
+    /// Adds this event to `scenario`.
+    pub(crate) fn add_to(&self, scenario: &mut ScenarioBuilder) {
+        self.inject_faults(scenario);
+        self.adjust_settings(scenario);
+    }
 
+    /// Changes the settings without which this event would have no effect.
+    fn adjust_settings(&self, scenario: &mut ScenarioBuilder) {
         match self.kind {
             // A write fails only once the journal has outgrown its first page.
             MachineEventKind::DiskFull => scenario.workload.operations *= 3,
             MachineEventKind::TornCompaction { .. } => scenario.settings.journal_slack_bytes = Some(0),
             // Otherwise, most truncations would remove only obsolete records, or all of the current ones.
             MachineEventKind::JournalDamaged { truncate: true, .. } => scenario.settings.journal_slack_bytes = None,
-            MachineEventKind::SlowCatchUp { .. } => snapshot_often(scenario),
+            MachineEventKind::SlowCatchUp { .. } => scenario.snapshot_often(),
             MachineEventKind::LeaderStalled => {
                 // A read must be waiting when a response arrives, and no other fault may have deposed the leader.
                 scenario.workload.operations *= 2;
-                scenario.nemesis.as_mut().unwrap().start_ms = STALL_MS.start.midpoint(STALL_MS.end);
+                scenario.nemesis.start_ms = STALL_MS.start.midpoint(STALL_MS.end);
 
                 // The leader then learns from a snapshot, which does not tell it the outcome of its last writes.
-                snapshot_often(scenario);
+                scenario.snapshot_often();
             }
             _ => {}
         }
     }
 
-    /// Returns the faults that cause this event in a cluster of `nodes` nodes, in a case that lasts `duration_ms`.
-    fn to_faults(&self, nodes: u16, duration_ms: u64) -> Vec<Fault> {
-        let mut machines: Vec<Target> = (1..=nodes).map(|number| Target(format!("n{number}"))).collect();
-        machines.rotate_left(self.machine % usize::from(nodes));
+    fn inject_faults(&self, scenario: &mut ScenarioBuilder) {
+        let machines = self.machines(scenario);
         let target = machines[0].clone();
         let others = machines[1..].to_vec();
 
-        let downtime = self.at_ms..self.at_ms + self.downtime_ms;
-        let replacement = downtime.start + RECONFIGURATION_MS..downtime.end + RECONFIGURATION_MS;
-        let rest_of_case = self.at_ms..duration_ms;
+        let end_ms = scenario.settings.timing.duration_ms;
+        let rest_of_case = self.at_ms..end_ms;
+        let downtime = self.downtime();
+        let replacement = self.replacement();
 
         match self.kind {
             MachineEventKind::Demoted { is_partitioned } => {
-                let (first, second) = machines
-                    .into_iter()
-                    .partition(|machine| *machine == target || machine.0 == "n1");
-
-                let mut faults = vec![timed_fault(
-                    rest_of_case,
-                    Membership {
-                        voters: others,
-                        learners: vec![target],
-                    },
-                )];
+                let demotion = Membership {
+                    voters: others,
+                    learners: vec![target.clone()],
+                };
+                scenario.inject(rest_of_case, demotion);
                 if is_partitioned {
-                    faults.push(timed_fault(
-                        replacement.start..duration_ms,
-                        Partition {
-                            groups: vec![first, second],
-                        },
-                    ));
+                    scenario.inject(replacement.start..end_ms, pair_with_first_leader(&target, machines));
                 }
-                faults
             }
-            MachineEventKind::LeaderLost { campaigns } => lose_leader(&target, self.at_ms..replacement.end, campaigns),
-            MachineEventKind::LeaderStalled => stall_first_leader(nodes),
-            MachineEventKind::SlowCatchUp { extra_ms } => vec![
-                timed_fault(self.at_ms..replacement.start, Crash { target: target.clone() }),
-                timed_fault(rest_of_case, SlowDisk { target, extra_ms }),
-                timed_fault(
-                    replacement.end..duration_ms,
-                    LeadershipTransfer {
-                        target: others[0].clone(),
-                    },
-                ),
-            ],
-            MachineEventKind::DiskLost { failed_operation: None } => vec![timed_fault(downtime, Wipe { target })],
-            MachineEventKind::DiskLost { failed_operation } => vec![
-                timed_fault(downtime, Wipe { target: target.clone() }),
-                timed_fault(
-                    rest_of_case,
-                    DiskErrors {
-                        target,
-                        at_operation: failed_operation,
-                    },
-                ),
-            ],
-            MachineEventKind::Replaced => vec![
-                timed_fault(self.at_ms..replacement.end, Membership::from_voters(others)),
-                timed_fault(replacement, Wipe { target }),
-            ],
-            MachineEventKind::MajorityRetired => retire_majority(&machines, rest_of_case, replacement),
+            MachineEventKind::LeaderLost { campaigns } => self.lose_leader(scenario, &target, campaigns),
+            MachineEventKind::LeaderStalled => scenario.stall_first_leader(),
+            MachineEventKind::SlowCatchUp { extra_ms } => {
+                let new_leader = others[0].clone();
+                scenario.inject(self.at_ms..replacement.start, Crash { target: target.clone() });
+                scenario.inject(rest_of_case, SlowDisk { target, extra_ms });
+                scenario.inject(replacement.end..end_ms, LeadershipTransfer { target: new_leader });
+            }
+            MachineEventKind::DiskLost { failed_operation } => {
+                scenario.inject(downtime, Wipe { target: target.clone() });
+                if let Some(at_operation) = failed_operation {
+                    scenario.inject(rest_of_case, single_disk_error(target, at_operation));
+                }
+            }
+            MachineEventKind::Replaced => {
+                scenario.inject(self.at_ms..replacement.end, Membership::from_voters(others));
+                scenario.inject(replacement, Wipe { target });
+            }
+            MachineEventKind::MajorityRetired => self.retire_majority(scenario, &machines),
             MachineEventKind::JournalDamaged {
                 truncate,
                 gets_new_disk,
@@ -185,82 +166,110 @@ impl MachineEvent {
                     file: String::new(),
                     truncate,
                 };
-                let mut faults = vec![timed_fault(downtime, damage)];
+                scenario.inject(downtime, damage);
                 if gets_new_disk {
-                    faults.push(timed_fault(replacement, Wipe { target }));
+                    scenario.inject(replacement, Wipe { target });
                 }
-                faults
             }
-            MachineEventKind::UnreliableReads => vec![
-                timed_fault(downtime, Crash { target: target.clone() }),
-                timed_fault(rest_of_case, CorruptReads { target, ppm: 400_000 }),
-            ],
-            MachineEventKind::DiskFull => vec![timed_fault(rest_of_case, FullDisk { target })],
+            MachineEventKind::UnreliableReads => {
+                scenario.inject(downtime, Crash { target: target.clone() });
+                scenario.inject(rest_of_case, CorruptReads { target, ppm: 400_000 });
+            }
+            MachineEventKind::DiskFull => scenario.inject(rest_of_case, FullDisk { target }),
             MachineEventKind::DiskError { at_operation } => {
-                vec![timed_fault(
-                    rest_of_case,
-                    DiskErrors {
-                        target,
-                        at_operation: Some(at_operation),
-                    },
-                )]
+                scenario.inject(rest_of_case, single_disk_error(target, at_operation));
             }
             MachineEventKind::TornWrite { at_operation } | MachineEventKind::TornCompaction { at_operation } => {
-                // Only a compaction writes anywhere but at the end of the journal.
-                let from_seek = matches!(self.kind, MachineEventKind::TornCompaction { .. });
-                let power_loss = PowerLoss {
-                    target,
-                    torn: true,
-                    at_operation: Some(at_operation),
-                    from_seek,
-                };
-                let restart_ms = self.at_ms.midpoint(duration_ms);
-                vec![
-                    timed_fault(self.at_ms..restart_ms, power_loss.clone()),
-                    timed_fault(restart_ms + RESTART_MS..duration_ms, power_loss),
-                ]
+                self.lose_power_twice(scenario, target, at_operation);
             }
         }
     }
-}
 
-/// Returns the faults of [`MachineEventKind::LeaderLost`].
-fn lose_leader(isolated: &Target, isolation_ms: Range<u64>, campaigns: u64) -> Vec<Fault> {
-    let mut faults = vec![timed_fault(
-        isolation_ms.clone(),
-        Isolate {
-            target: isolated.clone(),
+    /// Returns all machines, starting with the one that this event concerns.
+    fn machines(&self, scenario: &ScenarioBuilder) -> Vec<Target> {
+        let mut machines = scenario.nodes();
+        let index = self.machine % machines.len();
+        machines.rotate_left(index);
+        machines
+    }
+
+    /// Returns the period for which the machine is down, if it fails at once.
+    fn downtime(&self) -> Range<u64> {
+        self.at_ms..self.at_ms + self.downtime_ms
+    }
+
+    /// Returns the period for which the machine is down, if it is first removed from the cluster.
+    fn replacement(&self) -> Range<u64> {
+        let downtime = self.downtime();
+        downtime.start + RECONFIGURATION_MS..downtime.end + RECONFIGURATION_MS
+    }
+
+    /// Makes `target` campaign while it is isolated, and crashes the leader when it returns.
+    fn lose_leader(&self, scenario: &mut ScenarioBuilder, target: &Target, campaigns: u64) {
+        let return_ms = self.replacement().end;
+        let isolation = Isolate {
+            target: target.clone(),
             from_clients: false,
-        },
-    )];
-    for campaign in 1..=campaigns {
-        let at_ms = isolation_ms.start + campaign * CAMPAIGN_INTERVAL_MS;
-        faults.push(timed_fault(
-            at_ms..isolation_ms.end,
-            ElectionTimeout {
-                target: isolated.clone(),
-            },
-        ));
+        };
+        scenario.inject(self.at_ms..return_ms, isolation);
+
+        for campaign in 1..=campaigns {
+            let at_ms = self.at_ms + campaign * CAMPAIGN_INTERVAL_MS;
+            scenario.inject(at_ms..return_ms, ElectionTimeout { target: target.clone() });
+        }
+
+        let crash = Crash {
+            target: TargetRole::Leader.into(),
+        };
+        scenario.add_fault(Fault::new(return_ms, None, crash));
     }
 
-    let crash = Crash {
-        target: "@leader".into(),
-    };
-    faults.push(Fault::new(isolation_ms.end, None, crash));
-    faults
+    /// Removes the majority at the start of `machines`, and then wipes them and separates them from the rest.
+    fn retire_majority(&self, scenario: &mut ScenarioBuilder, machines: &[Target]) {
+        let end_ms = scenario.settings.timing.duration_ms;
+        let (retired, remaining) = machines.split_at(machines.len() / 2 + 1);
+        scenario.inject(self.at_ms..end_ms, Membership::from_voters(remaining.to_vec()));
+
+        let groups = vec![retired.to_vec(), remaining.to_vec()];
+        scenario.inject(self.replacement().start..end_ms, Partition { groups });
+
+        for target in retired {
+            scenario.inject(self.replacement(), Wipe { target: target.clone() });
+        }
+    }
+
+    /// Interrupts a disk operation of `target` in each half of the rest of the case.
+    fn lose_power_twice(&self, scenario: &mut ScenarioBuilder, target: Target, at_operation: u64) {
+        // Only a compaction writes anywhere but at the end of the journal.
+        let from_seek = matches!(self.kind, MachineEventKind::TornCompaction { .. });
+        let power_loss = PowerLoss {
+            target,
+            torn: true,
+            at_operation: Some(at_operation),
+            from_seek,
+        };
+
+        let end_ms = scenario.settings.timing.duration_ms;
+        let restart_ms = self.at_ms.midpoint(end_ms);
+        scenario.inject(self.at_ms..restart_ms, power_loss.clone());
+        scenario.inject(restart_ms + RESTART_MS..end_ms, power_loss);
+    }
 }
 
-/// Returns the faults of [`MachineEventKind::MajorityRetired`], for the majority at the start of `machines`.
-fn retire_majority(machines: &[Target], removal_ms: Range<u64>, replacement_ms: Range<u64>) -> Vec<Fault> {
-    let (retired, remaining) = machines.split_at(machines.len() / 2 + 1);
-    let groups = vec![retired.to_vec(), remaining.to_vec()];
-
-    let mut faults = vec![
-        timed_fault(removal_ms.clone(), Membership::from_voters(remaining.to_vec())),
-        timed_fault(replacement_ms.start..removal_ms.end, Partition { groups }),
-    ];
-    for target in retired {
-        faults.push(timed_fault(replacement_ms.clone(), Wipe { target: target.clone() }));
+/// Returns a partition that separates `target` and the first leader from the other `machines`.
+fn pair_with_first_leader(target: &Target, machines: Vec<Target>) -> Partition {
+    let leader = Target::from(FIRST_LEADER);
+    let (pair, others) = machines
+        .into_iter()
+        .partition(|machine| machine == target || *machine == leader);
+    Partition {
+        groups: vec![pair, others],
     }
-    faults
+}
+
+fn single_disk_error(target: Target, at_operation: u64) -> DiskErrors {
+    DiskErrors {
+        target,
+        at_operation: Some(at_operation),
+    }
 }

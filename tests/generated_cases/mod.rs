@@ -26,6 +26,7 @@ pub(crate) fn config(cases: u32) -> ProptestConfig {
         max_shrink_iters: 50,
         ..ProptestConfig::default()
     });
+
     ProptestConfig {
         max_global_rejects: config.cases / 2 + 10,
         ..config
@@ -46,7 +47,8 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
 ) -> Result<Coverage, Failure> {
     // proptest asks for one result at a time. The cases are known in advance, so that they can run in parallel.
     let cases = list_cases(&config, &strategy);
-    let runs = RefCell::new(cases.iter().zip(run_in_parallel(&cases, |case| run(case, system))));
+    let runs = run_in_parallel(&cases, |case| run(case, system));
+    let runs = RefCell::new(cases.iter().zip(runs));
     let search = RefCell::new(Search::default());
 
     // proptest would print a warning at its own limit, which nearly every failure reaches.
@@ -58,6 +60,8 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
 
     let result = runner.run(&strategy, |case| {
         let mut search = search.borrow_mut();
+
+        // After a failure, proptest proposes simpler cases, and keeps those that fail too.
         if let Some(smallest) = &search.smallest_failure {
             let check = smallest.outcome.most_specific_failure();
             search.shrink_runs += 1;
@@ -66,12 +70,11 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
             }
 
             let candidate = run(&case, system);
-            let is_same = candidate.outcome.most_specific_failure() == check;
-            return if is_same && !holds(&candidate) {
-                search.fail(candidate)
-            } else {
-                Ok(())
-            };
+            let fails_same_check = candidate.outcome.most_specific_failure() == check;
+            if fails_same_check && !holds(&candidate) {
+                return search.fail(candidate);
+            }
+            return Ok(());
         }
 
         let (listed, run) = runs.borrow_mut().next().expect("every case should be listed");
@@ -86,18 +89,13 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
         Ok(())
     });
 
-    let Search {
-        tried,
-        coverage,
-        smallest_failure,
-        ..
-    } = search.into_inner();
-    match (result, smallest_failure) {
+    let search = search.into_inner();
+    match (result, search.smallest_failure) {
         (Ok(()), _) => {
-            println!("The property holds in all {tried} cases.");
-            Ok(coverage)
+            println!("The property holds in all {} cases.", search.tried);
+            Ok(search.coverage)
         }
-        (Err(TestError::Fail(..)), Some(run)) => Err(Failure::new(tried, system, run)),
+        (Err(TestError::Fail(..)), Some(run)) => Err(Failure::new(search.tried, system, run)),
         (Err(error), _) => panic!("{error}"),
     }
 }
@@ -126,6 +124,7 @@ fn list_cases<S: Strategy>(config: &ProptestConfig, strategy: &S) -> Vec<S::Valu
         cases: config.cases + config.max_global_rejects,
         ..config.clone()
     };
+
     let cases = RefCell::new(Vec::new());
     let record = |case| {
         cases.borrow_mut().push(case);

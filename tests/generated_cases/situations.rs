@@ -45,18 +45,14 @@ struct CoverageRow {
 impl Coverage {
     pub(crate) fn add(&mut self, run: &CompletedRun) {
         self.cases += 1;
-        for Situation {
-            name,
-            required_percent,
-            has_occurred,
-        } in find(run)
-        {
-            let cases = u32::from(has_occurred);
-            match self.rows.iter_mut().find(|row| row.name == name) {
+
+        for situation in find(run) {
+            let cases = if situation.has_occurred { 1 } else { 0 };
+            match self.rows.iter_mut().find(|row| row.name == situation.name) {
                 Some(row) => row.cases += cases,
                 None => self.rows.push(CoverageRow {
-                    name,
-                    required_percent,
+                    name: situation.name,
+                    required_percent: situation.required_percent,
                     cases,
                 }),
             }
@@ -81,6 +77,7 @@ impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let heading = format!("situation ({} conclusive cases)", self.cases);
         writeln!(f, "{heading:<42}{:>6}{:>10}{:>10}", "cases", "share", "required")?;
+
         for row in &self.rows {
             writeln!(
                 f,
@@ -104,14 +101,8 @@ pub(crate) fn find(run: &CompletedRun) -> Vec<Situation> {
 }
 
 fn network_situations(run: &CompletedRun) -> Vec<Situation> {
-    let has_drop = |cause| {
-        has_event(
-            run,
-            |kind| matches!(kind, EventKind::Drop { reason, .. } if reason == cause),
-        )
-    };
-    let has_partition = has_drop(DropReason::Partition);
-    let has_loss = has_drop(DropReason::Loss);
+    let has_partition = has_drop(run, DropReason::Partition);
+    let has_loss = has_drop(run, DropReason::Loss);
     let has_delay = run
         .message_faults
         .iter()
@@ -135,6 +126,9 @@ fn network_situations(run: &CompletedRun) -> Vec<Situation> {
 fn machine_situations(run: &CompletedRun) -> Vec<Situation> {
     let has_exit = |reason| run.outcome.exits.iter().any(|exit| exit.contains(reason));
     let all_nodes = run.plan.spec.topology.all_nodes();
+    let wipes = run.trace.events.iter().filter(|event| event.kind == EventKind::Wipe);
+    let wiped: HostSet = wipes.map(|event| event.host).collect();
+
     let is_removal = |kind| match kind {
         EventKind::Members {
             voters,
@@ -144,8 +138,6 @@ fn machine_situations(run: &CompletedRun) -> Vec<Situation> {
         } => voters.union(joint).union(learners) != all_nodes,
         _ => false,
     };
-    let wipes = run.trace.events.iter().filter(|event| event.kind == EventKind::Wipe);
-    let wiped: HostSet = wipes.map(|event| event.host).collect();
     let is_election = |kind| matches!(kind, EventKind::Role { role: Role::Leader, .. });
 
     vec![
@@ -174,6 +166,7 @@ fn protocol_situations(run: &CompletedRun) -> Vec<Situation> {
         .attempts
         .iter()
         .any(|attempt| matches!(attempt.reply, Some((ClientReply::SessionExpired { .. }, _))));
+
     let mut situations = vec![
         Situation::new("session_expired", 8.0, has_expiry),
         Situation::new(
@@ -197,6 +190,7 @@ fn protocol_situations(run: &CompletedRun) -> Vec<Situation> {
             has_leader_with_backlog(run),
         ),
     ];
+
     for (point, hits) in &run.outcome.coverage {
         situations.push(Situation::new(point.name(), required_percent(*point), *hits > 0));
     }
@@ -220,6 +214,13 @@ fn has_event(run: &CompletedRun, is_wanted: impl Fn(EventKind) -> bool) -> bool 
     run.trace.events.iter().any(|event| is_wanted(event.kind))
 }
 
+fn has_drop(run: &CompletedRun, cause: DropReason) -> bool {
+    has_event(
+        run,
+        |kind| matches!(kind, EventKind::Drop { reason, .. } if reason == cause),
+    )
+}
+
 /// Returns whether `kind` sends a leadership transfer. The only other request of its class is empty.
 fn is_transfer_request(kind: EventKind) -> bool {
     let EventKind::Send {
@@ -236,71 +237,85 @@ fn is_transfer_request(kind: EventKind) -> bool {
 /// Returns whether a node had a wanted event after its disk was wiped.
 fn follows_wipe(run: &CompletedRun, is_wanted: impl Fn(EventKind) -> bool) -> bool {
     let mut wiped = HostSet::EMPTY;
-    run.trace.events.iter().any(|event| {
+    for event in &run.trace.events {
         if event.kind == EventKind::Wipe {
             wiped.insert(event.host);
         }
-        wiped.contains(event.host) && is_wanted(event.kind)
-    })
+        if wiped.contains(event.host) && is_wanted(event.kind) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns whether a node was elected while its configuration had a learner.
 fn has_election_with_learner(run: &CompletedRun) -> bool {
     let mut nodes_with_learners = HostSet::EMPTY;
-    run.trace.events.iter().any(|event| {
+    for event in &run.trace.events {
         match event.kind {
             EventKind::Members { learners, .. } if learners.is_empty() => nodes_with_learners.remove(event.host),
             EventKind::Members { .. } => nodes_with_learners.insert(event.host),
-            EventKind::Role { role: Role::Leader, .. } => return nodes_with_learners.contains(event.host),
+            EventKind::Role { role: Role::Leader, .. } if nodes_with_learners.contains(event.host) => return true,
             _ => {}
         }
-        false
-    })
+    }
+    false
 }
 
 /// Returns whether a partition left a node in contact with exactly half of the cluster, itself included.
 fn is_split_in_half(run: &CompletedRun) -> bool {
     let topology = &run.plan.spec.topology;
-    run.plan
-        .faults()
+    let faults = run.plan.faults();
+    let mut partitions = faults
         .iter()
-        .filter(|fault| matches!(fault.kind, FaultKind::Partition(_)))
-        .any(|fault| {
-            let links = affected_links(&fault.kind, topology, None);
-            2 * topology
-                .node_ids()
-                .filter(|node| links.contains(&(HostId(1), *node)))
-                .count()
-                == topology.node_count
-        })
+        .filter(|fault| matches!(fault.kind, FaultKind::Partition(_)));
+
+    partitions.any(|partition| {
+        let cut_links = affected_links(&partition.kind, topology, None);
+        let unreachable = topology
+            .node_ids()
+            .filter(|node| cut_links.contains(&(HostId(1), *node)));
+        2 * unreachable.count() == topology.node_count
+    })
 }
 
 /// Returns whether a request of this kind reached a node with a later term than its sender had.
 fn has_stale_delivery(run: &CompletedRun, kind: MessageKind) -> bool {
-    let (mut terms, mut sent_in) = (BTreeMap::new(), BTreeMap::new());
-    run.trace.events.iter().any(|event| {
-        let term = terms.entry(event.host).or_default();
+    let mut node_terms = BTreeMap::new();
+    let mut request_terms = BTreeMap::new();
+
+    for event in &run.trace.events {
+        let node_term = node_terms.entry(event.host).or_default();
         match event.kind {
-            EventKind::Vote { term: now, .. } => *term = now,
-            EventKind::Send { message, class, .. } if class == kind => drop(sent_in.insert(message, *term)),
-            EventKind::Deliver { message, .. } => return sent_in.get(&message).is_some_and(|sent| *term > *sent),
+            EventKind::Vote { term, .. } => *node_term = term,
+            EventKind::Send { message, class, .. } if class == kind => {
+                request_terms.insert(message, *node_term);
+            }
+            EventKind::Deliver { message, .. } => {
+                let is_stale = request_terms.get(&message).is_some_and(|term| *term < *node_term);
+                if is_stale {
+                    return true;
+                }
+            }
             _ => {}
         }
-        false
-    })
+    }
+    false
 }
 
 /// Returns whether a node was elected with entries that no node had committed (Raft paper, figure 8).
 fn has_leader_with_backlog(run: &CompletedRun) -> bool {
-    let (mut last_indices, mut commit_index) = (BTreeMap::new(), 0);
-    run.trace.events.iter().any(|event| {
+    let mut last_indices = BTreeMap::new();
+    let mut commit_index = 0;
+
+    for event in &run.trace.events {
         let last_index = last_indices.entry(event.host).or_default();
         match event.kind {
             EventKind::Append { at, .. } => *last_index = at.index,
             EventKind::Commit { upto } => commit_index = upto.index.max(commit_index),
-            EventKind::Role { role: Role::Leader, .. } => return *last_index > commit_index,
+            EventKind::Role { role: Role::Leader, .. } if *last_index > commit_index => return true,
             _ => {}
         }
-        false
-    })
+    }
+    false
 }

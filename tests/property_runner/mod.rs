@@ -63,6 +63,7 @@ impl Failure {
         let run = minimize(failed, system);
         let recording = format!("target/schism/{}", recording_file_name(&run.to_recording(), ""));
         save_run(&run, Path::new(&recording)).unwrap();
+
         Failure {
             number,
             run: Box::new(run),
@@ -85,6 +86,7 @@ fn minimize(failed: CompletedRun, system: System) -> CompletedRun {
         jobs: rayon::current_num_threads(),
         simulated_ms: SHRINK_BUDGET_MS,
     };
+
     let shrinker = Shrinker::new(&runner, system.name(), &failed.to_recording().spec).unwrap();
     let minimal = shrinker
         .minimize(shrink::Failure::Check(check), &limits)
@@ -96,6 +98,7 @@ fn minimize(failed: CompletedRun, system: System) -> CompletedRun {
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Failure { number, run, recording } = self;
+
         match run.outcome.most_specific_failure() {
             Some(check) => {
                 writeln!(
@@ -113,6 +116,7 @@ impl fmt::Debug for Failure {
                 run.outcome.inconclusive.join("; ")
             )?,
         }
+
         write!(f, "replay: cargo run -- replay {recording}")
     }
 }

@@ -12,11 +12,9 @@ use schism_kv::{RAFT, RAFT_LOCAL_READS};
 fn assert_violates(name: &str, system: System, check: CheckName) -> Scenario {
     let scenario = load(&format!("sims/assumptions/{name}.toml")).unwrap();
     let outcome = run_expecting(Verdict::Violation, &scenario, system).outcome;
-    assert!(
-        outcome.violates(check) && !outcome.violates(CheckName::Panic),
-        "{:?}",
-        outcome.failed_checks()
-    );
+
+    assert!(outcome.violates(check), "{:?}", outcome.failed_checks());
+    assert!(!outcome.violates(CheckName::Panic), "{:?}", outcome.failed_checks());
     scenario
 }
 

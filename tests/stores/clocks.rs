@@ -45,6 +45,7 @@ fn disk_does_not_depend_on_the_clock() {
         tokio::time::sleep(Duration::from_secs(2)).await;
         host.disk_operation(1).await.unwrap();
     };
+
     assert_eq!(end_time(&faults, write_at_two_seconds), 25);
 }
 
@@ -59,6 +60,7 @@ fn rpc_times_out_by_the_clock_of_the_caller() {
             .await
             .unwrap_err();
     };
+
     assert_eq!(end_time(&faults, call_at_two_seconds), 22);
 }
 

@@ -39,10 +39,9 @@ faults = [{faults}]
     );
     let scenario = Scenario::parse("lives", &text).unwrap();
     let run_spec = scenario.generate(seed).unwrap();
-    simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node))
-        .unwrap()
-        .0
-        .panics
+
+    let (output, _) = simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap();
+    output.panics
 }
 
 /// Opens a node's storage and saves a vote for each of `terms`.
@@ -50,11 +49,8 @@ fn save_votes(device: &MemoryDevice, terms: std::ops::Range<u64>) {
     let database = disk_layout::open_database::<TypeConfig>(device.clone()).unwrap();
     for term in terms {
         let vote = openraft::Vote::new(term, 3.into());
-        disk_layout::write_changes::<TypeConfig>(
-            &database,
-            vec![RaftStateChange::Vote(vote), RaftStateChange::Truncate(0)],
-        )
-        .unwrap();
+        let changes = vec![RaftStateChange::Vote(vote), RaftStateChange::Truncate(0)];
+        disk_layout::write_changes::<TypeConfig>(&database, changes).unwrap();
         database.sync().unwrap();
     }
 }
@@ -65,13 +61,14 @@ fn storage_round_trips_through_reopened_device() {
     for terms in [0..3, 3..2000, 2000..2001] {
         let last = terms.end - 1;
         save_votes(&device, terms);
-        let (disk, machine) = disk_layout::load_node_state::<TypeConfig>(
-            &disk_layout::open_database::<TypeConfig>(device.clone()).unwrap(),
-        )
-        .unwrap();
-        let found = (disk.vote, disk.log.len(), machine.applied);
-        assert_eq!(found, (Some(openraft::Vote::new(last, 3.into())), 0, None));
+
+        let database = disk_layout::open_database::<TypeConfig>(device.clone()).unwrap();
+        let (disk, machine) = disk_layout::load_node_state::<TypeConfig>(&database).unwrap();
+        assert_eq!(disk.vote, Some(openraft::Vote::new(last, 3.into())));
+        assert_eq!(disk.log.len(), 0);
+        assert_eq!(machine.applied, None);
     }
+
     assert!(device.len().unwrap() < 200_000, "compaction should bound the size");
 }
 
@@ -83,10 +80,12 @@ fn foreign_data_is_rejected_and_left_unchanged() {
             .expect("foreign data should be rejected")
             .to_string()
     };
+
     let text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
     let other = MemoryDevice::default();
     drop(schism_core::systems::row_database::Database::open(other.clone(), "schism quorum storage 1").unwrap());
     let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
+
     for (device, found) in [
         (text, "Dear node"),
         (other, "schism quorum storage 1"),
@@ -94,7 +93,9 @@ fn foreign_data_is_rejected_and_left_unchanged() {
     ] {
         let before = device.to_bytes();
         let error = open_error(&device);
-        assert!(error.contains(found) && error.contains("use an empty disk"), "{error}");
+
+        assert!(error.contains(found), "{error}");
+        assert!(error.contains("use an empty disk"), "{error}");
         assert!(device.to_bytes() == before, "{found}");
     }
 }
@@ -125,10 +126,8 @@ fn damage_at_any_byte_is_reported_or_harmless() {
     }
 
     let error = load_vote(with_flipped_bit(end - 100)).unwrap_err().to_string();
-    assert!(
-        error.contains("is corrupt") && error.contains("restore the node from a peer"),
-        "{error}"
-    );
+    assert!(error.contains("is corrupt"), "{error}");
+    assert!(error.contains("restore the node from a peer"), "{error}");
     assert!(load_vote(with_flipped_bit(end)).is_ok(), "a commit record may be torn");
 }
 
@@ -144,17 +143,8 @@ impl Cluster for TornRecordDetector {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        if let Some(copy) = host.durable_disk_copy().filter(|copy| !copy.is_empty().unwrap()) {
-            let bytes = copy.to_bytes();
-            disk_layout::open_database::<TypeConfig>(copy.clone()).unwrap();
-            // Recovery erases whatever follows the journal: a torn record, or a much longer obsolete journal.
-            let erased = copy
-                .to_bytes()
-                .iter()
-                .zip(&bytes)
-                .filter(|(new, old)| new != old)
-                .count();
-            self.has_found.fetch_or((1..8000).contains(&erased), Ordering::Relaxed);
+        if host.durable_disk_copy().is_some_and(|disk| has_torn_record(&disk)) {
+            self.has_found.store(true, Ordering::Relaxed);
         }
         self.cluster.node_process(host)
     }
@@ -162,31 +152,50 @@ impl Cluster for TornRecordDetector {
 
 impl SystemUnderTest for TornRecordDetector {}
 
-#[test]
+/// Recovers `disk`, and returns whether that erased a torn record.
+fn has_torn_record(disk: &MemoryDevice) -> bool {
+    let before = disk.to_bytes();
+    if before.is_empty() {
+        return false;
+    }
+
+    disk_layout::open_database::<TypeConfig>(disk.clone()).unwrap();
+    let after = disk.to_bytes();
+
+    // Recovery erases whatever follows the journal: a torn record, or a much longer obsolete journal.
+    let erased = before.iter().zip(&after).filter(|(old, new)| old != new).count();
+    (1..8000).contains(&erased)
+}
+
+/// Runs `seed`, asserts that it has no violation, and returns whether a node started from a torn record.
 #[expect(clippy::arc_with_non_send_sync, reason = "`RunTarget` holds its cluster in an `Arc`")]
+fn tears_a_record(scenario: &Scenario, seed: u64) -> bool {
+    let target = RAFT.instantiate(&scenario.settings);
+    let detector = Arc::new(TornRecordDetector {
+        cluster: target.cluster,
+        has_found: AtomicBool::new(false),
+    });
+    let target = RunTarget {
+        cluster: detector.clone(),
+        ..target
+    };
+
+    let spec = scenario.generate(seed).unwrap();
+    let run = execute_target(&spec, &target, &RunOptions::default()).unwrap();
+
+    if let Some(violation) = run.outcome.violations.first() {
+        panic!("{} with seed {seed}: {}", scenario.settings.name, violation.certificate);
+    }
+    detector.has_found.load(Ordering::Relaxed)
+}
+
+#[test]
 fn every_fault_scenario_tears_a_record() {
     let scenario = load("every-fault").unwrap().prefer_fast();
     let waits_for_seek = |fault: &Fault| matches!(fault.kind, FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }));
-    let tears_a_record = |seed| {
-        let target = RAFT.instantiate(&scenario.settings);
-        let detector = Arc::new(TornRecordDetector {
-            cluster: target.cluster,
-            has_found: AtomicBool::new(false),
-        });
-        let target = RunTarget {
-            cluster: detector.clone(),
-            ..target
-        };
-        let outcome = execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default())
-            .unwrap()
-            .outcome;
-        if let Some(violation) = outcome.violations.first() {
-            panic!("{} with seed {seed}: {}", scenario.settings.name, violation.certificate);
-        }
-        detector.has_found.load(Ordering::Relaxed)
-    };
     let mut seeds = (0..40).filter(|seed| scenario.generate(*seed).unwrap().faults.iter().any(waits_for_seek));
-    assert!(seeds.any(tears_a_record));
+
+    assert!(seeds.any(|seed| tears_a_record(&scenario, seed)));
 }
 
 /// A run passes only if a write has failed. The node stops unless compaction has made room for that write.
@@ -195,11 +204,14 @@ fn full_disk_stops_a_node_unless_compaction_frees_space() {
     let stops = |at_ms| {
         let mut scenario = load("every-fault").unwrap().prefer_fast();
         let kind = FullDisk { target: "n2".into() };
-        (scenario.nemesis, scenario.faults) = (None, vec![Fault::new(at_ms, Some(2000), kind)]);
+        scenario.nemesis = None;
+        scenario.faults = vec![Fault::new(at_ms, Some(2000), kind)];
+
         let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
         run.outcome.exits.len()
     };
+
     // Until its first compaction, the journal has no obsolete data in front of it.
     assert!(stops(2000) > 0);
     assert_eq!(stops(9000), 0);

@@ -2,7 +2,7 @@
 
 use schism_core::check::CheckName;
 use schism_core::fault::schedule::MessageChaos;
-use schism_core::run::{CompletedRun, LivenessResult, RunOptions, RunOutcome, run};
+use schism_core::run::{CompletedRun, LivenessResult, RunOptions, run};
 use schism_core::scenario::Scenario;
 use schism_core::trace::{EventKind, HostId, KeyScope, Role};
 use schism_kv::DUAL_PRIMARY;
@@ -38,45 +38,39 @@ fn scenario(sites: &str, faults: &str) -> Scenario {
 /// Runs a seed, and asserts that the clients are served and the replicas converge after the faults.
 fn run_to_recovery(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run(scenario, DUAL_PRIMARY, seed, &RunOptions::default()).unwrap();
-    let RunOutcome {
-        liveness,
-        converged,
-        violations,
-        ..
-    } = &run.outcome;
-    assert!(
-        *liveness == LivenessResult::Ok && *converged == Some(true),
-        "seed {seed}: {violations:?}"
-    );
+
+    let violations = &run.outcome.violations;
+    assert_eq!(run.outcome.liveness, LivenessResult::Ok, "seed {seed}: {violations:?}");
+    assert_eq!(run.outcome.converged, Some(true), "seed {seed}: {violations:?}");
     run
 }
 
 /// Like [`run_to_recovery`], but also asserts that the run is linearizable and loses no writes.
 fn run_safely(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run_to_recovery(scenario, seed);
-    let RunOutcome {
-        linearizable,
-        lost_acked_writes,
-        violations,
-        ..
-    } = &run.outcome;
-    assert_eq!(
-        (*linearizable, *lost_acked_writes),
-        (Some(true), 0),
-        "seed {seed}: {violations:?}"
-    );
+
+    let violations = &run.outcome.violations;
+    assert_eq!(run.outcome.linearizable, Some(true), "seed {seed}: {violations:?}");
+    assert_eq!(run.outcome.lost_acked_writes, 0, "seed {seed}: {violations:?}");
     run
 }
 
-/// Returns the latest term and holder of both shards.
-fn holders(run: &CompletedRun) -> [(u64, HostId); 2] {
+/// The node that holds a shard in a term.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Holder {
+    term: u64,
+    node: HostId,
+}
+
+/// Returns the latest holder of both shards.
+fn holders(run: &CompletedRun) -> [Holder; 2] {
     [0, 1].map(KeyScope::Shard).map(|shard| {
         let roles = run.trace.events.iter().filter_map(|event| match event.kind {
             EventKind::Role {
                 role: Role::Leader,
                 scope,
                 term,
-            } if scope == shard => Some((term, event.host)),
+            } if scope == shard => Some(Holder { term, node: event.host }),
             _ => None,
         });
         roles.max().unwrap()
@@ -90,16 +84,13 @@ fn assert_linearizable_without_faults(seeds: std::ops::Range<u64>, messages: Mes
         scenario.settings.messages = messages;
 
         let run = run_safely(&scenario, seed);
-        let acked = run
-            .history
-            .operations
-            .iter()
-            .filter(|operation| operation.outcome().is_some())
-            .count();
-        let acked_fraction = acked as f64 / run.history.operations.len() as f64;
+
+        let operations = &run.history.operations;
+        let acked = operations.iter().filter(|operation| operation.outcome().is_some());
+        let acked_fraction = acked.count() as f64 / operations.len() as f64;
         assert!(acked_fraction > 0.97, "seed {seed}: {acked_fraction}");
         assert_eq!(
-            holders(&run).map(|(term, _)| term),
+            holders(&run).map(|holder| holder.term),
             [0, 0],
             "seed {seed}: expected no takeover"
         );
@@ -120,14 +111,15 @@ fn is_linearizable_with_lost_reordered_and_duplicated_messages() {
 fn long_partition_always_causes_split_brain() {
     for seed in 0..20 {
         let run = run_to_recovery(&scenario(TWO_SITES, LONG_PARTITION), seed);
+
         assert_eq!(run.outcome.linearizable, Some(false), "seed {seed}");
         assert!(
             run.outcome.violates(CheckName::SplitBrain),
             "seed {seed}: no certificate"
         );
         assert_eq!(
-            holders(&run).map(|(_, node)| node.0),
-            [1, 4],
+            holders(&run).map(|holder| holder.node),
+            [HostId(1), HostId(4)],
             "seed {seed}: shards should be handed back"
         );
     }
@@ -157,11 +149,10 @@ fn holder_crash_loses_no_writes() {
     let crash = "{ fault = 'crash', at_ms = 2500, for_ms = 3000, target = 'n1' }";
     for seed in 0..20 {
         let run = run_safely(&scenario(TWO_SITES, crash), seed);
-        assert_eq!(
-            holders(&run)[0],
-            (2, HostId(1)),
-            "seed {seed}: expected a takeover and a handback"
-        );
+
+        let [holder, _] = holders(&run);
+        assert_eq!(holder.term, 2, "seed {seed}: expected a takeover and a handback");
+        assert_eq!(holder.node, HostId(1), "seed {seed}");
     }
 }
 

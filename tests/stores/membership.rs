@@ -21,12 +21,13 @@ fn voter_with_a_new_disk_is_added_again_and_counts_towards_a_majority() {
         { fault = "wipe", target = "n1", at_ms = 1000, for_ms = 200 },
         { fault = "crash", target = "n2", at_ms = 3500 },"#;
     let run = passing_run(3, faults);
-    assert!(
-        run.history
-            .operations
-            .iter()
-            .any(|write| write.is_acknowledged_write() && write.start_ns > 4_000_000_000)
-    );
+
+    let mut writes = run
+        .history
+        .operations
+        .iter()
+        .filter(|operation| operation.is_acknowledged_write());
+    assert!(writes.any(|write| write.start_ns > 4_000_000_000));
 }
 
 /// n1 was once the only voter. It is isolated while that configuration is the latest one on its new disk.
@@ -48,13 +49,10 @@ fn node_with_a_new_disk_does_not_elect_itself_while_it_replays_the_log() {
         _ => None,
     });
     assert_eq!(voters.last().unwrap(), "n1");
-    assert_eq!(
-        tenures(&run.trace)
-            .iter()
-            .filter(|tenure| tenure.node == HostId(1))
-            .count(),
-        1
-    );
+
+    let tenures = tenures(&run.trace);
+    let tenures_of_n1 = tenures.iter().filter(|tenure| tenure.node == HostId(1));
+    assert_eq!(tenures_of_n1.count(), 1);
 }
 
 #[test]
@@ -111,10 +109,9 @@ fn node_that_refuses_a_damaged_journal_need_not_converge() {
             r#"{{ fault = "corrupt_file", target = "n2", truncate = {truncate}, at_ms = 2000, for_ms = 200 }}"#
         );
         let exits = passing_run(3, &damage).outcome.exits;
-        assert!(
-            exits.len() > 1 && exits.iter().all(|exit| exit.contains("is corrupt")),
-            "{exits:?}"
-        );
+
+        assert!(exits.len() > 1, "{exits:?}");
+        assert!(exits.iter().all(|exit| exit.contains("is corrupt")), "{exits:?}");
     }
 }
 

@@ -27,17 +27,18 @@ struct EmptyStore(StorageMedium);
 
 impl StoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStore {
     async fn build(&self) -> Result<((), LogStore, KvStateMachine), StorageError<TypeConfig>> {
-        let queue = (self.0 == StorageMedium::Disk).then(|| {
-            let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::default()).unwrap();
-            WriteQueue::new(current_host(), database, disk_layout::write_changes)
-        });
+        let queue = match self.0 {
+            StorageMedium::Memory => None,
+            StorageMedium::Disk => {
+                let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::default()).unwrap();
+                Some(WriteQueue::new(current_host(), database, disk_layout::write_changes))
+            }
+        };
+
         let state = Arc::default();
         let log = LogStore::new(Arc::clone(&state), queue.clone());
-        Ok((
-            (),
-            log,
-            KvStateMachine::new(current_host(), Default::default(), state, queue),
-        ))
+        let machine = KvStateMachine::new(current_host(), Default::default(), state, queue);
+        Ok(((), log, machine))
     }
 }
 
@@ -52,21 +53,17 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
             op,
         };
         let put = command(1, Op::Put { key: Key(0), value: 1 });
+        let cas = Op::Cas {
+            key: Key(0),
+            expected: Some(1),
+            new: 2,
+        };
+
         vec![
             Entry::new_membership(log_id(0), Membership::new_with_defaults(vec![[1.into()].into()], [])),
             Entry::new_blank(log_id(1)),
             Entry::new_normal(log_id(2), put),
-            Entry::new_normal(
-                log_id(3),
-                command(
-                    2,
-                    Op::Cas {
-                        key: Key(0),
-                        expected: Some(1),
-                        new: 2,
-                    },
-                ),
-            ),
+            Entry::new_normal(log_id(3), command(2, cas)),
             Entry::new_normal(log_id(4), put),
         ]
     }
@@ -104,6 +101,7 @@ fn storage_passes_the_test_suites_of_openraft() {
                 std::future::pending().await
             })
         });
+
         assert!(
             results.try_recv().is_ok(),
             "the suites did not finish on {medium:?}: {panics:?}"
@@ -113,21 +111,15 @@ fn storage_passes_the_test_suites_of_openraft() {
 
 /// Runs three nodes under one fault at 2 s, and asserts that the run passes.
 fn run_under(system: System, fault: &str) -> CompletedRun {
-    run_expecting(
-        Verdict::Pass,
-        &scenario_with(3, &format!("{{ at_ms = 2000, {fault} }}")),
-        system,
-    )
+    let scenario = scenario_with(3, &format!("{{ at_ms = 2000, {fault} }}"));
+    run_expecting(Verdict::Pass, &scenario, system)
 }
 
 /// Returns the events of [`run_under`] from the fault onwards.
 fn events_under(system: System, fault: &str) -> Vec<Event> {
-    run_under(system, fault)
-        .trace
-        .events
-        .into_iter()
-        .filter(|event| event.t_ns >= 2_000_000_000)
-        .collect()
+    let mut events = run_under(system, fault).trace.events;
+    events.retain(|event| event.t_ns >= 2_000_000_000);
+    events
 }
 
 fn first_leader(events: &[Event]) -> &Event {
@@ -140,6 +132,7 @@ fn first_leader(events: &[Event]) -> &Event {
 #[test]
 fn pre_vote_keeps_an_isolated_follower_from_raising_the_term() {
     let events = events_under(RAFT, r#"for_ms = 3000, fault = "isolate", target = "n3""#);
+
     assert!(events.iter().any(|event| matches!(
         event.kind,
         EventKind::Send {
@@ -166,6 +159,7 @@ fn request_for_a_vote_is_repeated_before_the_next_election_timeout() {
             }
         )
     };
+
     let sent_ns: Vec<u64> = events.iter().filter(is_request).map(|event| event.t_ns).collect();
     assert!(sent_ns[1] - sent_ns[0] < 100_000_000, "{sent_ns:?}");
 }
@@ -183,6 +177,7 @@ fn follower_does_not_redirect_clients_to_a_silent_leader() {
             .filter(|(reply, ns)| *ns > after_ns && *reply == ClientReply::Refused { hint: Some(HostId(1)) })
             .count()
     };
+
     assert!(redirects_to_n1(2_000_000_000) > 0);
     assert_eq!(redirects_to_n1(2_650_000_000), 0);
 }
@@ -190,6 +185,7 @@ fn follower_does_not_redirect_clients_to_a_silent_leader() {
 #[test]
 fn replaced_leader_does_not_campaign_when_it_restarts() {
     let events = events_under(RAFT, r#"for_ms = 3000, fault = "crash", target = "n1""#);
+
     assert_ne!(first_leader(&events).host, HostId(1));
     assert_eq!(
         events.iter().find(|event| matches!(
@@ -207,7 +203,8 @@ fn replaced_leader_does_not_campaign_when_it_restarts() {
 fn removed_leader_transfers_leadership_before_any_timer_expires() {
     let events = events_under(RAFT, r#"for_ms = 3000, fault = "membership", voters = ["n2", "n3"]"#);
     let elected = first_leader(&events);
-    assert!(elected.host != HostId(1) && elected.t_ns < 2_600_000_000, "{elected:?}");
+    assert_ne!(elected.host, HostId(1));
+    assert!(elected.t_ns < 2_600_000_000, "{elected:?}");
 }
 
 #[test]
@@ -226,6 +223,7 @@ fn leader_replicates_over_links_that_are_slower_than_its_heartbeat() {
 #[test]
 fn restarted_leader_does_not_resume_its_term() {
     let events = events_under(RAFT, r#"for_ms = 5, fault = "power_loss", target = "n1""#);
+
     let first = events
         .iter()
         .find(|event| matches!(event.kind, EventKind::Acknowledge { .. }))
@@ -236,6 +234,7 @@ fn restarted_leader_does_not_resume_its_term() {
 #[test]
 fn restoring_a_volatile_state_machine_is_not_recorded_as_a_received_snapshot() {
     let events = events_under(RAFT_MEMORY, r#"for_ms = 200, fault = "crash", target = "n3""#);
+
     assert!(
         events
             .iter()
@@ -261,6 +260,7 @@ fn entry_is_recorded_as_durable_only_when_it_is_flushed() {
             _ => None,
         })
     };
+
     let (entry, at_follower_ns) = appends(2).nth(5).unwrap();
     let (_, at_leader_ns) = appends(1).find(|(at, _)| *at == entry).unwrap();
     assert!(

@@ -11,12 +11,23 @@ const TRANSCRIPTS: [(&str, &str); 2] = [
 /// The maximum length of a transcript, in lines.
 const MAX_LINES: usize = 36;
 
-/// Splits a page into the text before the transcript, the transcript, and the rest.
-fn split<'a>(text: &'a str, command: &str) -> (&'a str, &'a str, &'a str) {
+/// A page, divided at the start and the end of a transcript.
+struct PageParts<'a> {
+    before: &'a str,
+    shown: &'a str,
+    after: &'a str,
+}
+
+fn split<'a>(text: &'a str, command: &str) -> PageParts<'a> {
     let start = format!("```console\n$ cargo run -- {command}\n");
     let body_start = text.find(&start).expect("the page should show the command") + start.len();
     let end = body_start + text[body_start..].find("```").unwrap();
-    (&text[..body_start], &text[body_start..end], &text[end..])
+
+    PageParts {
+        before: &text[..body_start],
+        shown: &text[body_start..end],
+        after: &text[end..],
+    }
 }
 
 #[test]
@@ -29,7 +40,8 @@ fn transcripts_are_up_to_date() {
 fn check_transcript(page: &str, command: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
     let text = std::fs::read_to_string(&path).unwrap().replace("\r\n", "\n");
-    let (before, shown, after) = split(&text, command);
+    let PageParts { before, shown, after } = split(&text, command);
+
     let mut process = Command::new(env!("CARGO_BIN_EXE_schism-kv"));
     let output = process.args(command.split(' ')).arg("--ascii").output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
@@ -37,6 +49,7 @@ fn check_transcript(page: &str, command: &str) {
         printed.lines().count() <= MAX_LINES,
         "`cargo run -- {command}` prints too much for {page}:\n{printed}"
     );
+
     if shown == printed {
         return;
     }
@@ -44,13 +57,21 @@ fn check_transcript(page: &str, command: &str) {
         std::fs::write(&path, format!("{before}{printed}{after}")).unwrap();
         return;
     }
-    let pairs = shown.lines().chain(["(end)"]).zip(printed.lines().chain(["(end)"]));
-    let changes = pairs
-        .filter(|(old, new)| old != new)
-        .map(|(old, new)| format!("- {old}\n+ {new}\n"));
+
     panic!(
         "`cargo run -- {command}` no longer prints what {page} shows:\n{}\
          Fix any other failing test first. If the change is intended, run: BLESS=1 cargo test --test stores readme",
-        String::from_iter(changes)
+        changed_lines(shown, &printed)
     );
+}
+
+/// Formats the lines that differ, as in a diff.
+fn changed_lines(old: &str, new: &str) -> String {
+    let old_lines = old.lines().chain(["(end)"]);
+    let new_lines = new.lines().chain(["(end)"]);
+    old_lines
+        .zip(new_lines)
+        .filter(|(old, new)| old != new)
+        .map(|(old, new)| format!("- {old}\n+ {new}\n"))
+        .collect()
 }

@@ -17,11 +17,11 @@ fn committed_recordings_replay_identically() {
         .env("CARGO", "")
         .output()
         .unwrap();
-    let (out, err) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+
+    let out = String::from_utf8_lossy(&output.stdout);
+    let err = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{out}{err}");
+
     let lines = out
         .lines()
         .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
@@ -30,7 +30,8 @@ fn committed_recordings_replay_identically() {
         .count();
     assert!(
         changed == 0,
-        "the verdicts are unchanged, but {changed} of the recordings diverged: see `cargo run -- replay sims/regressions`.\n\
+        "the verdicts are unchanged, but {changed} of the recordings diverged: \
+         see `cargo run -- replay sims/regressions`.\n\
          Fix any other failing test first. If the change is intended, add --update to that command."
     );
     assert!(

@@ -30,6 +30,19 @@ impl From<&str> for Target {
     }
 }
 
+impl From<HostId> for Target {
+    /// Names a node. The name of a client host depends on the [`Topology`].
+    fn from(node: HostId) -> Target {
+        Target(node.to_string())
+    }
+}
+
+impl From<TargetRole> for Target {
+    fn from(role: TargetRole) -> Target {
+        role.name().into()
+    }
+}
+
 /// The specification of a site, as given in a scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteSpec {
