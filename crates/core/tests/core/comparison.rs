@@ -1,12 +1,12 @@
 //! Tests of comparisons, and of the expectations of a scenario.
 
-use crate::fixtures::{SPLIT_BRAIN, passing_run, scenario};
+use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run, scenario};
 use schism_core::check::CheckName;
 use schism_core::check::{Certificate, Violation};
 use schism_core::compare::{CompletionStatus, compare_runs, unmet_expectations};
 use schism_core::history::OperationStatus;
 use schism_core::plan::generate_for_all;
-use schism_core::run::{CompletedRun, LivenessResult, RunOutcome, System, SystemComparison, Verdict};
+use schism_core::run::{LivenessResult, RunOutcome, System, SystemComparison, Verdict};
 use schism_core::run::{OperationCounts, SiteAvailability};
 use schism_core::scenario::{ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, load};
 use schism_kv::{DUAL_PRIMARY, RAFT};
@@ -19,6 +19,7 @@ fn compare_with_unknown_outcomes(violations: Vec<Violation>) -> SystemComparison
         operation.status = OperationStatus::Info;
     }
     changed.outcome.violations = violations;
+
     compare_runs(vec![passing_run(), changed])
 }
 
@@ -33,8 +34,11 @@ fn first_differences_have_the_lowest_ids() {
         check: CheckName::SplitBrain,
         certificate,
     }]);
+
     let available = comparison.first_availability_difference.unwrap();
-    assert_eq!((available.operation, available.client), (115, 0));
+    assert_eq!(available.operation, 115);
+    assert_eq!(available.client, 0);
+
     let results: Vec<_> = available
         .results
         .iter()
@@ -44,17 +48,17 @@ fn first_differences_have_the_lowest_ids() {
         results,
         [(CompletionStatus::Ok, Some("n1")), (CompletionStatus::Info, None)]
     );
+
     assert_eq!(comparison.first_safety_difference.unwrap().operation, 167);
 }
 
 #[test]
 fn latency_is_not_a_difference() {
     let mut slower = passing_run();
-    slower
-        .history
-        .operations
-        .iter_mut()
-        .for_each(|operation| operation.end_ns += 1);
+    for operation in &mut slower.history.operations {
+        operation.end_ns += 1;
+    }
+
     let comparison = compare_runs(vec![passing_run(), slower]);
     assert_eq!(comparison.first_availability_difference, None);
     assert_eq!(comparison.first_safety_difference, None);
@@ -65,52 +69,84 @@ fn different_results_without_a_violation_are_not_unsafe() {
     assert_eq!(compare_with_unknown_outcomes(Vec::new()).first_safety_difference, None);
 }
 
+/// Returns the descriptions of the expectations of `scenario` that `outcome` does not meet.
+fn unmet(scenario: &Scenario, outcome: &RunOutcome) -> String {
+    let unmet = unmet_expectations(&scenario.settings, outcome);
+    unmet.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+}
+
+/// Returns the scenario with a changed expectation for Raft.
+fn expecting_of_raft(change: impl FnOnce(&mut SystemExpectation)) -> Scenario {
+    let mut scenario = scenario();
+    change(scenario.settings.expect.get_mut("raft").unwrap());
+    scenario
+}
+
 #[test]
-fn each_kind_of_unmet_expectation_is_reported() {
+fn built_in_expectations_are_met() {
     assert!(SPLIT_BRAIN.as_expected, "{:?}", SPLIT_BRAIN.unexpected);
-    let (mut scenario, mut runs) = (scenario(), SPLIT_BRAIN.runs.clone());
-    let unmet = |scenario: &Scenario, run: &CompletedRun| {
-        let unmet = unmet_expectations(&scenario.settings, &run.outcome);
-        unmet.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
-    };
-    assert_eq!(unmet(&scenario, &runs[0]), "");
+    assert_eq!(unmet(&scenario(), &passing_run().outcome), "");
+}
+
+#[test]
+fn unexpected_violation_is_reported() {
+    let mut scenario = scenario();
+    let outcome = failing_run().outcome;
 
     scenario
         .settings
         .expect
         .insert("dual-primary".into(), SystemExpectation::default());
-    assert!(unmet(&scenario, &runs[1]).contains("was expected to be safe, but: n1 (term 0) acknowledged"));
+    assert!(unmet(&scenario, &outcome).contains("was expected to be safe, but: n1 (term 0) acknowledged"));
+
     scenario.settings.expect.remove("dual-primary");
     assert!(
-        unmet(&scenario, &runs[1]).contains("was expected to be safe"),
+        unmet(&scenario, &outcome).contains("was expected to be safe"),
         "safety is the default"
     );
+}
 
-    let raft = scenario.settings.expect.get_mut("raft").unwrap();
-    raft.safety = ExpectedSafety::Violated;
-    assert!(unmet(&scenario, &runs[0]).contains("was expected to violate safety"));
-    scenario.settings.expect.get_mut("raft").unwrap().safety = ExpectedSafety::Holds;
-    scenario.settings.expect.get_mut("raft").unwrap().live = Some(false);
-    assert!(unmet(&scenario, &runs[0]).contains("was not expected to recover"));
-    scenario.settings.expect.get_mut("raft").unwrap().live = None;
-    runs[0].outcome.liveness = LivenessResult::Failed;
-    assert!(unmet(&scenario, &runs[0]).contains("was expected to recover"));
-    runs[0].outcome.liveness = LivenessResult::Ok;
-    scenario.settings.expect.get_mut("raft").unwrap().strands_majority = true;
-    assert!(unmet(&scenario, &runs[0]).contains("despite a connected majority"));
+#[test]
+fn unexpected_safety_is_reported() {
+    let scenario = expecting_of_raft(|raft| raft.safety = ExpectedSafety::Violated);
+    assert!(unmet(&scenario, &passing_run().outcome).contains("was expected to violate safety"));
+}
+
+#[test]
+fn unexpected_liveness_result_is_reported() {
+    let mut outcome = passing_run().outcome;
+
+    let scenario = expecting_of_raft(|raft| raft.live = Some(false));
+    assert!(unmet(&scenario, &outcome).contains("was not expected to recover"));
+
+    let scenario = expecting_of_raft(|raft| raft.live = None);
+    outcome.liveness = LivenessResult::Failed;
+    assert!(unmet(&scenario, &outcome).contains("was expected to recover"));
+}
+
+#[test]
+fn unexpected_result_for_a_connected_majority_is_reported() {
+    let stranding = expecting_of_raft(|raft| raft.strands_majority = true);
+    let mut outcome = passing_run().outcome;
+    assert!(unmet(&stranding, &outcome).contains("despite a connected majority"));
+
     let certificate = Certificate {
         finding: "n1 and n2 were connected".into(),
         ..Certificate::default()
     };
-    runs[0].outcome.violations.push(Violation {
+    outcome.violations.push(Violation {
         check: CheckName::ConnectedMajority,
         certificate,
     });
-    assert_eq!(unmet(&scenario, &runs[0]), "");
-    scenario.settings.expect.get_mut("raft").unwrap().strands_majority = false;
-    assert!(unmet(&scenario, &runs[0]).contains("available during faults, but: n1 and n2"));
-    runs[0].outcome.violations.clear();
 
+    assert_eq!(unmet(&stranding, &outcome), "");
+    assert!(unmet(&scenario(), &outcome).contains("available during faults, but: n1 and n2"));
+}
+
+#[test]
+fn availability_outside_its_bounds_is_reported() {
+    let scenario = scenario();
+    let mut outcome = passing_run().outcome;
     let availability = |site: &str, served_in_time| SiteAvailability {
         site: site.into(),
         during: "faults".into(),
@@ -123,17 +159,17 @@ fn each_kind_of_unmet_expectation_is_reported() {
             unserved: 200 - served_in_time,
         },
     };
-    runs[0].outcome.availability = vec![availability("east", 119), availability("west", 11)];
-    let both = unmet(&scenario, &runs[0]);
-    assert!(
-        both.contains("at least 60.0 % of the operations at east")
-            && both.contains("at most 5.0 % of the operations at west"),
-        "{both}"
-    );
-    runs[0].outcome.availability = vec![availability("east", 120), availability("west", 10)];
-    assert_eq!(unmet(&scenario, &runs[0]), "");
-    runs[0].outcome.availability.pop();
-    assert!(unmet(&scenario, &runs[0]).contains("no operation was offered at west"));
+
+    outcome.availability = vec![availability("east", 119), availability("west", 11)];
+    let both = unmet(&scenario, &outcome);
+    assert!(both.contains("at least 60.0 % of the operations at east"), "{both}");
+    assert!(both.contains("at most 5.0 % of the operations at west"), "{both}");
+
+    outcome.availability = vec![availability("east", 120), availability("west", 10)];
+    assert_eq!(unmet(&scenario, &outcome), "");
+
+    outcome.availability.pop();
+    assert!(unmet(&scenario, &outcome).contains("no operation was offered at west"));
 }
 
 #[test]
@@ -144,11 +180,13 @@ fn tolerance_applies_to_systems_that_inherit_expectations() {
         system: "raft-memory".into(),
         ..passing_run().outcome
     };
+
     outcome.violations.push(Violation {
         check: CheckName::ConnectedMajority,
         certificate: Certificate::default(),
     });
     assert_eq!(unmet_expectations(&scenario.settings, &outcome).len(), 1);
+
     let known = SweepTolerance {
         unavailable_percent: 5,
         inconclusive_percent: 0,
@@ -179,8 +217,10 @@ fn inconclusive_run_is_not_as_expected() {
     let mut runs = SPLIT_BRAIN.runs.clone();
     runs[0].outcome.verdict = Verdict::Inconclusive;
     runs[0].outcome.inconclusive = vec!["too few operations".into()];
+
     let comparison = compare_runs(runs);
-    assert!(!comparison.as_expected && comparison.unexpected.is_empty());
+    assert!(!comparison.as_expected);
+    assert!(comparison.unexpected.is_empty());
     assert_eq!(comparison.inconclusive, ["raft: too few operations"]);
 }
 

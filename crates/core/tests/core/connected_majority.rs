@@ -4,13 +4,15 @@ use schism_core::run::{RunOptions, run};
 use schism_core::scenario::Scenario;
 use schism_kv::RAFT;
 
-/// Heartbeats do not use the disk, so no follower starts an election. The leader reaches only two followers, so
-/// every write needs its disk.
-#[test]
-fn slow_leader_is_reported_despite_unrelated_faults() {
-    let violations = |more: &str| {
-        let text = format!(
-            r#"
+/// Runs five nodes whose leader has a slow disk from 5 s to 20 s, with `other_faults` in the same period. Returns the
+/// certificates of the violations.
+fn violations(other_faults: &[&str]) -> String {
+    let more: String = other_faults
+        .iter()
+        .map(|fault| format!(", {{ at_ms = 5000, for_ms = 15000, {fault} }}"))
+        .collect();
+    let text = format!(
+        r#"
 version = 1
 name = "slow"
 title = "Slow"
@@ -21,36 +23,36 @@ faults = [
   {{ at_ms = 5000, for_ms = 15000, fault = "partition", groups = [["n1"], ["n4", "n5"]] }},
   {{ at_ms = 5000, for_ms = 15000, fault = "slow_disk", target = "@leader", extra_ms = 500 }}{more}
 ]"#
-        );
-        let scenario = Scenario::parse("slow", &text).unwrap();
-        let run = run(&scenario, RAFT, 0, &RunOptions::default()).expect("the run should complete");
-        let messages = run
-            .outcome
-            .violations
-            .into_iter()
-            .map(|violations| violations.certificate.to_string());
-        messages.collect::<Vec<_>>().join("; ")
-    };
-    let during = |fault: &str| format!(", {{ at_ms = 5000, for_ms = 15000, {fault} }}");
-    let expected_suffix = "; n1 was the leader throughout, despite a fault: disk of n1 slower by 500 ms";
-    let (alone, hidden) = (
-        violations(""),
-        violations(&during(
-            r#"fault = "partition", groups = [["n5"], ["east.clients", "west.clients"]]"#,
-        )),
     );
+
+    let scenario = Scenario::parse("slow", &text).unwrap();
+    let run = run(&scenario, RAFT, 0, &RunOptions::default()).expect("the run should complete");
+
+    let violations = run.outcome.violations.iter();
+    let certificates: Vec<String> = violations.map(|violation| violation.certificate.to_string()).collect();
+    certificates.join("; ")
+}
+
+/// Heartbeats do not use the disk, so no follower starts an election. The leader reaches only two followers, so
+/// every write needs its disk.
+#[test]
+fn slow_leader_is_reported_despite_unrelated_faults() {
+    let expected_suffix = "; n1 was the leader throughout, despite a fault: disk of n1 slower by 500 ms";
+
+    let alone = violations(&[]);
     assert!(
-        alone.starts_with("n2, n3, n4 and n5 formed a connected majority") && alone.ends_with(expected_suffix),
+        alone.starts_with("n2, n3, n4 and n5 formed a connected majority"),
         "{alone}"
     );
+    assert!(alone.ends_with(expected_suffix), "{alone}");
+
+    let hidden = violations(&[r#"fault = "partition", groups = [["n5"], ["east.clients", "west.clients"]]"#]);
     assert!(
-        hidden.starts_with("n2, n3 and n4 formed a connected majority") && hidden.ends_with(expected_suffix),
+        hidden.starts_with("n2, n3 and n4 formed a connected majority"),
         "{hidden}"
     );
-    let crashes = ["n4", "n5"].map(|node| during(&format!(r#"fault = "crash", target = "{node}""#)));
-    assert_eq!(
-        violations(&crashes.concat()),
-        "",
-        "without the slow node there is no majority"
-    );
+    assert!(hidden.ends_with(expected_suffix), "{hidden}");
+
+    let crashes = [r#"fault = "crash", target = "n4""#, r#"fault = "crash", target = "n5""#];
+    assert_eq!(violations(&crashes), "", "without the slow node there is no majority");
 }

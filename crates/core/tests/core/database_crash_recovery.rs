@@ -14,9 +14,35 @@ use std::time::Duration;
 /// The counts that a node's processes recovered and synced.
 #[derive(Default)]
 struct Observations {
-    /// For each process, the count that it recovered and the last count that was synced before it started.
-    recovered: Vec<(u64, u64)>,
+    recovered: Vec<Recovery>,
     synced: u64,
+}
+
+/// The start of one process.
+#[derive(Debug, Clone)]
+struct Recovery {
+    /// The count that the process found on disk.
+    count: u64,
+    /// The last count that was synced before it started.
+    synced: u64,
+}
+
+impl Recovery {
+    /// Returns whether the process found the synced count, or the one that was being written.
+    fn has_synced_count(&self) -> bool {
+        (self.synced..=self.synced + 1).contains(&self.count)
+    }
+}
+
+/// Returns the number in `row`, or 0 if there is no such row.
+fn read_number(database: &Database, row: &str) -> u64 {
+    let Some(bytes) = database.read(|rows| rows.get(row.as_bytes()).cloned()) else {
+        return 0;
+    };
+    String::from_utf8(bytes)
+        .unwrap()
+        .parse()
+        .expect("the row should hold a number")
 }
 
 fn set(row: &str, value: &str) -> RowChange {
@@ -29,32 +55,26 @@ fn set(row: &str, value: &str) -> RowChange {
 /// Increments a persistent counter forever, writing `size` bytes of padding with each increment.
 async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations>) -> Result<(), DatabaseOpenError> {
     let database = Database::open(host.disk(), "count 1")?;
-    let text = |row: &str| database.read(|rows| rows.get(row.as_bytes()).cloned());
-    let read = |row| {
-        text(row).map_or(0, |text| {
-            String::from_utf8(text)
-                .unwrap()
-                .parse()
-                .expect("the row should hold a number")
-        })
-    };
-    let (mut number, before): (u64, u64) = (read("count"), read("before"));
-    assert_eq!(read("together"), number, "writes should be atomic");
+    let mut number = read_number(&database, "count");
+    let before = read_number(&database, "before");
+    assert_eq!(read_number(&database, "together"), number, "writes should be atomic");
     assert!(
         (number..=number + 1).contains(&before),
         "{before} was written before {number}"
     );
-    {
-        let mut observations = observations.lock().unwrap();
-        let synced = observations.synced;
-        observations.recovered.push((number, synced));
-    }
+
+    let synced = observations.lock().unwrap().synced;
+    let recovery = Recovery { count: number, synced };
+    observations.lock().unwrap().recovered.push(recovery);
+
     loop {
         number += 1;
-        let (count, removed) = (number.to_string(), format!("gone {number}").into_bytes());
+        let count = number.to_string();
         database.write(vec![set("before", &count)])?;
         database.write(vec![set(&format!("large {}", number % 3), &"x".repeat(size))])?;
         database.write(vec![set("count", &count), set("together", &count)])?;
+
+        let removed = format!("gone {number}").into_bytes();
         database.write(vec![RowChange::Set {
             row: removed.clone(),
             value: vec![1],
@@ -63,6 +83,7 @@ async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations
             first: removed.clone(),
             last: removed,
         }])?;
+
         host.sleep(Duration::from_millis(10)).await;
         database.sync()?;
         observations.lock().unwrap().synced = number;
@@ -74,7 +95,7 @@ const LARGE_PADDING: usize = 40_000;
 
 /// Runs the counter under `faults` and returns the recovered and synced count of each process. The seed determines
 /// which parts of a torn write reach the disk.
-fn recovered_counts(faults: &str, size: usize, seed: u64) -> Vec<(u64, u64)> {
+fn recovered_counts(faults: &str, size: usize, seed: u64) -> Vec<Recovery> {
     let observations = Arc::<Mutex<Observations>>::default();
     let shared = observations.clone();
     let node = move |host: Host| -> ProcessFuture {
@@ -85,6 +106,7 @@ fn recovered_counts(faults: &str, size: usize, seed: u64) -> Vec<(u64, u64)> {
             std::future::pending().await
         })
     };
+
     let text = format!(
         r#"
 version = 1
@@ -98,6 +120,7 @@ faults = [{faults}]
     );
     let run_spec = Scenario::parse("lives", &text).unwrap().generate(seed).unwrap();
     simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap();
+
     let observations = observations.lock().unwrap();
     observations.recovered.clone()
 }
@@ -106,22 +129,16 @@ faults = [{faults}]
 fn synced_data_survives_power_loss_at_any_operation() {
     // Each round has five writes and a sync, plus three operations if it compacts.
     for at in (1..140).step_by(9) {
-        let recovered = recovered_counts(
-            &format!(
-                r#"{{ fault = "power_loss", at_ms = 1000, for_ms = 1000, target = "n1", torn = true, at_operation = {at} }},
-               {{ fault = "power_loss", at_ms = 3000, for_ms = 100, target = "n1", torn = true }}"#
-            ),
-            LARGE_PADDING,
-            5,
-        );
-        assert_eq!(recovered.len(), 3, "operation {at}: {recovered:?}");
-        for (count, synced) in &recovered {
-            assert!((*synced..=synced + 1).contains(count), "operation {at}: {recovered:?}");
-        }
-        assert!(
-            recovered[1].0 > 20 && recovered[2].0 > recovered[1].0,
-            "operation {at}: {recovered:?}"
-        );
+        let power = r#"fault = "power_loss", target = "n1", torn = true"#;
+        let first = format!("{{ {power}, at_ms = 1000, for_ms = 1000, at_operation = {at} }}");
+        let second = format!("{{ {power}, at_ms = 3000, for_ms = 100 }}");
+        let recovered = recovered_counts(&format!("{first}, {second}"), LARGE_PADDING, 5);
+
+        let context = format!("operation {at}: {recovered:?}");
+        assert_eq!(recovered.len(), 3, "{context}");
+        assert!(recovered.iter().all(Recovery::has_synced_count), "{context}");
+        assert!(recovered[1].count > 20, "{context}");
+        assert!(recovered[2].count > recovered[1].count, "{context}");
     }
 }
 
@@ -132,7 +149,7 @@ fn power_loss_during_creation_leaves_usable_disk() {
         let power = r#"fault = "power_loss", at_ms = 0, for_ms = 500, target = "n1", torn = true"#;
         let recovered = recovered_counts(&format!("{{ {power}, at_operation = {at} }}"), LARGE_PADDING, seed);
         assert!(
-            recovered.last().is_some_and(|(count, _)| *count <= 1),
+            recovered.last().is_some_and(|last| last.count <= 1),
             "operation {at}, seed {seed}: {recovered:?}"
         );
     }
@@ -146,8 +163,9 @@ fn recovered_data_is_durable() {
         let crash = r#"fault = "crash", at_ms = 1000, for_ms = 5, target = "n1""#;
         let power = r#"fault = "power_loss", at_ms = 1010, for_ms = 100, target = "n1", torn = true"#;
         let recovered = recovered_counts(&format!("{{ {crash} }}, {{ {power} }}"), 10, seed);
+
         assert_eq!(recovered.len(), 3, "seed {seed}: {recovered:?}");
-        assert!(recovered[2].0 >= recovered[1].0, "seed {seed}: {recovered:?}");
+        assert!(recovered[2].count >= recovered[1].count, "seed {seed}: {recovered:?}");
     }
 }
 
@@ -158,11 +176,7 @@ fn transient_read_corruption_is_retried() {
         .map(|at| format!(r#"{{ fault = "crash", at_ms = {at}, for_ms = 100, target = "n1" }}"#))
         .join(", ");
     let recovered = recovered_counts(&format!("{corrupt_reads}, {crashes}"), LARGE_PADDING, 5);
+
     assert_eq!(recovered.len(), 5, "{recovered:?}");
-    assert!(
-        recovered
-            .iter()
-            .all(|(count, synced)| (*synced..=synced + 1).contains(count)),
-        "{recovered:?}"
-    );
+    assert!(recovered.iter().all(Recovery::has_synced_count), "{recovered:?}");
 }

@@ -35,7 +35,7 @@ fn stale_read_is_explained_by_the_partition_the_election_and_the_logs() {
     assert!(positions.is_sorted(), "{steps:#?}");
     assert!(steps[position("acknowledges")].is_evidence);
 
-    // The deposed leader lacks the entries of its successor.
+    // The deposed leader lacks the entries of its successor. The table has a column for each node, named in its first row.
     let rows = logs.unwrap().rows;
     let successor = rows[0].iter().rposition(|name| name.ends_with("leader")).unwrap();
     assert_eq!(rows[0][1], "n1 leader");

@@ -1,11 +1,11 @@
 //! Tests of how overlapping faults combine to affect messages and disks.
 
 use crate::fixtures::replay;
-use schism_core::fault::kinds::DiskErrors;
+use schism_core::fault::kinds::{DiskErrors, Membership};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
-use schism_core::scenario::{Scenario, load};
-use schism_core::trace::{DropReason, EventKind, HostId, MessageId};
+use schism_core::scenario::{CoveragePoint, Scenario, load};
+use schism_core::trace::{EventKind, HostId, MessageId};
 use schism_engines::systems::PRIMARY_BACKUP_ASYNC;
 use schism_kv::RAFT;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,26 +33,25 @@ for_ms = 1000
 groups = [["east"], ["west"]]
 "#;
 
-/// Returns two values for each held message: the time in milliseconds at which it was held, and the outcome of each of
-/// its copies. An outcome is the drop reason, or `None` if the copy was delivered.
-fn held_message_outcomes(run: &CompletedRun) -> BTreeMap<MessageId, (u64, Vec<Option<DropReason>>)> {
-    let mut outcomes_by_message = BTreeMap::new();
+/// Returns, for each message that was held during `period_ns`, whether any of its copies arrived.
+fn held_messages(run: &CompletedRun, period_ns: std::ops::Range<u64>) -> BTreeMap<MessageId, bool> {
+    let mut has_arrived = BTreeMap::new();
     for event in &run.trace.events {
-        if let EventKind::Hold { message, .. } = event.kind {
-            outcomes_by_message.insert(message, (event.t_ns / 1_000_000, Vec::new()));
+        if let EventKind::Hold { message, .. } = event.kind
+            && period_ns.contains(&event.t_ns)
+        {
+            has_arrived.insert(message, false);
         }
     }
+
     for event in &run.trace.events {
-        let (message, outcome) = match event.kind {
-            EventKind::Deliver { message, .. } | EventKind::Discard { message, .. } => (message, None),
-            EventKind::Drop { message, reason, .. } => (message, Some(reason)),
-            _ => continue,
-        };
-        if let Some((_, copies)) = outcomes_by_message.get_mut(&message) {
-            copies.push(outcome);
+        if let EventKind::Deliver { message, .. } | EventKind::Discard { message, .. } = event.kind
+            && has_arrived.contains_key(&message)
+        {
+            has_arrived.insert(message, true);
         }
     }
-    outcomes_by_message
+    has_arrived
 }
 
 #[test]
@@ -60,29 +59,19 @@ fn partition_overrides_hold() {
     let scenario = Scenario::parse("hold-and-partition", HOLD_AND_PARTITION).unwrap();
     let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
     assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);
-    let outcomes = held_message_outcomes(&run);
-    let held = |from_ms: u64, until_ms: u64| {
-        outcomes
-            .values()
-            .filter(move |(at, _)| (from_ms..until_ms).contains(at))
-    };
-    assert!(
-        held(1000, 2000).count() > 10,
-        "messages should be held before the partition"
-    );
-    for (at_ms, outcome) in held(1000, 2000) {
-        assert!(
-            !outcome.contains(&None),
-            "a message held at {at_ms} ms should not survive the partition: {outcome:?}"
-        );
+
+    let before = held_messages(&run, 1_000_000_000..2_000_000_000);
+    assert!(before.len() > 10, "messages should be held before the partition");
+    for (message, has_arrived) in before {
+        assert!(!has_arrived, "{message:?} should not survive the partition");
     }
-    assert_eq!(
-        held(2000, 3000).count(),
-        0,
-        "during the partition, messages should be dropped instead of held"
-    );
+
+    let during = held_messages(&run, 2_000_000_000..3_000_000_000);
+    assert_eq!(during.len(), 0, "messages should be dropped instead of held");
+
+    let after = held_messages(&run, 3_000_000_000..4_000_000_000);
     assert!(
-        held(3000, 4000).any(|(_, outcome)| outcome.contains(&None)),
+        after.values().any(|has_arrived| *has_arrived),
         "messages held after the partition should eventually arrive"
     );
 }
@@ -100,6 +89,7 @@ fn each_disk_error_fails_its_own_operation() {
         };
         let fault = |n: &u64| Fault::new(2000, Some(6000), error(n));
         scenario.faults = operations.iter().map(fault).collect();
+
         let run = run(&scenario, RAFT, 2, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.violations.len(), 0);
         run.trace
@@ -108,10 +98,11 @@ fn each_disk_error_fails_its_own_operation() {
             .filter(|event| event.kind == EventKind::Crash && event.host.index() == 2)
             .count()
     };
-    assert_eq!(
-        [&[5][..], &[100], &[5, 100], &[100, 5]].map(count_crashes),
-        [1, 1, 2, 2]
-    );
+
+    assert_eq!(count_crashes(&[5]), 1);
+    assert_eq!(count_crashes(&[100]), 1);
+    assert_eq!(count_crashes(&[5, 100]), 2);
+    assert_eq!(count_crashes(&[100, 5]), 2);
 }
 
 #[test]
@@ -126,14 +117,12 @@ fn docs_list_default_nemesis_ranges() {
 /// The schedule contains only a membership change and its reversal.
 #[test]
 fn membership_changes_and_reverts_by_joint_consensus() {
-    use schism_core::fault::kinds::Membership;
-    use schism_core::scenario::CoveragePoint;
-    use schism_core::trace::{EventKind, HostSet};
     let mut scenario = load("every-fault").unwrap();
     scenario.nemesis = None;
     scenario.workload.operations = 400;
     let voters = ["n1", "n2", "n3"].map(|name| Target(name.into())).to_vec();
     scenario.faults = vec![Fault::new(4000, Some(6000), Membership::from_voters(voters))];
+
     let changed = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
     assert_eq!(
         changed.outcome.verdict,
@@ -142,19 +131,22 @@ fn membership_changes_and_reverts_by_joint_consensus() {
         changed.outcome.violations
     );
     assert!(changed.outcome.coverage[&CoveragePoint::MembersChanged] >= 2);
-    let mut sizes: Vec<(usize, bool)> = changed
-        .trace
-        .events
-        .iter()
-        .filter_map(|event| match event.kind {
-            EventKind::Members { voters, joint, .. } => Some((voters.len(), joint != HostSet::EMPTY)),
-            _ => None,
-        })
-        .collect();
-    sizes.dedup();
-    sizes.sort_unstable();
-    sizes.dedup();
-    assert_eq!(sizes, [(3, false), (3, true), (5, false), (5, true)]);
+
+    let mut uniform_sizes = BTreeSet::new();
+    let mut joint_sizes = BTreeSet::new();
+    for event in &changed.trace.events {
+        let EventKind::Members { voters, joint, .. } = event.kind else {
+            continue;
+        };
+        if joint.is_empty() {
+            uniform_sizes.insert(voters.len());
+        } else {
+            joint_sizes.insert(voters.len());
+        }
+    }
+    assert_eq!(uniform_sizes, [3, 5].into());
+    assert_eq!(joint_sizes, [3, 5].into());
+
     // For a system with static membership, the run is inconclusive.
     let fixed = run(&scenario, PRIMARY_BACKUP_ASYNC, 1, &RunOptions::default())
         .unwrap()
@@ -171,10 +163,10 @@ fn membership_changes_and_reverts_by_joint_consensus() {
 
 #[test]
 fn missed_coverage_point_makes_run_inconclusive() {
-    use schism_core::scenario::CoveragePoint;
     let mut scenario = load("split-brain").unwrap();
     scenario.workload.operations = 300;
     scenario.coverage = vec![CoveragePoint::SnapshotInstalled, CoveragePoint::LeaderPaused];
+
     let outcome = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap().outcome;
     assert_eq!(outcome.verdict, Verdict::Inconclusive);
     assert!(
@@ -186,24 +178,15 @@ fn missed_coverage_point_makes_run_inconclusive() {
     );
 }
 
-/// The first fault moves the leadership away from n1, so that the roles are not those at startup.
-#[test]
-fn link_faults_can_connect_the_leader_and_a_follower() {
-    let one_way = |from, to| format!(r#"fault = "one_way", from = ["{from}"], to = ["{to}"]"#);
-    for faults in [
-        vec![one_way("@leader", "@follower"), one_way("@follower", "@leader")],
-        vec![r#"fault = "messages", from = ["@leader"], to = ["@follower"], loss_ppm = 1000000"#.to_owned()],
-        vec![r#"fault = "partition", groups = [["@follower"], ["@leader"]]"#.to_owned()],
-        vec![r#"fault = "flapping", groups = [["@leader"], ["@follower"]], down_ms = 1000, up_ms = 1"#.to_owned()],
-        vec![r#"fault = "hold", a = ["@leader"], b = ["@follower"]"#.to_owned()],
-        vec![r#"fault = "latency", a = ["@follower"], b = ["@leader"], extra_ms = 1000"#.to_owned()],
-    ] {
-        let faults: String = faults
-            .iter()
-            .map(|fault| format!("{{ at_ms = 5000, for_ms = 1000, {fault} }},"))
-            .collect();
-        let text = format!(
-            r#"version = 1
+/// Runs three nodes under `faults` from 5 s to 6 s. Before that, a crash moves the leadership away from n1, so that the
+/// roles are not those at startup.
+fn run_after_failover(faults: &[&str]) -> CompletedRun {
+    let faults: String = faults
+        .iter()
+        .map(|fault| format!("{{ at_ms = 5000, for_ms = 1000, {fault} }},"))
+        .collect();
+    let text = format!(
+        r#"version = 1
             name = "roles"
             title = "The link between the leader and a follower fails"
             sim = "fast"
@@ -211,38 +194,61 @@ fn link_faults_can_connect_the_leader_and_a_follower() {
             timing = {{ duration_ms = 7000 }}
             workload = {{ operations = 150, start_ms = 500, keys = 2 }}
             faults = [{{ at_ms = 1000, for_ms = 3000, fault = "crash", target = "n1" }}, {faults}]"#
-        );
-        let scenario = Scenario::parse("roles", &text).unwrap();
-        let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
-        assert_eq!(
-            run.outcome.verdict,
-            Verdict::Pass,
-            "{faults}: {:?}",
-            run.outcome.inconclusive
-        );
-        let targets = schism_core::compare::resolved_role_targets(&run);
-        let leader = &targets[0].host;
-        assert_ne!(leader, "n1");
-        assert!(
-            targets
-                .chunks(2)
-                .all(|pair| pair[0].host == *leader && pair[1].host == "n1"),
-            "{targets:?}"
-        );
-        let during = run
-            .trace
-            .events
-            .iter()
-            .filter(|event| (5_050_000_000..6_000_000_000).contains(&event.t_ns));
-        let receivers: BTreeSet<&str> = during
-            .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if run.trace.name(from) == leader))
-            .map(|event| run.trace.name(event.host))
-            .collect();
-        assert!(
-            receivers.len() == 2 && !receivers.contains("n1"),
-            "{faults}: {receivers:?}"
-        );
-        assert_eq!(replay(&run, RAFT).outcome.digest, run.outcome.digest);
+    );
+
+    let scenario = Scenario::parse("roles", &text).unwrap();
+    run(&scenario, RAFT, 1, &RunOptions::default()).unwrap()
+}
+
+/// Asserts that `faults` keep the leader's messages from the follower n1, and from no other host.
+fn assert_only_follower_is_unreachable(faults: &[&str]) {
+    let run = run_after_failover(faults);
+    assert_eq!(
+        run.outcome.verdict,
+        Verdict::Pass,
+        "{faults:?}: {:?}",
+        run.outcome.inconclusive
+    );
+
+    // Each fault lists the leader, and then the follower.
+    let targets = schism_core::compare::resolved_role_targets(&run);
+    let leader = &targets[0].host;
+    assert_ne!(leader, "n1");
+    for pair in targets.chunks(2) {
+        assert_eq!(pair[0].host, *leader, "{targets:?}");
+        assert_eq!(pair[1].host, "n1", "{targets:?}");
+    }
+
+    let during = run
+        .trace
+        .events
+        .iter()
+        .filter(|event| (5_050_000_000..6_000_000_000).contains(&event.t_ns));
+    let receivers: BTreeSet<&str> = during
+        .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if run.trace.name(from) == leader))
+        .map(|event| run.trace.name(event.host))
+        .collect();
+    assert_eq!(receivers.len(), 2, "{faults:?}: {receivers:?}");
+    assert!(!receivers.contains("n1"), "{faults:?}: {receivers:?}");
+
+    assert_eq!(replay(&run, RAFT).outcome.digest, run.outcome.digest);
+}
+
+#[test]
+fn link_faults_can_connect_the_leader_and_a_follower() {
+    assert_only_follower_is_unreachable(&[
+        r#"fault = "one_way", from = ["@leader"], to = ["@follower"]"#,
+        r#"fault = "one_way", from = ["@follower"], to = ["@leader"]"#,
+    ]);
+
+    for fault in [
+        r#"fault = "messages", from = ["@leader"], to = ["@follower"], loss_ppm = 1000000"#,
+        r#"fault = "partition", groups = [["@follower"], ["@leader"]]"#,
+        r#"fault = "flapping", groups = [["@leader"], ["@follower"]], down_ms = 1000, up_ms = 1"#,
+        r#"fault = "hold", a = ["@leader"], b = ["@follower"]"#,
+        r#"fault = "latency", a = ["@follower"], b = ["@leader"], extra_ms = 1000"#,
+    ] {
+        assert_only_follower_is_unreachable(&[fault]);
     }
 }
 
@@ -264,6 +270,7 @@ faults = [
 "#;
     let scenario = Scenario::parse("wipe", text).unwrap().prefer_fast();
     let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
+
     let at_n3 = run
         .trace
         .events

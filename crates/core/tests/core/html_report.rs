@@ -9,10 +9,10 @@ use schism_viewer::html_page::csp_hash_source;
 
 fn render_sample(title: &str) -> String {
     let mut comparison = SPLIT_BRAIN.clone();
-    comparison
-        .runs
-        .iter_mut()
-        .for_each(|run| run.spec.settings.title = title.into());
+    for run in &mut comparison.runs {
+        run.spec.settings.title = title.into();
+    }
+
     render_html_report(
         &comparison.runs,
         Some(&comparison),
@@ -76,6 +76,7 @@ fn card_shows_verdict_witness_and_digest() {
         ..
     } = run.outcome;
     let text = render_html_report(std::slice::from_ref(&run), None, "schism run split-brain --seed 7");
+
     for part in [
         "data-verdict=\"violation\"",
         "violation, as expected",
@@ -101,6 +102,7 @@ fn no_verdict_is_unexpected_without_an_expectation() {
             "schism compare split-brain --seed 7",
         )
     };
+
     scenario.settings.expect.get_mut("dual-primary").unwrap().safety = ExpectedSafety::Holds;
     let text = render(&scenario);
     assert!(text.contains("violation, not as expected</span>"), "{text}");
@@ -108,12 +110,11 @@ fn no_verdict_is_unexpected_without_an_expectation() {
         text.contains("Not as expected: dual-primary was expected to be safe"),
         "{text}"
     );
+
     scenario.settings.expect.clear();
     let text = render(&scenario);
-    assert!(
-        text.contains("violation</span>") && !text.contains("as expected"),
-        "{text}"
-    );
+    assert!(text.contains("violation</span>"), "{text}");
+    assert!(!text.contains("as expected"), "{text}");
 }
 
 #[test]
@@ -121,5 +122,6 @@ fn availability_states_what_each_figure_counts() {
     let text = render_html_report(&[fixtures::passing_run()], None, "").replace('\n', " ");
     let start = "Availability during the partition (6 s to 18 s): west (2 of 5 nodes), 0 % (0 of 293); east (3 of 5";
     let end = " of 1200). Availability counts requests served within 2 s and before the period ends.";
-    assert!(text.contains(start) && text.contains(end), "{text}");
+    assert!(text.contains(start), "{text}");
+    assert!(text.contains(end), "{text}");
 }

@@ -46,6 +46,7 @@ fn deferred_or_probabilistic_fault_may_never_fire() {
         assert!(did_not_fire(&format!("{fault} = {unlikely}")), "{fault} = {unlikely}");
         assert!(!did_not_fire(&format!("{fault} = {likely}")), "{fault} = {likely}");
     }
+
     assert!(!did_not_fire(r#"fault = "disk_errors", target = "n1""#));
     assert!(!did_not_fire(r#"fault = "messages", jitter_ms = 3"#));
 }
@@ -55,11 +56,13 @@ fn unheld_role_matters_only_if_no_other_fault_fired() {
     let leader_fault = |at_ms: u64, kind: &str| {
         format!(r#"{{ at_ms = {at_ms}, for_ms = 900, fault = "{kind}", target = "@leader" }}"#)
     };
+
     let alone = outcome(&leader_fault(1, "crash")).inconclusive;
     assert!(
         alone[0].starts_with("had no effect because no node held the role: crash of @leader"),
         "{alone:?}"
     );
+
     let after_another = outcome(&[leader_fault(4000, "crash"), leader_fault(4100, "pause")].join(", ")).inconclusive;
     assert_eq!(after_another, Vec::<String>::new());
 }
@@ -67,30 +70,32 @@ fn unheld_role_matters_only_if_no_other_fault_fired() {
 #[test]
 fn redundant_fault_is_reported_as_having_no_effect() {
     let crash = r#"fault = "crash", target = "n3""#;
-    let down = [
+    let on_crashed_node = [
         crash,
         r#"fault = "pause", target = "n3""#,
         r#"fault = "clock", target = "n3", offset_ms = 500"#,
         r#"fault = "slow_disk", target = "n3", extra_ms = 500"#,
     ];
-    for fault in down {
+    for fault in on_crashed_node {
         assert!(
             reasons_when_nested(crash, fault).starts_with("had no effect: "),
             "{fault}"
         );
     }
-    let idle = [
+
+    let changing_nothing = [
         r#"fault = "isolate", target = "n3""#,
         r#"fault = "latency", a = ["n1"], b = ["n1"], extra_ms = 900"#,
         r#"fault = "membership", voters = ["n1", "n2", "n3"]"#,
     ];
-    for fault in idle {
+    for fault in changing_nothing {
         assert!(
             reasons_when_nested(crash, fault).starts_with("had no effect: "),
             "{fault}"
         );
     }
-    let two = [
+
+    let both_effective = [
         (crash, r#"fault = "power_loss", target = "n3""#),
         (crash, r#"fault = "clock", target = "n3", drift_ppm = 100000"#),
         (r#"fault = "pause", target = "n3""#, crash),
@@ -99,7 +104,7 @@ fn redundant_fault_is_reported_as_having_no_effect() {
             r#"fault = "isolate", target = "n2""#,
         ),
     ];
-    for (first, second) in two {
+    for (first, second) in both_effective {
         assert_eq!(reasons_when_nested(first, second), "", "{second}");
     }
 }

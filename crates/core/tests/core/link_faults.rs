@@ -17,9 +17,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-const FRAME: usize = 0;
-const SEGMENT: usize = 1;
-const DATAGRAM: usize = 2;
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Transport {
+    Frame,
+    Segment,
+    Datagram,
+}
 
 /// The period during which the fault is active.
 const WINDOW_MS: std::ops::Range<u64> = 1000..2000;
@@ -28,8 +31,24 @@ const LATENCY_MS: u64 = 10;
 const SEND_INTERVAL_MS: u64 = 50;
 const UNTIL_MS: u64 = 4000;
 
-/// The arrival times of each message in milliseconds, by kind and number.
-type Arrivals = Arc<Mutex<BTreeMap<(usize, u8), Vec<u64>>>>;
+/// The arrival times of each message in milliseconds, by transport and number.
+#[derive(Clone, Default)]
+struct Arrivals(Arc<Mutex<BTreeMap<Transport, ArrivalsByNumber>>>);
+
+type ArrivalsByNumber = BTreeMap<u8, Vec<u64>>;
+
+impl Arrivals {
+    fn record(&self, host: &Host, transport: Transport, number: u8) {
+        let mut arrivals = self.0.lock().unwrap();
+        let times = arrivals.entry(transport).or_default().entry(number).or_default();
+        times.push(host.now_ns() / 1_000_000);
+    }
+
+    fn times(&self, transport: Transport, number: u8) -> Vec<u64> {
+        let arrivals = self.0.lock().unwrap();
+        arrivals[&transport].get(&number).cloned().unwrap_or_default()
+    }
+}
 
 /// `n2` sends to `n1`. The other nodes exist for faults that need more hosts.
 async fn process(host: Host, arrivals: Arrivals, simulator: SimulatorKind) {
@@ -42,36 +61,31 @@ async fn process(host: Host, arrivals: Arrivals, simulator: SimulatorKind) {
 }
 
 async fn receive(host: Host, arrivals: Arrivals) {
-    let record = move |host: &Host, kind, number| {
-        arrivals
-            .lock()
-            .unwrap()
-            .entry((kind, number))
-            .or_default()
-            .push(host.now_ns() / 1_000_000);
-    };
-    let (server, record_arrival) = (host.clone(), record.clone());
-    host.spawn(async move {
-        let owner = server.clone();
-        let handler = Rc::new(move |incoming: RpcRequest| {
-            if incoming.kind == MessageKind::Other {
-                record_arrival(&owner, FRAME, incoming.payload[0]);
-            }
-            Box::pin(async { Some(Vec::new()) }) as Pin<Box<dyn Future<Output = Option<Vec<u8>>>>>
-        });
-        server.serve(handler).await.unwrap();
-    });
-    let (reader, record_arrival) = (host.clone(), record.clone());
-    host.spawn(async move {
-        let mut stream = reader.listen(80).unwrap().accept().await;
-        while let Ok(number) = stream.read_u8().await {
-            record_arrival(&reader, SEGMENT, number);
-        }
-    });
+    host.spawn(receive_frames(host.clone(), arrivals.clone()));
+    host.spawn(receive_segments(host.clone(), arrivals.clone()));
+
     let socket = host.bind_datagram_socket(Some(53)).unwrap();
     loop {
         let number = socket.receive().await.bytes[0];
-        record(&host, DATAGRAM, number);
+        arrivals.record(&host, Transport::Datagram, number);
+    }
+}
+
+async fn receive_frames(host: Host, arrivals: Arrivals) {
+    let receiver = host.clone();
+    let handler = Rc::new(move |incoming: RpcRequest| {
+        if incoming.kind == MessageKind::Other {
+            arrivals.record(&receiver, Transport::Frame, incoming.payload[0]);
+        }
+        Box::pin(async { Some(Vec::new()) }) as Pin<Box<dyn Future<Output = Option<Vec<u8>>>>>
+    });
+    host.serve(handler).await.unwrap();
+}
+
+async fn receive_segments(host: Host, arrivals: Arrivals) {
+    let mut stream = host.listen(80).unwrap().accept().await;
+    while let Ok(number) = stream.read_u8().await {
+        arrivals.record(&host, Transport::Segment, number);
     }
 }
 
@@ -80,10 +94,12 @@ async fn send(host: Host, simulator: SimulatorKind) {
     host.sleep(Duration::from_millis(100)).await;
     let mut stream = host.connect("n1", 80).await.unwrap();
     let socket = host.bind_datagram_socket(None).unwrap();
+
     for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
         let at_ns = u64::from(number) * SEND_INTERVAL_MS * 1_000_000;
         let wait_ns = at_ns.saturating_sub(host.now_ns());
         host.sleep(Duration::from_nanos(wait_ns)).await;
+
         let transport = host.transport();
         host.spawn(async move {
             let timeout = Duration::from_millis(2 * LATENCY_MS + 80);
@@ -91,11 +107,13 @@ async fn send(host: Host, simulator: SimulatorKind) {
                 .call(HostId(1), MessageKind::Other, vec![number], timeout, None)
                 .await;
         });
+
         if simulator == SimulatorKind::Fast {
             stream.write_all(&[number]).await.unwrap();
             socket.send(&[number], (HostId(1), 53));
         }
     }
+
     // Closing the stream is not part of the test.
     std::mem::forget(stream);
 }
@@ -116,47 +134,50 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
         WINDOW_MS.start,
         WINDOW_MS.end - WINDOW_MS.start,
     );
+
     let arrivals = Arrivals::default();
     let scenario = Scenario::parse("links", &text).unwrap_or_else(|error| panic!("{fault}: {error:?}"));
     let shared = arrivals.clone();
     let workload = move |host: Host| -> ProcessFuture { Box::pin(process(host, shared.clone(), simulator)) };
     let run_spec = scenario.with_simulator(simulator).generate(3).unwrap();
     simulate(&RunPlan::new(&run_spec).spec, &Rc::new(workload)).unwrap();
-    let arrivals = arrivals.lock().unwrap().clone();
-    let kinds = if simulator == SimulatorKind::Fast {
-        &[FRAME, SEGMENT, DATAGRAM][..]
+
+    let transports = if simulator == SimulatorKind::Fast {
+        &[Transport::Frame, Transport::Segment, Transport::Datagram][..]
     } else {
-        &[FRAME]
+        &[Transport::Frame]
     };
-    let outcomes_for = |&kind: &usize| {
-        let mut outcomes = BTreeSet::new();
-        for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
-            let sent_ms = u64::from(number) * SEND_INTERVAL_MS;
-            let times = arrivals.get(&(kind, number)).map_or(&[][..], Vec::as_slice);
-            let outcome = match times {
-                [] => "dropped",
-                [_, _, ..] => "duplicated",
-                [at_ms] if (LATENCY_MS..=LATENCY_MS + 2).contains(&(at_ms - sent_ms)) => "in time",
-                [at_ms] if *at_ms < WINDOW_MS.end => "late",
-                _ => "after the fault",
-            };
-            if WINDOW_MS.contains(&sent_ms) {
-                outcomes.insert(outcome);
-            } else if (500..WINDOW_MS.start - LATENCY_MS).contains(&sent_ms) {
-                assert_eq!(
-                    outcome, "in time",
-                    "{fault}: number {number} of kind {kind} before the fault: {times:?}"
-                );
-            } else if sent_ms > WINDOW_MS.end + 1500 {
-                assert_eq!(
-                    outcome, "in time",
-                    "{fault}: number {number} of kind {kind} long after the fault: {times:?}"
-                );
-            }
+    transports
+        .iter()
+        .map(|transport| outcomes_during(fault, &arrivals, *transport))
+        .collect()
+}
+
+/// Lists the outcomes of the messages that were sent during `fault`. Asserts that those before it and long after it
+/// arrived in time.
+fn outcomes_during(fault: &str, arrivals: &Arrivals, transport: Transport) -> String {
+    let mut outcomes = BTreeSet::new();
+    for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
+        let sent_ms = u64::from(number) * SEND_INTERVAL_MS;
+        let times = arrivals.times(transport, number);
+        let outcome = match times.as_slice() {
+            [] => "dropped",
+            [_, _, ..] => "duplicated",
+            [at_ms] if (LATENCY_MS..=LATENCY_MS + 2).contains(&(at_ms - sent_ms)) => "in time",
+            [at_ms] if *at_ms < WINDOW_MS.end => "late",
+            _ => "after the fault",
+        };
+
+        let is_before = (500..WINDOW_MS.start - LATENCY_MS).contains(&sent_ms);
+        let is_long_after = sent_ms > WINDOW_MS.end + 1500;
+        if WINDOW_MS.contains(&sent_ms) {
+            outcomes.insert(outcome);
+        } else if is_before || is_long_after {
+            assert_eq!(outcome, "in time", "{fault}: {transport:?} {number}: {times:?}");
         }
-        outcomes.into_iter().collect::<Vec<_>>().join(", ")
-    };
-    kinds.iter().map(outcomes_for).collect()
+    }
+
+    outcomes.into_iter().collect::<Vec<_>>().join(", ")
 }
 
 /// The expected outcomes for frames, segments and datagrams under each fault.
@@ -225,11 +246,16 @@ fn each_link_fault_has_expected_effect_on_each_message_kind() {
         }
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+}
+
+#[test]
+fn each_link_fault_has_expected_outcomes() {
     let covered = |name: &str| {
         EXPECTED_OUTCOMES
             .iter()
             .any(|(fault, _)| fault.contains(&format!("fault = \"{name}\"")))
     };
+
     for descriptor in FaultKind::DESCRIPTORS {
         let is_link_fault = matches!(
             descriptor.family,
@@ -253,6 +279,7 @@ fn datagram_under_turmoil_is_an_error() {
             }
         })
     };
+
     let scenario = schism_core::scenario::load("seat-14c").unwrap();
     let run_spec = scenario.generate(3).unwrap();
     let (output, ()) = simulate(&RunPlan::new(&run_spec).spec, &Rc::new(sender)).unwrap();
@@ -275,6 +302,7 @@ fn clients_reach_the_majority_although_a_follower_names_the_old_leader() {
         faults = [{ fault = "partition", groups = [["n1", "n2"], ["n3", "n4", "n5"]], at_ms = 3000 }]
     "#;
     let scenario = Scenario::parse("the test", text).unwrap();
+
     let outcome = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default())
         .unwrap()
         .outcome;

@@ -28,6 +28,7 @@ fn sim_config(duration_ms: u64) -> SimulationSpec {
         is_witness: false,
     };
     let topology = Topology::from_sites([site]);
+
     SimulationSpec {
         simulator: schism_core::sim::SimulatorKind::Turmoil,
         seed: 1,
@@ -51,8 +52,10 @@ fn livelocked_node_panics() {
         1,
         "the restart a second later is after the end of the run"
     );
+
     let panic = &output.panics[0];
-    assert_eq!((panic.host, panic.t_ns), (HostId(1), 0));
+    assert_eq!(panic.host, HostId(1));
+    assert_eq!(panic.t_ns, 0);
     assert!(
         panic
             .message
@@ -67,7 +70,9 @@ fn livelocked_node_panics() {
 fn flooding(host: Host) -> ProcessFuture {
     Box::pin(async move {
         loop {
-            (0..50_000).for_each(|_| host.record(EventKind::Sync { writes: 1 }));
+            for _ in 0..50_000 {
+                host.record(EventKind::Sync { writes: 1 });
+            }
             host.sleep(Duration::from_millis(1)).await;
         }
     })
@@ -78,6 +83,7 @@ fn run_exceeding_event_limit_is_aborted() {
     let error = simulate(&sim_config(3_600_000), &Rc::new(flooding))
         .err()
         .expect("the run should exceed the event limit");
+
     assert!(
         matches!(
             error,

@@ -37,11 +37,14 @@ fn count_rejected_extremes(file: &str) -> usize {
     let text = RunInput::parse("valid", file, None).unwrap().to_toml();
     let is_digit = |character: char| character.is_ascii_digit();
     let mut rejected = 0;
-    for (start, _) in text
+    let number_starts = text
         .match_indices(is_digit)
-        .filter(|(start, _)| !text[..*start].ends_with(is_digit))
-    {
-        let (before, after) = (&text[..start], text[start..].trim_start_matches(is_digit));
+        .map(|(start, _)| start)
+        .filter(|start| !text[..*start].ends_with(is_digit));
+
+    for start in number_starts {
+        let before = &text[..start];
+        let after = text[start..].trim_start_matches(is_digit);
         let line = before.lines().next_back().unwrap();
         // The digits after the point of a fraction are not an integer.
         if line.starts_with("at_") && line.ends_with('.') {
@@ -57,18 +60,21 @@ fn count_rejected_extremes(file: &str) -> usize {
                 UNBOUNDED.iter().any(|allowed| line.contains(allowed)),
                 "`{line}{extreme}` should be rejected"
             );
-
-            let seed = input.recording().map_or(7, |recording| recording.spec.seed);
-            for system in [RAFT, DUAL_PRIMARY] {
-                let spec = generate(input.clone(), system, seed).unwrap();
-                let outcome = execute(&spec, system, &RunOptions::default()).unwrap().outcome;
-                assert!(
-                    !outcome.violates(CheckName::Panic),
-                    "`{line}{extreme}`: {:?}",
-                    outcome.violations
-                );
-            }
+            assert_runs_without_panic(&input, &format!("{line}{extreme}"));
         }
     }
     rejected
+}
+
+fn assert_runs_without_panic(input: &RunInput, changed_line: &str) {
+    let seed = input.recording().map_or(7, |recording| recording.spec.seed);
+    for system in [RAFT, DUAL_PRIMARY] {
+        let spec = generate(input.clone(), system, seed).unwrap();
+        let outcome = execute(&spec, system, &RunOptions::default()).unwrap().outcome;
+        assert!(
+            !outcome.violates(CheckName::Panic),
+            "`{changed_line}`: {:?}",
+            outcome.violations
+        );
+    }
 }

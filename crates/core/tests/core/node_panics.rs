@@ -50,6 +50,7 @@ fn panic_is_a_violation_even_if_all_other_checks_pass() {
         ..fixtures::scenario()
     };
     let spec = scenario.generate(7).unwrap();
+
     let outcome_with = |panics| {
         let cluster = RAFT.instantiate(&spec.settings).cluster;
         let cluster = (Box::new(PanickingCluster { cluster, panics }) as Box<dyn Cluster>).into();
@@ -62,24 +63,19 @@ fn panic_is_a_violation_even_if_all_other_checks_pass() {
             .expect("the run should complete")
             .outcome
     };
+
     let healthy = outcome_with(false);
-    assert_eq!(
-        (healthy.verdict, healthy.failed_checks()),
-        (Verdict::Pass, vec![]),
-        "{:?}",
-        healthy.inconclusive
-    );
+    assert_eq!(healthy.verdict, Verdict::Pass, "{:?}", healthy.inconclusive);
+    assert_eq!(healthy.failed_checks(), []);
+
     let panicked = outcome_with(true);
-    assert_eq!(
-        (panicked.verdict, panicked.failed_checks()),
-        (Verdict::Violation, vec![CheckName::Panic])
-    );
+    assert_eq!(panicked.verdict, Verdict::Violation);
+    assert_eq!(panicked.failed_checks(), [CheckName::Panic]);
+
     let Certificate { finding, nodes, .. } = &panicked.violations[0].certificate;
     let explanation = finding.to_string();
-    assert!(
-        explanation.starts_with("n5 panicked at 1.0") && explanation.ends_with("injected panic"),
-        "{explanation}"
-    );
+    assert!(explanation.starts_with("n5 panicked at 1.0"), "{explanation}");
+    assert!(explanation.ends_with("injected panic"), "{explanation}");
     assert_eq!(nodes, &[HostId(5)]);
     assert_ne!(healthy.digest, panicked.digest);
 }

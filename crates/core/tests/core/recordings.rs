@@ -38,10 +38,9 @@ fn outcome_round_trips_through_json() {
     let run = fixtures::failing_run();
     let text = outcome_to_json_line(&run.outcome);
     let value: Value = serde_json::from_str(&text).unwrap();
-    assert_eq!(
-        (value["schema"].as_u64(), value["kind"].as_str()),
-        (Some(1), Some("outcome"))
-    );
+
+    assert_eq!(value["schema"], 1);
+    assert_eq!(value["kind"], "outcome");
     assert_eq!(value["violations"][0]["check"], "split_brain");
     assert_eq!(serde_json::from_str::<RunOutcome>(&text).unwrap(), run.outcome);
 }

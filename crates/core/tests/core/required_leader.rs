@@ -17,6 +17,7 @@ fn verdict_and_reasons(required: &str, at_ms: u64, system: System) -> (Verdict, 
         required_leader = "{required}"
         faults = [{{ fault = "crash", target = "n1", at_ms = {at_ms}, for_ms = 1000 }}]"#
     );
+
     let scenario = Scenario::parse("crash", &text).unwrap();
     let outcome = run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome;
     (outcome.verdict, outcome.inconclusive.join("; "))
@@ -31,14 +32,13 @@ fn run_is_inconclusive_unless_the_required_node_leads() {
             "{required}"
         );
     }
+
     for (required, at_ms, expected) in [
         ("b", 2000, "to be b, but n1 was"),
         ("n1", 1, "to be n1, but no node was"),
     ] {
         let (verdict, reasons) = verdict_and_reasons(required, at_ms, RAFT);
-        assert!(
-            verdict == Verdict::Inconclusive && reasons.contains(expected),
-            "{reasons}"
-        );
+        assert_eq!(verdict, Verdict::Inconclusive, "{reasons}");
+        assert!(reasons.contains(expected), "{reasons}");
     }
 }

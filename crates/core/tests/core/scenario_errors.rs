@@ -40,21 +40,15 @@ fn errors_show_location_and_allowed_values() {
 #[test]
 fn line_endings_change_neither_errors_nor_values() {
     let error = |ending| {
-        let text = Vec::from_iter(VALID.lines())
-            .join(ending)
-            .replace("version = 1", "version = 3");
+        let lines: Vec<&str> = VALID.lines().collect();
+        let text = lines.join(ending).replace("version = 1", "version = 3");
         Recording::parse("lesson.toml", &text).unwrap_err().to_plain_text()
     };
     assert_eq!(error("\r\n"), error("\n"));
+
     let text = VALID.replace("\"A lesson\"", "'''\r\nA lesson'''\r\ndescription = '''a\r\nb'''");
-    assert_eq!(
-        Recording::parse("lesson.toml", &text)
-            .unwrap()
-            .spec
-            .settings
-            .description,
-        "a\nb"
-    );
+    let recording = Recording::parse("lesson.toml", &text).unwrap();
+    assert_eq!(recording.spec.settings.description, "a\nb");
 }
 
 #[test]
@@ -87,17 +81,17 @@ fn file_is_loaded_by_path() {
             .to_plain_text()
             .contains("cannot read")
     );
+
     std::fs::write(&path, "").unwrap();
     assert_eq!(load(path.to_str().unwrap()).unwrap_err().problem, "the file is empty");
+
     for mistake in ["lesson", "leson.toml"] {
         let help = load(dir.path().join(mistake).to_str().unwrap())
             .unwrap_err()
             .help
             .unwrap();
-        assert!(
-            help.starts_with("did you mean") && help.ends_with("lesson.toml`?"),
-            "{help}"
-        );
+        assert!(help.starts_with("did you mean"), "{help}");
+        assert!(help.ends_with("lesson.toml`?"), "{help}");
     }
 }
 
@@ -131,23 +125,31 @@ fn errors_state_the_exceeded_limit() {
         let error = error_after_replacing(from, to);
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn number_of_faults_is_limited() {
     let fault = "[[faults]]\nat_ms = 6000\nfault = \"crash\"\ntarget = \"n2\"\n";
     let error = error_after_replacing(fault, &fault.repeat(2_000));
-    assert!(
-        error.contains("too many faults (2001)") && error.contains("allowed: 2000"),
-        "{error}"
-    );
+
+    assert!(error.contains("too many faults (2001)"), "{error}");
+    assert!(error.contains("allowed: 2000"), "{error}");
+}
+
+#[test]
+fn number_of_link_changes_is_limited() {
     // Flapping every millisecond is allowed for 14 seconds, but not for two minutes.
     let flapping = "fault = \"flapping\"\ngroups = [[\"n1\"], [\"n2\"]]\ndown_ms = 1\nup_ms = 1";
     let text = VALID.replacen("fault = \"crash\"\ntarget = \"n2\"", flapping, 1);
     Recording::parse("lesson.toml", &text).unwrap();
+
     let longer = text.replacen("duration_ms = 20000\n", "duration_ms = 120000\n", 1);
     let error = Recording::parse("lesson.toml", &longer).unwrap_err().to_plain_text();
     assert!(
-        error.contains("flapping faults would change the link state too many times (120002)")
-            && error.contains("allowed: 100000"),
+        error.contains("flapping faults would change the link state too many times (120002)"),
         "{error}"
     );
+    assert!(error.contains("allowed: 100000"), "{error}");
 }
 
 #[test]
@@ -165,7 +167,8 @@ fn overlong_line_is_omitted_from_error() {
     );
     assert_eq!(
         error,
-        "lesson.toml:3:9: title is too long (1000000 characters)\nhelp: allowed: up to 200 characters; put longer text in `description`"
+        "lesson.toml:3:9: title is too long (1000000 characters)\n\
+         help: allowed: up to 200 characters; put longer text in `description`"
     );
 }
 

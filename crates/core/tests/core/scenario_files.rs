@@ -53,6 +53,7 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
         built_in_scenarios()
     );
     assert_eq!(builtin_scenarios().count(), 28);
+
     for (name, scenario) in builtin_scenarios() {
         assert_eq!(scenario.settings.name, name);
         assert!(
@@ -63,6 +64,7 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
             scenario.settings.description.contains("Watch for"),
             "{name} should say what to watch for"
         );
+
         assert!(
             scenario.settings.expect.contains_key("dual-primary") || WITHOUT_DUAL_PRIMARY.contains(&name),
             "{name} should have an expectation for dual-primary"
@@ -78,9 +80,11 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
             );
         }
         assert_eq!(scenario.settings.expect["raft"].safety, ExpectedSafety::Holds);
+
         // `registers` shows what is possible without consensus, so it has no compare-and-swap.
-        assert!(
-            (scenario.workload.cas > 0) != (name == "registers"),
+        assert_eq!(
+            scenario.workload.cas == 0,
+            name == "registers",
             "only `registers` should lack cas: {name}"
         );
         assert!(scenario.workload.get > 0, "{name} should have reads");
@@ -134,13 +138,20 @@ fn materialization_is_deterministic_and_fits_topology() {
             let run = scenario.generate(seed).unwrap();
             assert_eq!(run, scenario.generate(seed).unwrap());
             assert!(run.message_faults.is_none());
+
             // Each seat is requested by one client at each of two sites.
-            let sale = scenario.workload.sale.then_some(2 * scenario.workload.keys);
-            assert_eq!(run.script.len(), sale.unwrap_or(scenario.workload.operations) as usize);
+            let workload = &scenario.workload;
+            let operations = if workload.sale {
+                2 * workload.keys
+            } else {
+                workload.operations
+            };
+            assert_eq!(run.script.len(), operations as usize);
 
             let schedule = FaultSchedule { faults: run.faults };
             assert!(schedule.faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
             assert!(schedule.all_faults_end(), "every fault in {name} should end");
+
             let duration_ms = scenario.settings.timing.duration_ms;
             let mut active = ActiveFaults::new(&topology, &schedule, scenario.settings.messages, duration_ms).unwrap();
             let idle = active.clone();
@@ -149,6 +160,7 @@ fn materialization_is_deterministic_and_fits_topology() {
             }
             assert_eq!(active, idle, "{name} should be healthy after its last fault");
         }
+
         assert_ne!(
             scenario.generate(1).unwrap().script,
             scenario.generate(2).unwrap().script
@@ -174,7 +186,9 @@ fn partitions_in_main_scenarios_outlast_takeover() {
 fn chaos_scenario_has_documented_size() {
     let chaos = load("chaos").unwrap();
     assert_eq!(chaos.settings.sites.iter().map(|site| site.nodes).sum::<u16>(), 5);
-    assert!(chaos.settings.timing.duration_ms >= 60_000 && chaos.workload.operations >= 5_000);
+    assert!(chaos.settings.timing.duration_ms >= 60_000);
+    assert!(chaos.workload.operations >= 5_000);
+
     for seed in 0..50 {
         let faults = chaos.generate(seed).unwrap().faults;
         let process_or_link = faults
@@ -219,6 +233,7 @@ fn latency_lookup_is_by_site_and_symmetric() {
             topology.host_by_name(b).unwrap(),
         )
     };
+
     assert_eq!(latency_ns("n1", "n5"), 115_000_000);
     assert_eq!(latency_ns("n5", "n1"), 115_000_000);
     assert_eq!(latency_ns("n5", "frankfurt.clients"), 115_000_000);
@@ -226,23 +241,16 @@ fn latency_lookup_is_by_site_and_symmetric() {
     assert_eq!(load("chaos").unwrap().settings.latency.one_way_ms("west", "east"), 10);
 }
 
-fn any_chaos() -> impl Strategy<Value = MessageChaos> {
-    (
-        0u32..=1_000_000,
-        0u32..=1_000_000,
-        1u64..500,
-        0u32..=1_000_000,
-        1u64..50,
-    )
-        .prop_map(
-            |(loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms)| MessageChaos {
-                loss_ppm,
-                reorder_ppm,
-                reorder_ms,
-                duplicate_ppm,
-                jitter_ms,
-            },
-        )
+prop_compose! {
+    fn any_chaos()(
+        loss_ppm in 0u32..=1_000_000,
+        reorder_ppm in 0u32..=1_000_000,
+        reorder_ms in 1u64..500,
+        duplicate_ppm in 0u32..=1_000_000,
+        jitter_ms in 1u64..50,
+    ) -> MessageChaos {
+        MessageChaos { loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms }
+    }
 }
 
 fn targets(names: &[&str]) -> Vec<Target> {
@@ -262,19 +270,25 @@ fn test_topology() -> Topology {
 
 /// Generates a fault of any kind as the nemesis does, but with numeric fields of any valid magnitude.
 fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
-    let numbers = prop::collection::vec((any::<i64>(), 0..64u32), 8);
+    // The shift makes small magnitudes as likely as large ones.
+    let number = (any::<i64>(), 0..64u32).prop_map(|(number, shift)| number >> shift);
+    let numbers = prop::collection::vec(number, 8);
+
     (prop::sample::select(FaultKindId::ALL), any::<u64>(), numbers).prop_map(|(kind, seed, numbers)| {
         let sites = test_topology();
         let mut kind = FaultKind::sample(
             kind,
             &mut FaultParameterSampler::new(&sites, &NemesisRanges::default(), seed),
         );
-        for (field, (number, shift)) in kind.descriptor().fields.iter().zip(numbers) {
+
+        // Put a number into each field in turn, and keep it if the fault is still valid.
+        for (field, number) in kind.descriptor().fields.iter().zip(numbers) {
             let mut object = serde_json::to_value(&kind).unwrap();
-            object[field.name] = (number >> shift).into();
+            object[field.name] = number.into();
             let Ok(changed) = serde_json::from_value::<FaultKind>(object) else {
                 continue;
             };
+
             let check = TargetValidator {
                 topology: &sites,
                 kinds_with_roles: &[],
@@ -297,6 +311,7 @@ fn any_fault() -> impl Strategy<Value = Fault> {
             targets(&["a.clients"]),
         ])
     };
+
     let kinds = prop::sample::subsequence(MessageKind::ALL.to_vec(), 0..5);
     let kind = prop_oneof![
         6 => any_generated_fault(),
@@ -306,49 +321,42 @@ fn any_fault() -> impl Strategy<Value = Fault> {
             Messages { from: if all { Vec::new() } else { from }, to, kinds, chaos }.into()
         }),
     ];
+
     (0u64..10_000, prop::option::of(1u64..10_000), kind)
         .prop_map(|(at_ms, for_ms, kind)| Fault::new(at_ms, for_ms, kind))
 }
 
+prop_compose! {
+    /// Generates the operation at `index` in a script. Times and IDs increase, and each written value is unique.
+    fn any_scripted_op(index: u32)(
+        key in (0u32..9).prop_map(Key),
+        verb in 0u8..4,
+        expected in prop::option::of(any::<u64>()),
+        is_fixed in any::<bool>(),
+        client in 0u32..4,
+        offset_us in 0u64..=1000,
+    ) -> ScriptedOp {
+        let value = u64::from(index) + 1;
+        let op = match verb {
+            0 => Op::Get { key },
+            1 => Op::Put { key, value },
+            2 => Op::Delete { key },
+            _ => Op::Cas { key, expected, new: value },
+        };
+
+        ScriptedOp {
+            id: index * 2,
+            client,
+            at_us: u64::from(index) * 1000 + offset_us,
+            op,
+            fixed_expectation: is_fixed && matches!(op, Op::Cas { .. }),
+            node: None,
+        }
+    }
+}
+
 fn any_script() -> impl Strategy<Value = Vec<ScriptedOp>> {
-    let op = (
-        0u32..9,
-        0u8..4,
-        prop::option::of(any::<u64>()),
-        any::<bool>(),
-        0u32..4,
-        0u64..1000,
-    );
-    prop::collection::vec(op, 0..30).prop_map(|ops| {
-        let mut at_us = 0;
-        let ops = ops
-            .into_iter()
-            .enumerate()
-            .map(|(index, (key, verb, expected, fixed, client, gap))| {
-                at_us += gap;
-                let (key, value) = (Key(key), index as u64 + 1);
-                let op = match verb {
-                    0 => Op::Get { key },
-                    1 => Op::Put { key, value },
-                    2 => Op::Delete { key },
-                    _ => Op::Cas {
-                        key,
-                        expected,
-                        new: value,
-                    },
-                };
-                let fixed_expectation = fixed && verb == 3;
-                ScriptedOp {
-                    id: index as u32 * 2,
-                    client,
-                    at_us,
-                    op,
-                    fixed_expectation,
-                    node: None,
-                }
-            });
-        ops.collect()
-    })
+    (0u32..30).prop_flat_map(|length| (0..length).map(any_scripted_op).collect::<Vec<_>>())
 }
 
 fn any_message_fault() -> impl Strategy<Value = MessageFault> {
@@ -362,6 +370,7 @@ fn any_message_fault() -> impl Strategy<Value = MessageFault> {
         MessageFaultKind::Delay,
         MessageFaultKind::Duplicate,
     ]);
+
     (1u16..=8, 1u16..=8, kind, n, action, 1u64..1_000_000).prop_map(|(from, to, kind, n, action, us)| MessageFault {
         key: MessageKey {
             from: HostId(from),
@@ -446,33 +455,87 @@ fn any_nemesis() -> impl Strategy<Value = Nemesis> {
 }
 
 prop_compose! {
+    fn any_latency()(
+        local_ms in 5u64..20,
+        wan_ms in 5u64..200,
+        between_ms in prop::collection::vec(5u64..100, 0..=1),
+    ) -> LatencyConfig {
+        let between = between_ms.into_iter().map(|ms| SitePairLatency { a: "b".into(), b: "a".into(), ms });
+        LatencyConfig { local_ms, wan_ms, between: between.collect() }
+    }
+}
+
+prop_compose! {
+    fn any_timing()(
+        tick_ms in 1u64..=5,
+        heartbeat_ms in 1u64..300,
+        election_min_ms in 301u64..600,
+        election_max_ms in 601u64..2000,
+        takeover_after_ms in prop::option::of(1u64..9000),
+    ) -> TimingConfig {
+        TimingConfig {
+            failover_ms: None,
+            tick_ms,
+            duration_ms: 20_000,
+            heartbeat_ms,
+            election_min_ms,
+            election_max_ms,
+            takeover_after_ms,
+            ..TimingConfig::default()
+        }
+    }
+}
+
+prop_compose! {
+    fn any_expectation()(
+        low_share in 0.0..0.5f64,
+        high_share in 0.5..=1.0f64,
+        safety in prop::sample::select(vec![
+            ExpectedSafety::Holds,
+            ExpectedSafety::SplitBrain,
+            ExpectedSafety::Violated,
+            ExpectedSafety::MayBreak,
+        ]),
+        live in prop::option::of(any::<bool>()),
+    ) -> SystemExpectation {
+        let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
+        let tolerance = SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
+
+        SystemExpectation {
+            safety,
+            live,
+            strands_majority: live == Some(true),
+            because: "So.".into(),
+            availability: vec![bound("a", Some(low_share), Some(high_share)), bound("b", None, Some(1.0))],
+            tolerate: live.is_some().then_some(tolerance),
+        }
+    }
+}
+
+prop_compose! {
     fn any_scenario()(
         name in "[a-z][a-z0-9-]{0,20}",
         title in "[a-zA-Z\"'\\\\é#][^\\n\\r]{0,30}",
         description in "(?s).{0,120}",
         clients in 1u16..4,
         witness in any::<bool>(),
-        latency in (5u64..20, 5u64..200, prop::option::of(5u64..100)),
-        timing in (1u64..=5, 1u64..300, 301u64..600, 601u64..2000, prop::option::of(1u64..9000)),
+        latency in any_latency(),
+        timing in any_timing(),
         workload in any_workload(),
         messages in any_chaos(),
         faults in prop::collection::vec(any_fault(), 0..6),
         nemesis in prop::option::of(any_nemesis()),
-        shares in (0.0..0.5f64, 0.5..=1.0f64),
-        safety in prop::sample::select(vec![ExpectedSafety::Holds, ExpectedSafety::SplitBrain, ExpectedSafety::Violated, ExpectedSafety::MayBreak]),
-        live in prop::option::of(any::<bool>()),
+        expectation in any_expectation(),
+        sim in prop::option::of(prop::sample::select(vec![SimulatorKind::Turmoil, SimulatorKind::Fast])),
     ) -> Scenario {
-        let site = |name: &str, nodes, clients, witness| SiteConfig { name: name.into(), nodes, clients, witness, standby: clients == 4 };
-        let (local_ms, wan_ms, between) = latency;
-        let between = between.map(|ms| SitePairLatency { a: "b".into(), b: "a".into(), ms }).into_iter().collect();
-        let (tick_ms, heartbeat_ms, election_min_ms, election_max_ms, takeover_after_ms) = timing;
-        let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
-        let availability = vec![bound("a", Some(shares.0), Some(shares.1)), bound("b", None, Some(1.0))];
-        let strands_majority = live == Some(true);
-        let tolerate = live.map(|_| SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() });
-        let expectation = SystemExpectation { safety, live, strands_majority, because: "So.".into(), availability, tolerate };
+        let sites = vec![
+            SiteConfig { name: "a".into(), nodes: 3, clients, witness: false, standby: false },
+            SiteConfig { name: "b".into(), nodes: 3, clients: 4, witness: false, standby: true },
+            SiteConfig { name: "c".into(), nodes: 1, clients: 0, witness, standby: false },
+        ];
+
         let settings = RunSettings {
-            sim: live.map(|live| if live { SimulatorKind::Turmoil } else { SimulatorKind::Fast }),
+            sim,
             snapshot_entries: None,
             retained_entries: None,
             entries_per_message: None,
@@ -487,18 +550,9 @@ prop_compose! {
             name,
             title,
             description,
-            sites: vec![site("a", 3, clients, false), site("b", 3, 4, false), site("c", 1, 0, witness)],
-            latency: LatencyConfig { local_ms, wan_ms, between },
-            timing: TimingConfig {
-                failover_ms: None,
-                tick_ms,
-                duration_ms: 20_000,
-                heartbeat_ms,
-                election_min_ms,
-                election_max_ms,
-                takeover_after_ms,
-                ..TimingConfig::default()
-            },
+            sites,
+            latency,
+            timing,
             names: DisplayNames { clients: vec!["Ana".into()], keys: vec!["14C".into()] },
             messages,
             expect: [("raft".to_string(), expectation)].into(),
@@ -551,6 +605,7 @@ fn docs_list_every_fault_trigger_event_and_coverage_point() {
     let events = TriggerEvent::ALL.iter().map(|event| event.name());
     let names: Vec<&str> = FaultKind::NAMES.iter().copied().chain(events).chain(points).collect();
     assert_eq!(rows, names);
+
     for event in TriggerEvent::ALL {
         assert!(
             document.contains(&format!("| `{}` | {}", event.name(), event.description())),
@@ -581,17 +636,18 @@ fn top_level_fields() -> BTreeSet<String> {
 }
 
 #[test]
-fn fault_reference_documents_every_field() {
+fn fault_reference_shows_the_default_values() {
     let page = std::fs::read_to_string("../../docs/reference/faults.md").unwrap();
     let (_, rest) = page.split_once("## Scenario file format").unwrap();
     let (_, file) = rest.split_once("```toml\n").unwrap();
     let (file, _) = file.split_once("```").unwrap();
     let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
-    let defaults = Scenario::parse(
-        "docs/reference/faults.md",
-        &file.lines().take(9).collect::<Vec<_>>().join("\n"),
-    )
-    .unwrap();
+
+    // The first nine lines have the required fields.
+    let minimal: Vec<&str> = file.lines().take(9).collect();
+    let defaults = Scenario::parse("docs/reference/faults.md", &minimal.join("\n")).unwrap();
+
+    // These fields have no default value.
     let TimingConfig {
         takeover_after_ms,
         failover_ms,
@@ -610,24 +666,26 @@ fn fault_reference_documents_every_field() {
         },
         "the documented values should be the defaults"
     );
-    assert_eq!(
-        (shown.workload, shown.settings.messages),
-        (defaults.workload, defaults.settings.messages)
-    );
+    assert_eq!(shown.workload, defaults.workload);
+    assert_eq!(shown.settings.messages, defaults.settings.messages);
+}
+
+#[test]
+fn fault_reference_documents_every_field() {
+    let page = std::fs::read_to_string("../../docs/reference/faults.md").unwrap();
+    let identifiers: BTreeSet<&str> = page.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
+
     let tables = [
         top_level_fields(),
         fields::<SiteConfig>(),
         fields::<SitePairLatency>(),
         fields::<TimingConfig>(),
         fields::<WorkloadConfig>(),
-    ];
-    let tables = tables.into_iter().chain([
         fields::<SystemExpectation>(),
         fields::<AvailabilityBound>(),
         fields::<SwarmConfig>(),
-    ]);
-    let identifiers: BTreeSet<&str> = page.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
-    for field in tables.flatten() {
+    ];
+    for field in tables.into_iter().flatten() {
         assert!(
             identifiers.contains(field.as_str()),
             "docs/reference/faults.md does not mention `{field}`"

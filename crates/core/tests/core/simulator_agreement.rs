@@ -43,36 +43,14 @@ fn assert_simulators_agree(system: System) {
     let mut errors = Vec::new();
     let mut gaps = Vec::new();
     for (scenario, outcomes) in scenarios.into_iter().zip(results) {
-        let mut served_percent = |outcome: RunOutcome| {
-            if let Some(expected) = scenario.settings.expect.get(system.name()) {
-                let unmet = unmet_expectations(&scenario.settings, &outcome);
-                let mut problems: Vec<String> = unmet.iter().map(ToString::to_string).collect();
-                // A generated schedule may be inconclusive. A handwritten one must not be, unless the scenario
-                // tolerates it.
-                if expected.safety == ExpectedSafety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none()
-                {
-                    problems.extend(
-                        outcome
-                            .inconclusive
-                            .iter()
-                            .map(|reason| format!("inconclusive: {reason}")),
-                    );
-                }
-                errors.extend(
-                    problems
-                        .iter()
-                        .map(|problem| format!("{problem}\n{}", reproduce_hint(&outcome))),
-                );
-            }
-            let OperationCounts {
-                offered,
-                served_in_time,
-                ..
-            } = outcome.operation_counts("run");
-            100.0 * served_in_time as f64 / offered as f64
-        };
-        let difference = |[on_turmoil, on_fast]: [RunOutcome; 2]| served_percent(on_turmoil) - served_percent(on_fast);
-        let (mean, error) = mean_and_standard_error(&outcomes.into_iter().map(difference).collect::<Vec<_>>());
+        let mut differences = Vec::new();
+        for [on_turmoil, on_fast] in &outcomes {
+            errors.extend(describe_problems(&scenario, on_turmoil));
+            errors.extend(describe_problems(&scenario, on_fast));
+            differences.push(served_percent(on_turmoil) - served_percent(on_fast));
+        }
+        let (mean, error) = mean_and_standard_error(&differences);
+
         // The result of a single run depends on which node wins the election, so a systematic difference shows only
         // over many seeds.
         if seeds.count() >= 10 {
@@ -87,6 +65,7 @@ fn assert_simulators_agree(system: System) {
         }
         gaps.push(mean.abs());
     }
+
     assert!(errors.is_empty(), "{}", errors.join("\n"));
     let close = gaps.iter().filter(|gap| **gap <= 1.0).count();
     assert!(
@@ -95,16 +74,45 @@ fn assert_simulators_agree(system: System) {
     );
 }
 
+/// Describes the ways in which `outcome` is not as `scenario` expects, if it has an expectation for the system.
+fn describe_problems(scenario: &Scenario, outcome: &RunOutcome) -> Vec<String> {
+    let Some(expected) = scenario.settings.expect.get(&outcome.system) else {
+        return Vec::new();
+    };
+    let unmet = unmet_expectations(&scenario.settings, outcome);
+    let mut problems: Vec<String> = unmet.iter().map(ToString::to_string).collect();
+
+    // A generated schedule may be inconclusive. A handwritten one must not be, unless the scenario tolerates it.
+    let must_be_conclusive =
+        expected.safety == ExpectedSafety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none();
+    if must_be_conclusive {
+        for reason in &outcome.inconclusive {
+            problems.push(format!("inconclusive: {reason}"));
+        }
+    }
+
+    let hint = reproduce_hint(outcome);
+    problems.iter().map(|problem| format!("{problem}\n{hint}")).collect()
+}
+
+fn served_percent(outcome: &RunOutcome) -> f64 {
+    let OperationCounts {
+        offered,
+        served_in_time,
+        ..
+    } = outcome.operation_counts("run");
+    100.0 * served_in_time as f64 / offered as f64
+}
+
 /// Returns a line with the command that repeats a run of a built-in scenario.
-fn reproduce_hint(
-    RunOutcome {
+fn reproduce_hint(outcome: &RunOutcome) -> String {
+    let RunOutcome {
         scenario,
         system,
         seed,
         sim,
         ..
-    }: &RunOutcome,
-) -> String {
+    } = outcome;
     let sim = sim.expect("a store should run on a simulator");
     format!("reproduce: `cargo run -- run {scenario} --system {system} --seed {seed} --sim {sim}`")
 }
@@ -130,7 +138,9 @@ fn dual_primary_meets_expectations_on_both_simulators() {
 fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
     let scenario = load("split-brain").unwrap();
     let partition = &scenario.faults[0];
-    let [from_ns, until_ns] = [partition.at_ms, partition.end_ms().unwrap()].map(|ms| ms * 1_000_000);
+    let from_ns = partition.at_ms * 1_000_000;
+    let until_ns = partition.end_ms().unwrap() * 1_000_000;
+
     for simulator in SIMULATORS {
         let raft = run_on(simulator, &scenario, RAFT, 7);
         let site_sizes_of_leaders = |t_ns: u64| -> Vec<u16> {
@@ -141,6 +151,7 @@ fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
                 .map(|tenure| scenario.settings.sites[raft.plan.spec.topology.site_index(tenure.node).unwrap()].nodes)
                 .collect()
         };
+
         assert_eq!(site_sizes_of_leaders(from_ns), [2]);
         assert_eq!(
             site_sizes_of_leaders(until_ns - 1),
@@ -148,6 +159,7 @@ fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
             "expected a stale leader and a new one"
         );
         assert_eq!(raft.outcome.two_writers_s, 0.0);
+
         let two_writers_s = run_on(simulator, &scenario, DUAL_PRIMARY, 7).outcome.two_writers_s;
         assert!((10.0..12.0).contains(&two_writers_s), "{two_writers_s}");
     }
@@ -176,6 +188,7 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
     let run = run_on(SimulatorKind::Turmoil, &scenario, RAFT, 1);
     let mut sent_ns = BTreeMap::new();
     let mut delivered = 0;
+
     // Earlier messages also wait for their connection.
     for event in run
         .trace
@@ -184,7 +197,9 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
         .filter(|event| (3_000_000_000..6_000_000_000).contains(&event.t_ns))
     {
         match event.kind {
-            EventKind::Send { message, .. } => drop(sent_ns.insert(message, event.t_ns)),
+            EventKind::Send { message, .. } => {
+                sent_ns.insert(message, event.t_ns);
+            }
             EventKind::Deliver { from, message, .. } if sent_ns.contains_key(&message) => {
                 let latency_ns = scenario
                     .settings
@@ -196,19 +211,23 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
             _ => {}
         }
     }
+
     assert!(delivered > 500, "{delivered}");
 }
 
 #[test]
 fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
-    let (n1, n3) = (HostId(1), HostId(3));
+    let n1 = HostId(1);
+    let n3 = HostId(3);
     let is_during = |t_ns: u64| (2_000_000_000..4_000_000_000).contains(&t_ns);
+
     for (from, to) in [(n1, n3), (n3, n1)] {
         let fault = format!(
             r#"{{ at_ms = 2000, for_ms = 2000, fault = "one_way", from = ["n{}"], to = ["n{}"] }}"#,
             from.0, to.0
         );
         let run = run_on(SimulatorKind::Turmoil, &two_sites(&fault), RAFT, 1);
+
         let mut dropped = 0;
         for event in &run.trace.events {
             match event.kind {

@@ -26,43 +26,56 @@ struct SimulatedClass {
 
 const UNTIL_MS: u64 = 10_000;
 
-/// Returns the teacher's faults, each with its start and end time in milliseconds.
-fn teacher_faults() -> [(u64, u64, FaultKind); 3] {
-    let site = |name: &str| vec![Target::from(name)];
+/// A fault that the teacher injects.
+struct TeacherFault {
+    period_ms: std::ops::Range<u64>,
+    kind: FaultKind,
+}
+
+fn teacher_faults() -> [TeacherFault; 3] {
+    let groups = vec![vec![Target::from("east")], vec![Target::from("west")]];
     [
-        (
-            2000,
-            7000,
-            Partition {
-                groups: vec![site("east"), site("west")],
-            }
-            .into(),
-        ),
+        TeacherFault {
+            period_ms: 2000..7000,
+            kind: Partition { groups }.into(),
+        },
         // Never repaired explicitly; the fault ends with the workload.
-        (3000, UNTIL_MS, Crash { target: "n2".into() }.into()),
-        (8000, 8300, Pause { target: "n1".into() }.into()),
+        TeacherFault {
+            period_ms: 3000..UNTIL_MS,
+            kind: Crash { target: "n2".into() }.into(),
+        },
+        TeacherFault {
+            period_ms: 8000..8300,
+            kind: Pause { target: "n1".into() }.into(),
+        },
     ]
 }
 
 impl InteractiveCustomers for SimulatedClass {
     fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)> {
         let now_ms = now.as_millis() as u64;
-        for (index, (from, until, fault)) in teacher_faults().into_iter().enumerate() {
+        for (index, fault) in teacher_faults().into_iter().enumerate() {
             let mut active_faults = self.active_faults.borrow_mut();
-            if (from..until).contains(&now_ms) {
+            if fault.period_ms.contains(&now_ms) {
                 active_faults
                     .entry(index)
-                    .or_insert_with(|| sim_state.inject_fault(fault).expect("the fault should be valid"));
+                    .or_insert_with(|| sim_state.inject_fault(fault.kind).expect("the fault should be valid"));
             } else if let Some(fault) = active_faults.remove(&index) {
                 sim_state.end_fault(fault);
             }
         }
+
+        // Each of four bytes decides whether one of the six students buys the seat that is now on sale.
         let random = rng::hash(self.seed, &[now_ms]);
-        let buys = |slot: u64| (random >> (slot * 8) & 0xff < 3).then_some(((random >> slot) % 6) as u32);
-        (0..4)
-            .filter_map(buys)
-            .map(|client| (client, Key((now_ms / 500) as u32)))
-            .collect()
+        let seat = Key((now_ms / 500) as u32);
+        let mut purchases = Vec::new();
+        for (slot, byte) in random.to_le_bytes().into_iter().take(4).enumerate() {
+            if byte < 3 {
+                let client = ((random >> slot) % 6) as u32;
+                purchases.push((client, seat));
+            }
+        }
+        purchases
     }
 
     fn on_purchase_completed(&self, operation: &Operation) {
@@ -74,11 +87,10 @@ impl InteractiveCustomers for SimulatedClass {
 
 fn run_with_class(system: System, seed: u64) -> (CompletedRun, Rc<SimulatedClass>) {
     let mut scenario = find_built_in("seat-14c").expect("the scenario should be built in");
-    (
-        scenario.faults,
-        scenario.workload.keys,
-        scenario.settings.timing.duration_ms,
-    ) = (Vec::new(), 20, UNTIL_MS);
+    scenario.faults.clear();
+    scenario.workload.keys = 20;
+    scenario.settings.timing.duration_ms = UNTIL_MS;
+
     let class = Rc::new(SimulatedClass {
         seed,
         active_faults: RefCell::default(),
@@ -105,8 +117,10 @@ fn interactive_run_replays_identically() {
                 live.plan.load.script.len()
             );
             assert_eq!(live.plan.faults().len(), 3);
+
             let replayed = replay(&live, system);
             assert_eq!(replayed.outcome.digest, live.outcome.digest, "{system} {seed}");
+
             // The responses that the customers received match the history.
             let sold = |run: &CompletedRun| {
                 let sold = run

@@ -2,7 +2,7 @@
 //! must replay without the trigger.
 
 use crate::fixtures::replay;
-use schism_core::fault::kinds::{Clock, Crash, FaultKind, Isolate, Messages, PowerLoss};
+use schism_core::fault::kinds::{Clock, Crash, FaultKind, Isolate, Latency, Membership, Messages, PowerLoss, SlowDisk};
 use schism_core::fault::schedule::{Fault, MessageChaos, Target};
 use schism_core::fault::trigger::{Trigger, TriggerEvent};
 use schism_core::plan::create_generator;
@@ -24,9 +24,13 @@ fn small_scenario(faults: Vec<Fault>) -> Scenario {
     scenario
 }
 
-fn triggered_fault(at_ms: u64, (event, delay_ms): (TriggerEvent, u64), kind: impl Into<FaultKind>) -> Fault {
+fn after(event: TriggerEvent, delay_ms: u64) -> Trigger {
+    Trigger { event, delay_ms }
+}
+
+fn triggered_fault(at_ms: u64, trigger: Trigger, kind: impl Into<FaultKind>) -> Fault {
     Fault {
-        when: Some(Trigger { event, delay_ms }),
+        when: Some(trigger),
         ..Fault::new(at_ms, Some(600), kind)
     }
 }
@@ -39,105 +43,101 @@ fn run_raft(scenario: &Scenario, seed: u64) -> CompletedRun {
     run(scenario, RAFT, seed, &RunOptions::default()).unwrap()
 }
 
-#[test]
-fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
-    let kinds = vec![];
+/// Returns five triggered faults. The first to start waits for an election, and the last in the list never starts.
+fn five_triggered_faults() -> Vec<Fault> {
+    let clock = Clock {
+        target: trigger_host(),
+        drift_ppm: 200_000,
+        offset_ms: 0,
+    };
+    let power_loss = PowerLoss {
+        target: trigger_host(),
+        torn: true,
+        at_operation: Some(3),
+        from_seek: false,
+    };
+    let isolation = Isolate {
+        target: trigger_host(),
+        from_clients: false,
+    };
+    let crash = Crash { target: trigger_host() };
+
     let chaos = MessageChaos {
         loss_ppm: 300_000,
         ..MessageChaos::NONE
     };
-    let faults = vec![
-        // Listed out of order on purpose: the recording is sorted by start time.
-        triggered_fault(
-            1500,
-            (TriggerEvent::Candidacy, 10),
-            Clock {
-                target: trigger_host(),
-                drift_ppm: 200_000,
-                offset_ms: 0,
-            },
-        ),
-        triggered_fault(
-            1400,
-            (TriggerEvent::CommandAcknowledged, 7),
-            PowerLoss {
-                target: trigger_host(),
-                torn: true,
-                at_operation: Some(3),
-                from_seek: false,
-            },
-        ),
-        triggered_fault(
-            1500,
-            (TriggerEvent::Restarted, 0),
-            Isolate {
-                target: trigger_host(),
-                from_clients: false,
-            },
-        ),
-        triggered_fault(
-            0,
-            (TriggerEvent::LeaderElected, 0),
-            Messages {
-                from: vec![],
-                to: vec![],
-                kinds,
-                chaos,
-            },
-        ),
-        triggered_fault(
-            2000,
-            (TriggerEvent::SnapshotInstalled, 0),
-            Crash { target: trigger_host() },
-        ),
-    ];
-    let scenario = small_scenario(faults);
+    let loss = Messages {
+        from: vec![],
+        to: vec![],
+        kinds: vec![],
+        chaos,
+    };
+
+    // Listed out of order on purpose: the recording is sorted by start time.
+    vec![
+        triggered_fault(1500, after(TriggerEvent::Candidacy, 10), clock),
+        triggered_fault(1400, after(TriggerEvent::CommandAcknowledged, 7), power_loss),
+        triggered_fault(1500, after(TriggerEvent::Restarted, 0), isolation),
+        triggered_fault(0, after(TriggerEvent::LeaderElected, 0), loss),
+        triggered_fault(2000, after(TriggerEvent::SnapshotInstalled, 0), crash),
+    ]
+}
+
+/// Asserts that those of [`five_triggered_faults`] that fired have become faults with fixed times and targets.
+fn assert_faults_are_fixed(run: &CompletedRun, tick_ms: u64) {
+    let fired = run.plan.faults();
+    assert!(
+        (2..5).contains(&fired.len()),
+        "the last fault should never fire: {fired:?}"
+    );
+    assert!(fired.iter().all(|fault| fault.when.is_none()));
+    assert!(fired.iter().all(|fault| !fault.kind.targets_trigger_node()));
+    assert!(fired.is_sorted_by_key(|fault| fault.at_ms));
+
+    // The fault starts at the first tick after the event.
+    let elected = run
+        .trace
+        .events
+        .iter()
+        .find(|event| TriggerEvent::LeaderElected.firing_host(event).is_some())
+        .unwrap()
+        .t_ns;
+    assert_eq!(
+        fired[0].at_ms,
+        (elected / 1_000_000 + 1).next_multiple_of(tick_ms),
+        "{fired:?}"
+    );
+
+    // The trace has the positions in the sorted list, and no role.
+    let starts = run.trace.events.iter().filter_map(|event| match event.kind {
+        EventKind::FaultStart { fault, resolved } => Some((fault, resolved)),
+        _ => None,
+    });
+    assert_eq!(
+        starts.collect::<Vec<_>>(),
+        (0..fired.len() as u32).map(|fault| (fault, None)).collect::<Vec<_>>()
+    );
+}
+
+#[test]
+fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
+    let scenario = small_scenario(five_triggered_faults());
     let simulators = [
         (SimulatorKind::Turmoil, scenario.settings.timing.tick_ms),
         (SimulatorKind::Fast, 1),
     ];
-    for ((simulator, tick_ms), seed) in simulators
-        .into_iter()
-        .flat_map(|simulator| [0, 1, 2].map(|seed| (simulator, seed)))
-    {
-        let first = run_raft(&scenario.clone().with_simulator(simulator), seed);
-        let fired = first.plan.faults();
-        assert!(
-            (2..5).contains(&fired.len()),
-            "the last fault should never fire: {fired:?}"
-        );
-        assert!(
-            fired
-                .iter()
-                .all(|fault| fault.when.is_none() && !fault.kind.targets_trigger_node())
-        );
-        assert!(fired.is_sorted_by_key(|fault| fault.at_ms));
-        // The fault starts at the first tick after the event.
-        let elected = first
-            .trace
-            .events
-            .iter()
-            .find(|event| TriggerEvent::LeaderElected.firing_host(event).is_some())
-            .unwrap()
-            .t_ns;
-        assert_eq!(
-            fired[0].at_ms,
-            (elected / 1_000_000 + 1).next_multiple_of(tick_ms),
-            "{fired:?}"
-        );
-        let starts = first.trace.events.iter().filter_map(|event| match event.kind {
-            EventKind::FaultStart { fault, resolved } => Some((fault, resolved)),
-            _ => None,
-        });
-        assert_eq!(
-            starts.collect::<Vec<_>>(),
-            (0..fired.len() as u32).map(|fault| (fault, None)).collect::<Vec<_>>()
-        );
-        let text = first.to_recording().to_toml();
-        let replayed = replay(&first, RAFT);
-        assert_eq!(replayed.outcome, first.outcome);
-        assert_eq!(replayed.trace.events, first.trace.events);
-        assert_eq!(replayed.to_recording().to_toml(), text);
+
+    for (simulator, tick_ms) in simulators {
+        for seed in 0..3 {
+            let first = run_raft(&scenario.clone().with_simulator(simulator), seed);
+            assert_faults_are_fixed(&first, tick_ms);
+
+            let text = first.to_recording().to_toml();
+            let replayed = replay(&first, RAFT);
+            assert_eq!(replayed.outcome, first.outcome);
+            assert_eq!(replayed.trace.events, first.trace.events);
+            assert_eq!(replayed.to_recording().to_toml(), text);
+        }
     }
 }
 
@@ -147,19 +147,25 @@ fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
         swarm: None,
         ..load("service").unwrap()
     };
-    (scenario.settings.timing.duration_ms, scenario.workload.operations) = (10_000, 200);
+    scenario.settings.timing.duration_ms = 10_000;
+    scenario.workload.operations = 200;
     let nemesis = scenario.nemesis.as_mut().unwrap();
-    (nemesis.faults, nemesis.until_ms) = (0, 9_003);
+    nemesis.faults = 0;
+    nemesis.until_ms = 9_003;
+
     for (simulator, seed) in [(SimulatorKind::Turmoil, 0), (SimulatorKind::Fast, 1)] {
         let first = run_raft(&scenario.clone().with_simulator(simulator), seed);
         let faults = first.plan.faults();
+        assert!(faults.len() > 3, "{faults:?}");
         assert!(
-            faults.len() > 3 && faults.iter().all(|fault| fault.end_ms().unwrap() <= 9_003),
+            faults.iter().all(|fault| fault.end_ms().unwrap() <= 9_003),
             "{faults:?}"
         );
+
         let replayed = replay(&first, RAFT);
         assert_eq!(replayed.outcome, first.outcome);
     }
+
     scenario.settings.sites.truncate(1);
     assert!(
         scenario
@@ -189,11 +195,9 @@ fn membership_fault_that_is_never_triggered_does_not_affect_the_run() {
 #[test]
 fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
     let mut scenario = load("service").unwrap().prefer_fast();
-    (
-        scenario.settings.timing.election_min_ms,
-        scenario.settings.timing.election_max_ms,
-        scenario.workload.operations,
-    ) = (2000, 3000, 100);
+    scenario.settings.timing.election_min_ms = 2000;
+    scenario.settings.timing.election_max_ms = 3000;
+    scenario.workload.operations = 100;
 
     let runner = InProcessRunner {
         system: RAFT,
@@ -201,96 +205,77 @@ fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
     };
     let cluster = RAFT.instantiate(&scenario.settings).cluster;
     let generator = create_generator(scenario.into(), &*cluster, &runner).unwrap();
+
     let profile = generator.profile().unwrap();
-    assert!(
-        profile.failover_ms > Some(4000) && profile.records_log && profile.assumptions.nodes == [3, 2, 4, 1, 5],
-        "{profile}"
-    );
+    assert!(profile.failover_ms > Some(4000), "{profile}");
+    assert!(profile.records_log, "{profile}");
+    assert_eq!(profile.assumptions.nodes, [3, 2, 4, 1, 5], "{profile}");
+
     for seed in 1..=8 {
         let first = runner.execute(&generator.generate(seed).unwrap()).unwrap();
         let replayed = replay(&first, RAFT);
-        assert_eq!(
-            (replayed.outcome.digest, first.outcome.safety_violations().count()),
-            (first.outcome.digest, 0)
-        );
+        assert_eq!(replayed.outcome.digest, first.outcome.digest);
+        assert_eq!(first.outcome.safety_violations().count(), 0);
     }
+}
+
+/// Returns timed faults that together cause every trigger event of the Raft store.
+fn eventful_faults() -> Vec<Fault> {
+    let slow_disk = SlowDisk {
+        target: "n1".into(),
+        extra_ms: 100,
+    };
+    let isolated_follower = Isolate {
+        target: "n3".into(),
+        from_clients: true,
+    };
+    let isolated_leader = Isolate {
+        target: "@leader".into(),
+        from_clients: false,
+    };
+
+    vec![
+        Fault::new(1500, Some(2000), slow_disk),
+        Fault::new(2000, Some(4000), isolated_follower),
+        Fault::new(5000, Some(1300), isolated_leader),
+        Fault::new(8000, Some(500), Crash { target: "n2".into() }),
+        Fault::new(9000, Some(2000), Membership::from_voters(vec!["east.nodes".into()])),
+    ]
+}
+
+/// Returns whether each of `events` triggers a fault in one run under [`eventful_faults`].
+fn are_all_reached(events: &[TriggerEvent]) -> bool {
+    let mut scenario = load("every-fault").unwrap();
+    scenario.settings.timing.duration_ms = 12_000;
+    scenario.nemesis = None;
+    scenario.faults = eventful_faults();
+
+    for &event in events {
+        let negligible = Latency {
+            a: vec!["n1".into()],
+            b: vec!["n2".into()],
+            extra_ms: 1,
+        };
+        let delay_ms = if event == TriggerEvent::LeaderSilence { 150 } else { 0 };
+        scenario
+            .faults
+            .push(triggered_fault(1000, after(event, delay_ms), negligible));
+    }
+    scenario.validate().unwrap();
+
+    run_raft(&scenario, 1).plan.faults().len() == scenario.faults.len()
 }
 
 /// Every trigger event must occur in one of these runs; otherwise no fault could ever wait for it.
 #[test]
 fn every_trigger_event_is_reachable() {
-    let unreached = |events: Vec<TriggerEvent>, system| {
-        let mut scenario = load("every-fault").unwrap();
-        scenario.settings.timing.duration_ms = 12_000;
-        let slow = schism_core::fault::kinds::SlowDisk {
-            target: Target("n1".into()),
-            extra_ms: 100,
-        };
-        let timed = |at_ms, for_ms, kind: FaultKind| Fault::new(at_ms, Some(for_ms), kind);
-        scenario.nemesis = None;
-        scenario.faults = vec![
-            timed(1500, 2000, slow.into()),
-            timed(
-                2000,
-                4000,
-                Isolate {
-                    target: Target("n3".into()),
-                    from_clients: true,
-                }
-                .into(),
-            ),
-            timed(
-                5000,
-                1300,
-                Isolate {
-                    target: Target("@leader".into()),
-                    from_clients: false,
-                }
-                .into(),
-            ),
-            timed(
-                8000,
-                500,
-                Crash {
-                    target: Target("n2".into()),
-                }
-                .into(),
-            ),
-            timed(
-                9000,
-                2000,
-                schism_core::fault::kinds::Membership::from_voters(vec![Target("east.nodes".into())]).into(),
-            ),
-        ];
-        // A fault with negligible effect.
-        let harmless = || schism_core::fault::kinds::Latency {
-            a: vec![Target("n1".into())],
-            b: vec![Target("n2".into())],
-            extra_ms: 1,
-        };
-        let trigger_on = |event: &TriggerEvent| {
-            triggered_fault(
-                1000,
-                (*event, if *event == TriggerEvent::LeaderSilence { 150 } else { 0 }),
-                harmless(),
-            )
-        };
-        scenario.faults.extend(events.iter().map(trigger_on));
-        scenario.validate().unwrap();
-        let run = run(&scenario, system, 1, &RunOptions::default()).unwrap();
-        events.len() + 5 - run.plan.faults().len()
-    };
-    let unreached_alone = |event: &TriggerEvent| unreached(vec![*event], RAFT) > 0;
     // The tests of system files cover the events that only programs have.
-    let events = Vec::from_iter(
-        TriggerEvent::ALL
-            .iter()
-            .copied()
-            .filter(|event| *event < TriggerEvent::FileRenamed),
-    );
-    if unreached(events.clone(), RAFT) > 0 {
-        let never: Vec<&TriggerEvent> = events.iter().filter(|event| unreached_alone(event)).collect();
-        panic!("these trigger events never occur: {never:?}");
+    let mut events = TriggerEvent::ALL.to_vec();
+    events.retain(|event| *event < TriggerEvent::FileRenamed);
+
+    if !are_all_reached(&events) {
+        events.retain(|event| !are_all_reached(&[*event]));
+        panic!("these trigger events never occur: {events:?}");
     }
 }
 
@@ -300,7 +285,7 @@ fn every_trigger_event_is_reachable() {
 fn compared_systems_get_same_faults() {
     let scenario = small_scenario(vec![triggered_fault(
         1000,
-        (TriggerEvent::LeaderElected, 40),
+        after(TriggerEvent::LeaderElected, 40),
         Crash { target: trigger_host() },
     )]);
     let systems = [RAFT, RAFT_MEMORY];
@@ -316,23 +301,23 @@ fn invalid_triggers_are_rejected() {
         scenario.faults = vec![fault];
         scenario.validate().unwrap_err().to_string()
     };
-    let crash = || Crash { target: trigger_host() };
+    let crash_on = |trigger| triggered_fault(1000, trigger, Crash { target: trigger_host() });
+    let valid = crash_on(after(TriggerEvent::Candidacy, 0));
+
     let untriggered = Fault {
         when: None,
-        ..triggered_fault(1000, (TriggerEvent::Candidacy, 0), crash())
+        ..valid.clone()
     };
     assert!(error_for(untriggered).contains("only valid in a triggered fault"));
-    assert!(error_for(triggered_fault(1000, (TriggerEvent::Candidacy, 4001), crash())).contains("longer than the run"));
-    assert!(
-        error_for(triggered_fault(1000, (TriggerEvent::LeaderSilence, 0), crash()))
-            .contains("the `leader_silence` trigger requires a nonzero duration")
-    );
-    let text = small_scenario(vec![triggered_fault(1000, (TriggerEvent::Candidacy, 0), crash())])
-        .to_toml()
-        .replace("candidacy", "candidate");
+
+    let too_late = crash_on(after(TriggerEvent::Candidacy, 4001));
+    assert!(error_for(too_late).contains("longer than the run"));
+
+    let no_silence = crash_on(after(TriggerEvent::LeaderSilence, 0));
+    assert!(error_for(no_silence).contains("the `leader_silence` trigger requires a nonzero duration"));
+
+    let text = small_scenario(vec![valid]).to_toml().replace("candidacy", "candidate");
     let error = Scenario::parse("file", &text).unwrap_err().to_plain_text();
-    assert!(
-        error.contains("unknown name `candidate`") && error.contains("candidacy"),
-        "{error}"
-    );
+    assert!(error.contains("unknown name `candidate`"), "{error}");
+    assert!(error.contains("candidacy"), "{error}");
 }

@@ -24,22 +24,25 @@ fn decode(text: &str) -> Value {
 
 fn delta_decode(column: &Value) -> Vec<Option<i64>> {
     let mut last = 0;
-    let mut add = |delta: i64| {
-        last += delta;
-        last
-    };
-    column
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|delta| delta.as_i64().map(&mut add))
-        .collect()
+    let mut values = Vec::new();
+
+    for delta in column.as_array().unwrap() {
+        match delta.as_i64() {
+            Some(delta) => {
+                last += delta;
+                values.push(Some(last));
+            }
+            None => values.push(None),
+        }
+    }
+    values
 }
 
 #[test]
 fn all_trace_events_are_embedded() {
     let runs = &SPLIT_BRAIN.runs;
     let data = decode(&encode_runs(runs, Some(&SPLIT_BRAIN)));
+
     for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
         let embedded = &system["events"];
         let unit = embedded["unit_ns"].as_i64().unwrap();
@@ -51,18 +54,23 @@ fn all_trace_events_are_embedded() {
             times,
             run.trace.events.iter().map(|event| event.t_ns).collect::<Vec<_>>()
         );
-        let mut next: BTreeMap<&str, usize> = BTreeMap::new();
+
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for (index, event) in run.trace.events.iter().enumerate() {
             assert_eq!(embedded["host"][index], event.host.0);
-            let kind = &embedded["kinds"][embedded["kind"][index].as_u64().unwrap() as usize];
+
+            let kind_index = embedded["kind"][index].as_u64().unwrap() as usize;
+            let kind = &embedded["kinds"][kind_index];
             assert_eq!(kind["template"], event_template(&event.kind));
+
             let kind = kind["name"].as_str().unwrap();
-            *next.entry(kind).or_default() += 1;
             assert_eq!(kind, split_variant(&event.kind).0);
+            *counts.entry(kind).or_default() += 1;
         }
-        for (kind, rows) in next {
+        for (kind, rows) in counts {
             assert_eq!(embedded["tables"][kind]["rows"], rows, "{kind}");
         }
+
         let keys = delta_decode(&embedded["tables"]["acknowledge"]["columns"]["key"]["numbers"]);
         let recorded = run.trace.events.iter().filter_map(|event| match event.kind {
             EventKind::Acknowledge { key, .. } => Some(Some(i64::from(key.0))),
@@ -77,23 +85,25 @@ fn unfinished_operation_has_no_end_time() {
     let mut runs = [fixtures::passing_run()];
     runs[0].history.operations[1].end_ns = u64::MAX;
     let ends = delta_decode(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
-    assert_eq!(
-        (ends[0], ends[1]),
-        (Some(runs[0].history.operations[0].end_ns as i64), None)
-    );
+
+    assert_eq!(ends[0], Some(runs[0].history.operations[0].end_ns as i64));
+    assert_eq!(ends[1], None);
 }
 
 #[test]
 fn all_history_operations_are_embedded() {
     let runs = &SPLIT_BRAIN.runs;
     let data = decode(&encode_runs(runs, Some(&SPLIT_BRAIN)));
+
     for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
         let columns = &system["operations"]["columns"];
         let history = &run.history.operations;
         let recorded = |field: fn(&Operation) -> Option<i64>| history.iter().map(field).collect::<Vec<_>>();
         let embedded = |name: &str| delta_decode(&columns[name]["numbers"]);
+
         assert_eq!(embedded("id"), recorded(|operation| Some(i64::from(operation.id))));
         assert_eq!(embedded("end_ns"), recorded(|operation| Some(operation.end_ns as i64)));
+
         let found = recorded(|operation| match operation.outcome()? {
             Response::Value(found) | Response::Mismatch { found } => found.map(|found| found as i64),
             _ => None,
@@ -105,10 +115,17 @@ fn all_history_operations_are_embedded() {
         );
         assert_eq!(system["outcome"], serde_json::to_value(&run.outcome).unwrap());
     }
-    // The spans of each operation add up to its latency.
+}
+
+#[test]
+fn spans_of_each_operation_add_up_to_its_latency() {
+    let runs = &SPLIT_BRAIN.runs;
+    let data = decode(&encode_runs(runs, Some(&SPLIT_BRAIN)));
+
     for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
         let rows = system["spans"]["rows"].as_array().unwrap();
         assert_eq!(rows.len(), run.history.operations.len());
+
         for (row, operation) in rows.iter().zip(&run.history.operations) {
             let row: Vec<u64> = row
                 .as_array()
@@ -116,14 +133,23 @@ fn all_history_operations_are_embedded() {
                 .iter()
                 .map(|field| field.as_i64().unwrap() as u64)
                 .collect();
-            assert_eq!((row[0], row[1]), (operation.planned_ns / 1000, operation.end_ns / 1000));
-            assert_eq!(
-                row[3..].chunks(2).map(|span| span[1]).sum::<u64>(),
-                row[1] - row[0],
-                "{operation:?}"
-            );
+            let [start_us, end_us, _, spans @ ..] = row.as_slice() else {
+                panic!("{row:?} is too short");
+            };
+            assert_eq!(*start_us, operation.planned_ns / 1000);
+            assert_eq!(*end_us, operation.end_ns / 1000);
+
+            // Each span is a kind, followed by a duration.
+            let total_us: u64 = spans.chunks(2).map(|span| span[1]).sum();
+            assert_eq!(total_us, end_us - start_us, "{operation:?}");
         }
     }
+}
+
+#[test]
+fn comparison_and_faults_are_embedded() {
+    let data = decode(&encode_runs(&SPLIT_BRAIN.runs, Some(&SPLIT_BRAIN)));
+
     assert_eq!(
         data["comparison"]["safety"]["operation"],
         SPLIT_BRAIN.first_safety_difference.as_ref().unwrap().operation
