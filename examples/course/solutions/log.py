@@ -18,8 +18,13 @@ class Log(Elections):
 
     def raft_state(self):
         return {
-            **super().raft_state(), "log": self.log, "commit_index": self.commit, "snapshot_index": self.base,
-            "snapshot_term": self.base_term, "next_index": self.next, "match_index": self.match,
+            **super().raft_state(),
+            "log": self.log,
+            "commit_index": self.commit,
+            "snapshot_index": self.base,
+            "snapshot_term": self.base_term,
+            "next_index": self.next,
+            "match_index": self.match,
         }
 
     # Hooks for later steps.
@@ -86,8 +91,13 @@ class Log(Elections):
         before = self.next[peer] - 1
         entries = self.log[before - self.base : before - self.base + MAX_BATCH]
         node.send(
-            peer, type="append_entries", term=self.term, prev_log_index=before, prev_log_term=self.term_at(before),
-            entries=entries, leader_commit=self.commit,
+            peer,
+            type="append_entries",
+            term=self.term,
+            prev_log_index=before,
+            prev_log_term=self.term_at(before),
+            entries=entries,
+            leader_commit=self.commit,
         )
         # Assume that the message arrives, so that the next one can be sent immediately. If this message is lost, the
         # peer rejects the next one and reports the first entry that it lacks.

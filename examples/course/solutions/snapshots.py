@@ -22,8 +22,10 @@ class Snapshots(Persistent):
 
     def snapshot(self):
         return {
-            "index": self.applied, "term": self.term_at(self.applied),
-            "kv": self.store.kv, "sessions": self.store.sessions,
+            "index": self.applied,
+            "term": self.term_at(self.applied),
+            "kv": self.store.kv,
+            "sessions": self.store.sessions,
         }
 
     def restore(self, snapshot):

@@ -1,7 +1,8 @@
 """A dual-primary store without consensus: two primaries serve their own clients and replicate to each other.
 
-The lower half of the nodes redirects clients to n1, and the upper half to the last node. Each primary responds immediately
-and replicates asynchronously. Conflicts are resolved in favour of the higher version. A sweep shows the lost writes:
+The lower half of the nodes redirects clients to n1, and the upper half to the last node. Each primary responds
+immediately and replicates asynchronously. Conflicts are resolved in favour of the higher version. A sweep shows the
+lost writes:
 
     cargo run -- sweep split-brain --system "nodes:python3 examples/nodes/python/dual_primary.py" --seeds 5
 """

@@ -4,7 +4,8 @@ An adapter passes two classes to `serve`. Each is constructed with a node's addr
 
 * the client has `get(key)`, `put(key, value)`, `delete(key)` and `cas(key, expected, value)`, or `enqueue(value)` and
   `dequeue()`. It may omit `delete` and `cas`, and may set `self.node` to the address of the node that responded;
-* the monitor, which is optional, has `status()`. It returns a dictionary with any of `leader`, `ready`, `term` and `shard`.
+* the monitor, which is optional, has `status()`. It returns a dictionary with any of `leader`, `ready`, `term` and
+  `shard`.
 
 An instance serves one request at a time and is closed after an error. Its methods must not repeat a write whose outcome
 is unknown, and must raise an error eventually if the store does not respond.
@@ -61,7 +62,8 @@ def serve(client, monitor=None, errors=(), session=None):
     """Serves requests until standard input ends.
 
     `errors` are the exceptions by which the library reports a failure of the store or the network. They and OSError
-    produce an `info` response. Any other exception is a bug and terminates the adapter, so that the store is not blamed.
+    produce an `info` response. Any other exception is a bug and terminates the adapter, so that the store is not
+    blamed.
 
     `session` is needed for locks only. It is constructed with a node, the `Config` and the session timeout in
     milliseconds, and has `renew()`, `acquire()`, `release()`, `close()` and the attribute `valid_ms`.

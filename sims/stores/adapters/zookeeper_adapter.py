@@ -79,7 +79,10 @@ class Session(Client):
         # The server silently reduces a session timeout that exceeds its limit (20 ticks by default), and kazoo does not
         # report the negotiated timeout.
         if session_ms > config.settings.get("max_session_ms", 40_000):
-            raise ValueError("lock_session_ms exceeds the server's limit; raise maxSessionTimeout and set max_session_ms in `settings` to match")
+            raise ValueError(
+                "lock_session_ms exceeds the server's limit; "
+                "raise maxSessionTimeout and set max_session_ms in `settings` to match"
+            )
         super().__init__(node, config, session_ms)
         # ZooKeeper's clients consider themselves disconnected after two thirds of the session timeout.
         self.valid_ms = session_ms * 2 // 3

@@ -4,7 +4,12 @@ The others refuse with status 200. An owner serves only while its agent keeps re
 """
 
 # Importing http.server and urllib in each process would take most of the tests' time.
-import json, os, socket, socketserver, sys, time
+import json
+import os
+import socket
+import socketserver
+import sys
+import time
 
 program, *arguments = sys.argv[1:]
 

@@ -57,7 +57,7 @@ while True:
             with socket.socket(fileno=descriptor) as connection:
                 connection.send(response.encode())
             continue
-        for key, _ in selector.select(min([next_heartbeat, *(time for time, _, _ in due)]) - now):
+        for key, _ in selector.select(min([next_heartbeat, *(due_at for due_at, _, _ in due)]) - now):
             if key.fileobj is listener:
                 selector.register(listener.accept()[0], selectors.EVENT_READ, "")
             elif key.fileobj is heartbeats:

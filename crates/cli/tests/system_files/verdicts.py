@@ -52,10 +52,10 @@ def respond(method, key, value):
     if value == "41" and mode == "child-crash" and os.fork() == 0:
         os.abort()
     if value == "41" and mode == "child-exception" and os.fork() == 0:
-        1 / 0
+        _ = 1 / 0
     if value == "41" and mode == "failed-helper":
         try:
-            1 / 0
+            _ = 1 / 0
         except ZeroDivisionError:
             traceback.print_exc()
         os.system("exit 1")

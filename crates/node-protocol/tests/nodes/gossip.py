@@ -1,9 +1,15 @@
-import json, random, sys, threading, time
+import json
+import random
+import sys
+import threading
+import time
 
 lock, messages, unsent = threading.Lock(), set(), {}
 
+
 def send(dest, **body):
     print(json.dumps({"src": name, "dest": dest, "body": body}), flush=True)
+
 
 def gossip():
     while True:
@@ -13,6 +19,7 @@ def gossip():
                 send(peer, type="gossip", values=list(values))
                 if "--send-once" in sys.argv:
                     values.clear()
+
 
 threading.Thread(target=gossip, daemon=True).start()
 for line in sys.stdin:

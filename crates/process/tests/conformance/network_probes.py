@@ -6,9 +6,34 @@ import select
 import struct
 import termios
 import time
-from socket import *
+from socket import (
+    AF_INET6,
+    MSG_DONTWAIT,
+    MSG_OOB,
+    MSG_WAITALL,
+    SHUT_WR,
+    SO_KEEPALIVE,
+    SO_LINGER,
+    SO_RCVBUF,
+    SO_RCVLOWAT,
+    SO_REUSEADDR,
+    SO_SNDBUF,
+    SO_SNDTIMEO,
+    SOCK_DGRAM,
+    SOL_SOCKET,
+    SOL_TCP,
+    TCP_CORK,
+    TCP_KEEPCNT,
+    TCP_KEEPIDLE,
+    TCP_KEEPINTVL,
+    TCP_NODELAY,
+    TCP_USER_TIMEOUT,
+    create_connection,
+    create_server,
+    socket,
+)
 
-from probe import PEER, PORT, IS_N1, at, attempt, events, fault, keep, now, partition, probe, receive, send, within
+from probe import IS_N1, PEER, PORT, at, attempt, events, fault, keep, now, partition, probe, receive, send, within
 
 ENDS = {"client": True, "server": False}
 ZERO_LINGER = struct.pack("ii", 1, 0)
@@ -100,8 +125,11 @@ def crash_in_partition_still_delivers(end):
     return receive(connection, 6), receive(connection, 1)
 
 
-@probe(fault("crash", 1, 0.5, target="n1"), peer=lambda _: (connection := connect(False), connection.recv(1), connection.close()),
-       variants={"plain": 0, "SO_REUSEADDR": 1})
+@probe(
+    fault("crash", 1, 0.5, target="n1"),
+    peer=lambda _: (connection := connect(False), connection.recv(1), connection.close()),
+    variants={"plain": 0, "SO_REUSEADDR": 1},
+)
 def bind_after_crash(reuses):
     if not os.path.exists("listened"):
         return os.mkdir("listened") or connect(False) and None
@@ -293,10 +321,16 @@ def client_keeps_its_port():
     return listen().accept()[1][1]
 
 
-@probe(variants={"addresses": ("127.0.0.1", "10.0.0.1", 0), "wildcard": ("", "10.0.0.1", 0), "SO_REUSEPORT": ("", "", 1)})
+@probe(
+    variants={"addresses": ("127.0.0.1", "10.0.0.1", 0), "wildcard": ("", "10.0.0.1", 0), "SO_REUSEPORT": ("", "", 1)}
+)
 def two_listeners_on_one_port(variant):
     *addresses, reuses = variant
-    return tuple(attempt(lambda: keep(create_server((address, PORT), reuse_port=reuses))) for address in addresses)
+
+    def listen(address):
+        return attempt(lambda: keep(create_server((address, PORT), reuse_port=reuses)))
+
+    return tuple(listen(address) for address in addresses)
 
 
 def send_messages(_):
@@ -339,7 +373,9 @@ def second_small_write_waits(is_nodelay):
     return (now() - start) / 30 > 0.025
 
 
-@probe(peer=lambda: (connection := connect(), connection.setsockopt(SOL_TCP, TCP_CORK, 1), at(1), connection.send(b"x")))
+@probe(
+    peer=lambda: (connection := connect(), connection.setsockopt(SOL_TCP, TCP_CORK, 1), at(1), connection.send(b"x"))
+)
 def cork_delays_a_write():
     return receive(connect(), 2), within(now(), 1.1, 1.5)
 

@@ -53,29 +53,39 @@ def splice_into(fd):
     os.write(writer, b"new"), os.splice(reader, fd, 3, offset_dst=0), os.fsync(fd)
 
 
-@probe(POWER_LOSS, variants={
-    "write": write,
-    "fsync": lambda fd: os.fsync(write(fd)),
-    "fdatasync": lambda fd: os.fdatasync(write(fd)),
-    "O_DSYNC": lambda _: write(os.open("file", os.O_WRONLY | os.O_DSYNC)),
-    "RWF_DSYNC": lambda fd: os.pwritev(fd, [b"new"], 0, os.RWF_DSYNC),
-    "RWF_SYNC": lambda fd: os.pwritev(fd, [b"new"], 0, os.RWF_SYNC),
-    "splice": splice_into,
-    "syncfs": lambda fd: LIBC.syncfs(write(fd)),
-    "syncfs-elsewhere": lambda fd: (write(fd), LIBC.syncfs(os.open("/dev/shm", os.O_RDONLY))),
-    "mapping": write_mapping,
-    "mapping-msync": lambda fd: write_mapping(fd).flush(),
-    "mapping-fsync": lambda fd: (write_mapping(fd), os.fsync(fd)),
-    "mapping-syncfs": lambda fd: (write_mapping(fd), LIBC.syncfs(fd)),
-    "rename": lambda _: (os.fsync(create("new")), os.rename("new", "file")),
-    "rename-fsync": lambda _: (os.fsync(create("new")), os.rename("new", "file"), os.fsync(os.open(".", os.O_RDONLY))),
-})
+@probe(
+    POWER_LOSS,
+    variants={
+        "write": write,
+        "fsync": lambda fd: os.fsync(write(fd)),
+        "fdatasync": lambda fd: os.fdatasync(write(fd)),
+        "O_DSYNC": lambda _: write(os.open("file", os.O_WRONLY | os.O_DSYNC)),
+        "RWF_DSYNC": lambda fd: os.pwritev(fd, [b"new"], 0, os.RWF_DSYNC),
+        "RWF_SYNC": lambda fd: os.pwritev(fd, [b"new"], 0, os.RWF_SYNC),
+        "splice": splice_into,
+        "syncfs": lambda fd: LIBC.syncfs(write(fd)),
+        "syncfs-elsewhere": lambda fd: (write(fd), LIBC.syncfs(os.open("/dev/shm", os.O_RDONLY))),
+        "mapping": write_mapping,
+        "mapping-msync": lambda fd: write_mapping(fd).flush(),
+        "mapping-fsync": lambda fd: (write_mapping(fd), os.fsync(fd)),
+        "mapping-syncfs": lambda fd: (write_mapping(fd), LIBC.syncfs(fd)),
+        "rename": lambda _: (os.fsync(create("new")), os.rename("new", "file")),
+        "rename-fsync": lambda _: (
+            os.fsync(create("new")),
+            os.rename("new", "file"),
+            os.fsync(os.open(".", os.O_RDONLY)),
+        ),
+    },
+)
 def power_loss_after(change):
     return across_restart(change)
 
 
-@probe(fault("disk_errors", 1, 2, target="n1"), fault("power_loss", 5, 0.5, target="n1"),
-       variants={"fsync": os.fsync, "fdatasync": os.fdatasync})
+@probe(
+    fault("disk_errors", 1, 2, target="n1"),
+    fault("power_loss", 5, 0.5, target="n1"),
+    variants={"fsync": os.fsync, "fdatasync": os.fdatasync},
+)
 def failed_sync_is_not_repaired_by_another(sync):
     if os.path.exists("file"):
         return os.readlink("results"), across_restart(None)
@@ -86,8 +96,11 @@ def failed_sync_is_not_repaired_by_another(sync):
     os.symlink(" ".join(results), "results"), os.fsync(os.open(".", os.O_RDONLY))
 
 
-@probe(fault("disk_errors", 1, 1, target="n1"), fault("power_loss", 3, 0.5, target="n1"),
-       variants={"once": id, "repeated": os.fsync})
+@probe(
+    fault("disk_errors", 1, 1, target="n1"),
+    fault("power_loss", 3, 0.5, target="n1"),
+    variants={"once": id, "repeated": os.fsync},
+)
 def length_after_failed_sync(afterwards):
     if os.path.exists("file"):
         return os.path.getsize("file")
@@ -108,10 +121,15 @@ def direct_write(length):
     return attempt(os.write, os.open("file", os.O_WRONLY | os.O_CREAT | os.O_DIRECT), mmap.mmap(-1, length))
 
 
-@probe(fault("pause", 1, 1, target="n1"), variants={
-    "epoll_wait": lambda: checked(LIBC.epoll_wait(keep(select.epoll()).fileno(), ctypes.create_string_buffer(12), 1, 3000)),
-    "poll": lambda: checked(LIBC.poll(None, 0, 3000)),
-})
+@probe(
+    fault("pause", 1, 1, target="n1"),
+    variants={
+        "epoll_wait": lambda: checked(
+            LIBC.epoll_wait(keep(select.epoll()).fileno(), ctypes.create_string_buffer(12), 1, 3000)
+        ),
+        "poll": lambda: checked(LIBC.poll(None, 0, 3000)),
+    },
+)
 def pause_interrupts(wait):
     return attempt(wait)
 
@@ -148,7 +166,15 @@ def unix_listener(name):
     connection = server.accept()[0]
     (process, _, _) = struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
     is_named = client.getpeername() == server.getsockname()
-    return before, refused, taken, is_named, process == os.getpid(), connection.close() or receive(client), receive(client)
+    return (
+        before,
+        refused,
+        taken,
+        is_named,
+        process == os.getpid(),
+        connection.close() or receive(client),
+        receive(client),
+    )
 
 
 UNIX_TYPES = {"stream": socket.SOCK_STREAM, "seqpacket": socket.SOCK_SEQPACKET, "datagram": socket.SOCK_DGRAM}
@@ -228,7 +254,23 @@ def submit_writes(fd, flags=0, event_fd=None):
     context, events = ctypes.c_ulong(), ctypes.create_string_buffer(64)
     checked(LIBC.syscall(206, 2, ctypes.byref(context)))
     data = keep(ctypes.create_string_buffer(b"new"))
-    fields = lambda offset, length: (offset, 0, flags, 1, 0, fd, ctypes.addressof(data) + offset, length, offset, 0, bool(event_fd), event_fd or 0)
+
+    def fields(offset, length):
+        return (
+            offset,
+            0,
+            flags,
+            1,
+            0,
+            fd,
+            ctypes.addressof(data) + offset,
+            length,
+            offset,
+            0,
+            bool(event_fd),
+            event_fd or 0,
+        )
+
     requests = [ctypes.create_string_buffer(struct.pack("QIIHhIQQqQII", *fields(*part))) for part in [(0, 1), (1, 2)]]
     submitted = checked(LIBC.syscall(209, context, 2, (ctypes.c_void_p * 2)(*map(ctypes.addressof, requests))))
     checked(LIBC.syscall(208, context, 2, 2, events, None))
@@ -261,15 +303,27 @@ def packet_info(address):
     [keep(socket.socket(type=socket.SOCK_DGRAM)).sendto(b"x", (address, 5353)) for _ in range(2)]
     ((level, kind, info),) = server.recvmsg(9, 64)[1]
     index, *addresses = struct.unpack("i4s4s", info)
-    return level, kind, socket.if_indextoname(index), *map(socket.inet_ntoa, addresses), server.recvmsg(9)[2] == socket.MSG_CTRUNC
+    return (
+        level,
+        kind,
+        socket.if_indextoname(index),
+        *map(socket.inet_ntoa, addresses),
+        server.recvmsg(9)[2] == socket.MSG_CTRUNC,
+    )
 
 
 @probe()
 def socket_tables():
     server, datagrams = socket.create_server(("10.0.0.1", 4444)), socket.socket(type=socket.SOCK_DGRAM)
-    datagrams.bind(("0.0.0.0", 4444)), keep(socket.create_connection(("10.0.0.1", 4444), source_address=("10.0.0.1", 5555)))
+    (
+        datagrams.bind(("0.0.0.0", 4444)),
+        keep(socket.create_connection(("10.0.0.1", 4444), source_address=("10.0.0.1", 5555))),
+    )
     keep(server.accept())
-    rows = lambda name: sorted("/".join(row.split()[1:4]) for row in open(f"/proc/net/{name}").readlines()[1:])
+
+    def rows(name):
+        return sorted("/".join(row.split()[1:4]) for row in open(f"/proc/net/{name}").readlines()[1:])
+
     return rows("tcp"), rows("udp")
 
 

@@ -1,4 +1,5 @@
 """A counter. Each connection sends a number to add, and receives the total."""
+
 import os
 import socket
 import sys

@@ -14,7 +14,10 @@ class HidesSecondVote(Elections):
         return body["term"] == self.term
 
     def raft_state(self):
-        return {**super().raft_state(), "voted_for": self.voted_for and self.first_votes.setdefault(self.term, self.voted_for)}
+        return {
+            **super().raft_state(),
+            "voted_for": self.voted_for and self.first_votes.setdefault(self.term, self.voted_for),
+        }
 
 
 run(HidesSecondVote())

@@ -4,13 +4,15 @@ import sys
 
 sys.path.append(f"{sys.path[0]}/../../solutions")
 
-from elections import node, run
+from elections import run
 from log import Log
 
 
 class AcksMissingEntries(Log):
     def on_append_entries(self, src, body):
-        if self.accept_leader(src, body["term"]) and not self.log_matches(body["prev_log_index"], body["prev_log_term"]):
+        if self.accept_leader(src, body["term"]) and not self.log_matches(
+            body["prev_log_index"], body["prev_log_term"]
+        ):
             return self.acknowledge(src, body["prev_log_index"] + len(body["entries"]))
         super().on_append_entries(src, body)
 

@@ -11,7 +11,12 @@ from log import Log
 class SendsWholeLog(Log):
     def replicate(self, peer):
         node.send(
-            peer, type="append_entries", term=self.term, prev_log_index=0, prev_log_term=0, entries=self.log,
+            peer,
+            type="append_entries",
+            term=self.term,
+            prev_log_index=0,
+            prev_log_term=0,
+            entries=self.log,
             leader_commit=self.commit,
         )
 

@@ -1,8 +1,34 @@
 """Prints how sockets, pipes and files behave. The output must not depend on timing."""
 
-import errno, fcntl, os, select, signal, struct, threading, time, zlib
+import errno
+import fcntl
+import os
+import select
+import signal
+import struct
+import threading
+import time
+import zlib
 from select import EPOLLET, EPOLLIN, EPOLLONESHOT, POLLIN, POLLOUT, POLLRDHUP
-from socket import *
+from socket import (
+    MSG_DONTWAIT,
+    MSG_PEEK,
+    MSG_WAITALL,
+    SHUT_RD,
+    SHUT_RDWR,
+    SHUT_WR,
+    SO_ERROR,
+    SO_LINGER,
+    SO_RCVTIMEO,
+    SO_SNDTIMEO,
+    SOCK_DGRAM,
+    SOCK_NONBLOCK,
+    SOCK_STREAM,
+    SOL_SOCKET,
+    create_server,
+    socket,
+    socketpair,
+)
 
 
 def case(steps):
@@ -178,7 +204,10 @@ def epoll_modes():
     for mode in 0, EPOLLET, EPOLLONESHOT:
         (a, b), epoll = socketpair(), select.epoll()
         epoll.register(a, EPOLLIN | mode)
-        ready = lambda: len(epoll.poll(0))
+
+        def ready(epoll=epoll):
+            return len(epoll.poll(0))
+
         yield ready(), b.send(b"x"), events(epoll), ready(), ready(), b.send(b"x"), ready()
         yield epoll.modify(a, EPOLLIN | mode), ready(), attempt(epoll.register, a), a.close(), ready()
     yield attempt(epoll.unregister, b), attempt(epoll.register, open(__file__))

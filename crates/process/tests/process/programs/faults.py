@@ -1,7 +1,12 @@
 """Prints what a program observes of faults. The argument is the function for n1 and its arguments. n2 is a server."""
 
-import ctypes, errno, mmap, os, sys, time
-from socket import *
+import ctypes
+import errno
+import mmap
+import os
+import sys
+import time
+from socket import create_connection, create_server, gethostname, socket
 
 
 def attempt(call, *args):
