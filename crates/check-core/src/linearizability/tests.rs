@@ -4,7 +4,7 @@ use super::*;
 use crate::history::OperationStatus;
 use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
 use rand::RngExt;
-use schism_trace::kv::{Op, RequestId};
+use schism_trace::kv::Op;
 use schism_trace::rng;
 
 mod appends;
@@ -13,7 +13,7 @@ mod output_snapshot;
 mod random_histories;
 mod zone_rules;
 
-use random_histories::{contradictory_history, small_history, small_history_with};
+use random_histories::{Contradiction, HistoryKind, contradictory_history, small_history, small_history_with};
 
 /// Formats a history with one operation per line, for failure messages.
 fn format_history(columns: &ColumnarHistory) -> String {
@@ -26,13 +26,19 @@ fn format_history(columns: &ColumnarHistory) -> String {
     columns.rows().map(line).collect::<Vec<_>>().join("\n")
 }
 
+/// Formats a result of the verifier for a snapshot, which covers the messages of errors but not their fields.
+fn format_verification(result: &Result<(), verify::VerifyError>) -> String {
+    match result {
+        Ok(()) => "Ok(())".to_owned(),
+        Err(verify::VerifyError::Invalid(reason)) => format!("Err(Invalid({:?}))", reason.to_string()),
+        Err(verify::VerifyError::BudgetExhausted(reason)) => format!("Err(BudgetExhausted({:?}))", reason.to_string()),
+    }
+}
+
 pub(crate) fn brute_force(columns: &ColumnarHistory) -> bool {
     let rows: Vec<OperationRow> = columns
         .rows()
         .filter(|row| row.completion != CompletionType::Fail)
-        .collect();
-    let rows: Vec<OperationRow> = rows
-        .into_iter()
         .filter(|row| row.completion == CompletionType::Ok || !matches!(row.call, RegisterCall::Get(_)))
         .collect();
     verify::brute_force_search::is_linearizable(&rows, &columns.interned, u64::MAX)
@@ -46,8 +52,12 @@ fn seeds(default: u64) -> std::ops::Range<u64> {
         .iter()
 }
 
-fn check_seed(seed: u64) -> LinearizabilityReport {
-    assert_matches_brute_force(seed, &small_history(seed))
+fn check_within(columns: &ColumnarHistory, budget: SearchBudget) -> LinearizabilityReport {
+    let options = CheckOptions {
+        budget,
+        ..CheckOptions::default()
+    };
+    check_columns(columns, options)
 }
 
 fn assert_matches_brute_force(seed: u64, columns: &ColumnarHistory) -> LinearizabilityReport {
@@ -59,9 +69,11 @@ fn assert_matches_brute_force(seed: u64, columns: &ColumnarHistory) -> Lineariza
         "seed {seed}: \n{}",
         format_history(columns)
     );
+
     if let Err(error) = verify::verify_report(columns, &report) {
         panic!("seed {seed}: {error}\n{:?}\n{}", report.keys, format_history(columns));
     }
+
     for witness in report.witnesses() {
         let shown = explain::timeline_operation_ids(columns, witness, explain::TimelineDetail::Core);
         let essential = witness.reason.essential_operations();
@@ -75,78 +87,75 @@ fn assert_matches_brute_force(seed: u64, columns: &ColumnarHistory) -> Lineariza
 
 #[test]
 fn algorithms_match_brute_force_with_valid_certificates() {
-    seeds(30_000).for_each(|seed| {
-        check_seed(seed);
-    });
+    for seed in seeds(30_000) {
+        assert_matches_brute_force(seed, &small_history(seed));
+    }
 }
 
 /// Covers keys that have both a delete and a cas that expects the key to be absent. The previous test rarely generates
 /// such keys.
 #[test]
 fn presence_algorithm_matches_brute_force() {
-    let mut decided = [0; 2];
-    seeds(30_000).for_each(|seed| {
-        for key in assert_matches_brute_force(seed, &small_history_with(seed, true)).keys {
-            let passes = matches!(key.verdict, KeyVerdict::Linearizable { .. });
-            decided[usize::from(passes)] += u32::from(key.algorithm == CheckAlgorithm::Presence);
+    let mut passes = 0;
+    let mut violations = 0;
+    for seed in seeds(30_000) {
+        let report = assert_matches_brute_force(seed, &small_history_with(seed, HistoryKind::Creates));
+        for key in report
+            .keys
+            .iter()
+            .filter(|key| key.algorithm == CheckAlgorithm::Presence)
+        {
+            match key.verdict {
+                KeyVerdict::Linearizable { .. } => passes += 1,
+                _ => violations += 1,
+            }
         }
-    });
-    assert!(
-        seeds(1).count() == 1 || decided.iter().all(|count| *count > 100),
-        "{decided:?}"
-    );
+    }
+
+    if seeds(1).count() != 1 {
+        assert!(passes > 100, "{passes}");
+        assert!(violations > 100, "{violations}");
+    }
 }
 
 /// Converts a history of puts, gets, deletes and cas operations to the form that simulated clients record. Every other
 /// failed cas does not report the value that it found.
 fn to_client_history(columns: &ColumnarHistory) -> History {
-    let operation = |row: OperationRow| {
-        let key = Key(row.key);
-        let (op, outcome) = match row.call {
-            RegisterCall::Get(value) => (Op::Get { key }, Response::Value(value)),
-            RegisterCall::Put(value) => (Op::Put { key, value }, Response::Done),
-            RegisterCall::Cas { expected, new } => (Op::Cas { key, expected, new }, Response::Swapped),
-            RegisterCall::CasMismatch {
-                expected,
-                new,
-                found: Some(found),
-            } if row.id.is_multiple_of(2) => (Op::Cas { key, expected, new }, Response::Mismatch { found }),
-            RegisterCall::CasMismatch { expected, new, .. } => (Op::Cas { key, expected, new }, Response::Unmatched),
-            _ => (Op::Delete { key }, Response::Done),
-        };
-        let OperationRow {
-            id,
-            client,
-            start_ns,
-            end_ns,
-            completion,
-            ..
-        } = row;
-        let status = if completion == CompletionType::Ok {
-            OperationStatus::Ok { outcome, by: None }
-        } else {
-            OperationStatus::Info
-        };
-        // A client records when it gave up.
-        let end_ns = if end_ns == NEVER_NS { start_ns + 1 } else { end_ns };
-        let request_id = RequestId {
-            session: id.into(),
-            sequence: 1,
-        };
-        Operation {
-            id,
-            client,
-            request_id,
-            op,
-            planned_ns: start_ns,
-            start_ns,
-            end_ns,
-            status,
-            attempts: 1,
-        }
-    };
     History {
-        operations: columns.rows().map(operation).collect(),
+        operations: columns.rows().map(to_client_operation).collect(),
+    }
+}
+
+fn to_client_operation(row: OperationRow) -> Operation {
+    let key = Key(row.key);
+    let (op, outcome) = match row.call {
+        RegisterCall::Get(value) => (Op::Get { key }, Response::Value(value)),
+        RegisterCall::Put(value) => (Op::Put { key, value }, Response::Done),
+        RegisterCall::Cas { expected, new } => (Op::Cas { key, expected, new }, Response::Swapped),
+        RegisterCall::CasMismatch {
+            expected,
+            new,
+            found: Some(found),
+        } if row.id.is_multiple_of(2) => (Op::Cas { key, expected, new }, Response::Mismatch { found }),
+        RegisterCall::CasMismatch { expected, new, .. } => (Op::Cas { key, expected, new }, Response::Unmatched),
+        _ => (Op::Delete { key }, Response::Done),
+    };
+
+    let status = if row.completion == CompletionType::Ok {
+        OperationStatus::Ok { outcome, by: None }
+    } else {
+        OperationStatus::Info
+    };
+    // A client records when it gave up.
+    let end_ns = if row.end_ns == NEVER_NS {
+        row.start_ns + 1
+    } else {
+        row.end_ns
+    };
+
+    Operation {
+        client: row.client,
+        ..Operation::new(row.id, op, row.start_ns..end_ns, status)
     }
 }
 
@@ -168,11 +177,30 @@ fn violation_is_rejected_for_a_linearizable_history() {
         ];
         to_client_history(&rows.into_iter().collect())
     };
+
     let report = check(&history(None), SearchBudget::default());
     assert_eq!(verify::verify_violations(&history(None), &report), Ok(()));
+
     let reason = verify::verify_violations(&history(Some(1)), &report).unwrap_err();
-    assert_eq!(reason, "k7: the operations of the witness do not contradict each other");
+    assert_eq!(
+        reason.to_string(),
+        "k7: the operations of the witness do not contradict each other"
+    );
 }
+
+const fn cas(expected: u64, new: u64) -> RegisterCall {
+    RegisterCall::Cas {
+        expected: Some(expected),
+        new,
+    }
+}
+
+/// A failed cas that does not report the value found. It requires the search, and makes every write relevant.
+const UNMATCHED_CAS: RegisterCall = RegisterCall::CasMismatch {
+    expected: Some(9),
+    new: 9,
+    found: None,
+};
 
 fn row(id: u32, client: u32, call: RegisterCall, start_ns: u64, end_ns: u64) -> OperationRow {
     let completion = if end_ns == NEVER_NS {
@@ -212,6 +240,7 @@ fn stale_read_is_explained_as_stale() {
         row(1, 2, RegisterCall::Put(21), 3_900 * MS, 3_980 * MS),
         row(2, 3, RegisterCall::Get(Some(17)), 4_210 * MS, 4_250 * MS),
     ]);
+
     let expected = "client 3 read 17 at 4.210 s, but 21 had replaced it at 3.980 s, and both writes were acknowledged.";
     assert_eq!(witness.explanation, expected);
     assert_eq!(witness.operations, [0, 1, 2]);
@@ -222,27 +251,10 @@ fn stale_read_is_explained_as_stale() {
 fn fork_names_both_cas_operations_and_the_writer() {
     let witness = witness_of(&[
         row(0, 1, RegisterCall::Put(1), 0, 5),
-        row(
-            1,
-            2,
-            RegisterCall::Cas {
-                expected: Some(1),
-                new: 2,
-            },
-            10,
-            20,
-        ),
-        row(
-            2,
-            3,
-            RegisterCall::Cas {
-                expected: Some(1),
-                new: 3,
-            },
-            12,
-            22,
-        ),
+        row(1, 2, cas(1, 2), 10, 20),
+        row(2, 3, cas(1, 3), 12, 22),
     ]);
+
     assert_eq!(
         witness.reason,
         WitnessReason::Fork {
@@ -258,18 +270,10 @@ fn fork_names_both_cas_operations_and_the_writer() {
 fn read_of_value_replaced_by_cas_is_explained_as_stale() {
     let witness = witness_of(&[
         row(0, 1, RegisterCall::Put(1), 1_000 * MS, 1_005 * MS),
-        row(
-            1,
-            2,
-            RegisterCall::Cas {
-                expected: Some(1),
-                new: 2,
-            },
-            1_010 * MS,
-            1_020 * MS + 3,
-        ),
+        row(1, 2, cas(1, 2), 1_010 * MS, 1_020 * MS + 3),
         row(2, 3, RegisterCall::Get(Some(1)), 1_030 * MS, 1_040 * MS),
     ]);
+
     let expected = "client 3 read 1 at 1.030 s, but 2 had replaced 1 at 1.020 s in a cas acknowledged to client 2.";
     assert_eq!(witness.explanation, expected);
 }
@@ -280,6 +284,7 @@ fn lost_write_names_the_read_that_missed_it() {
         row(0, 1, RegisterCall::Put(1), 0, 5),
         row(1, 2, RegisterCall::Get(None), 10, 20),
     ]);
+
     assert_eq!(witness.operations, [0, 1]);
     assert_eq!(
         witness.explanation,
@@ -313,6 +318,7 @@ fn unrelated_failed_writes_are_not_mentioned() {
         failed(other_key),
         row(2, 2, RegisterCall::Get(Some(9)), 10, 20),
     ];
+
     assert!(
         witness_of(&rows)
             .explanation
@@ -333,8 +339,10 @@ fn witness_may_use_a_value_whose_first_write_failed() {
         row(3, 2, RegisterCall::Get(Some(1)), 20, 25),
     ];
     let rows = [&[failed][..], &rest].concat();
+
     let witness = witness_of(&rows);
     assert_eq!(witness.operations, [1, 2, 3]);
+
     // A witness must not include a failed operation or an operation on another key.
     let other_key = OperationRow {
         id: 4,
@@ -366,10 +374,12 @@ fn appended_value_is_not_reported_as_never_written() {
     let mut columns: ColumnarHistory = rows.into_iter().collect();
     let text = |text: &str| crate::history::columnar::InternedValue::Text(text.into());
     columns.interned.values = [(0, text("a")), (1, text("b")), (2, text("ab"))].into();
+
     assert_eq!(
         check_columns(&columns, CheckOptions::default()).is_linearizable(),
         Some(true)
     );
+
     let reason = WitnessReason::NeverWritten { operation: 2 };
     let witness = Witness {
         key: Key(7),
@@ -390,8 +400,10 @@ fn read_of_absence_without_delete_reports_too_few_deletes() {
         row(3, 1, RegisterCall::Put(2), 21, 25),
         row(4, 2, RegisterCall::Get(None), 30, 40),
     ]);
+
     assert!(matches!(&witness.reason, WitnessReason::TooFewDeletes { needs, .. } if needs.len() == 1));
-    assert!(witness.operations.contains(&3) && witness.operations.contains(&4));
+    assert!(witness.operations.contains(&3));
+    assert!(witness.operations.contains(&4));
 }
 
 /// The delete is invoked while the key must hold the value 2. This does not affect either read of absence, so the
@@ -421,6 +433,7 @@ fn indeterminate_write_takes_effect_only_if_needed() {
     ]
     .into_iter()
     .collect();
+
     let report = check_columns(&columns, CheckOptions::default());
     assert_eq!(report.verdict, LinearizabilityVerdict::Linearizable);
     assert_eq!(
@@ -444,58 +457,44 @@ fn exhausted_budget_is_inconclusive() {
         steps: 2,
         ..SearchBudget::default()
     };
-    let report = check_columns(
-        &columns,
-        CheckOptions {
-            budget,
-            ..CheckOptions::default()
-        },
-    );
-    assert_eq!(
-        (report.verdict, report.keys[0].algorithm),
-        (LinearizabilityVerdict::Unknown, CheckAlgorithm::Search)
-    );
+
+    let report = check_within(&columns, budget);
+
+    assert_eq!(report.verdict, LinearizabilityVerdict::Unknown);
+    assert_eq!(report.keys[0].algorithm, CheckAlgorithm::Search);
 }
 
 #[test]
 fn simulator_histories_are_checked_directly() {
-    use crate::history::{History, Operation, OperationStatus};
-    use schism_trace::kv::{Op, Response};
     let operation = |id, op, outcome, start_ns, end_ns| {
         Operation::new(id, op, start_ns..end_ns, OperationStatus::Ok { outcome, by: None })
     };
     let key = Key(7);
-    let mut history = History {
-        operations: vec![
-            operation(10, Op::Put { key, value: 1 }, Response::Done, 0, 5),
-            operation(11, Op::Put { key, value: 2 }, Response::Done, 6, 8),
-            operation(12, Op::Get { key }, Response::Value(Some(1)), 9, 10),
-        ],
+    let operations = [
+        operation(10, Op::Put { key, value: 1 }, Response::Done, 0, 5),
+        operation(11, Op::Put { key, value: 2 }, Response::Done, 6, 8),
+        operation(12, Op::Get { key }, Response::Value(Some(1)), 9, 10),
+        operation(13, Op::Put { key, value: 1 }, Response::Done, 11, 12),
+    ];
+    let first = |count: usize| History {
+        operations: operations[..count].to_vec(),
     };
-    let report = check(&history, SearchBudget::default());
+
+    assert_eq!(check(&first(2), SearchBudget::default()).is_linearizable(), Some(true));
+
+    let report = check(&first(3), SearchBudget::default());
     assert_eq!(report.is_linearizable(), Some(false));
-    // Repeated values require the search, which has a budget of zero here.
-    history
-        .operations
-        .push(operation(13, Op::Put { key, value: 1 }, Response::Done, 11, 12));
-    assert_eq!(
-        check(
-            &history,
-            SearchBudget {
-                steps: 0,
-                ..SearchBudget::default()
-            }
-        )
-        .is_linearizable(),
-        None
-    );
-    history.operations.pop();
     let LinearizabilityVerdict::Violation { witness } = &report.verdict else {
         panic!("{report:?}")
     };
     assert_eq!(witness.operations, [10, 11, 12]);
-    history.operations.pop();
-    assert_eq!(check(&history, SearchBudget::default()).is_linearizable(), Some(true));
+
+    // The last put repeats a value, which requires the search.
+    let no_steps = SearchBudget {
+        steps: 0,
+        ..SearchBudget::default()
+    };
+    assert_eq!(check(&first(4), no_steps).is_linearizable(), None);
 }
 
 #[test]
@@ -507,6 +506,7 @@ fn timeline_shows_operation_intervals() {
     ];
     let witness = witness_of(&rows);
     let columns: ColumnarHistory = rows.into_iter().collect();
+
     let expected = "\
 client 1  put k7=17     |--|           3.000 s to 3.100 s
 client 2  put k7=21           |--|     3.900 s to 3.980 s
@@ -514,15 +514,28 @@ client 3  get k7 -> 17              |--| 4.210 s to 4.250 s
 ";
     let diagram = explain::witness_timeline(&columns, &witness, 60, false, explain::TimelineDetail::Core);
     assert_eq!(diagram.replace(' ', ""), expected.replace(' ', ""), "{diagram}");
+
     let svg = explain::witness_svg(&columns, &witness, explain::TimelineDetail::Core);
-    assert!(svg.starts_with("<svg") && svg.ends_with("</svg>\n") && svg.contains("get k7 -&gt; 17"));
+    assert!(svg.starts_with("<svg"));
+    assert!(svg.ends_with("</svg>\n"));
+    assert!(svg.contains("get k7 -&gt; 17"));
 }
 
 /// Creates sequential operations, 10 ns apart, from three clients in turn.
 fn sequential(calls: &[RegisterCall]) -> Vec<OperationRow> {
-    let at =
-        |(at, call): (usize, &RegisterCall)| row(at as u32, at as u32 % 3, *call, 10 * at as u64, 10 * at as u64 + 5);
-    calls.iter().enumerate().map(at).collect()
+    let to_row = |(id, call): (u32, &RegisterCall)| {
+        let start_ns = 10 * u64::from(id);
+        row(id, id % 3, *call, start_ns, start_ns + 5)
+    };
+    (0..).zip(calls).map(to_row).collect()
+}
+
+/// Returns the sum of the numbers in a timeline's notes of the form `... 3 more operations`.
+fn count_omitted(text: &str) -> usize {
+    text.split("... ")
+        .skip(1)
+        .map(|gap| gap.split(' ').next().unwrap().parse::<usize>().unwrap())
+        .sum()
 }
 
 /// The witness needs all of the writes, so it is too long to show in full. The read that breaks linearizability comes
@@ -530,16 +543,10 @@ fn sequential(calls: &[RegisterCall]) -> Vec<OperationRow> {
 #[test]
 fn truncated_timeline_keeps_the_breaking_operation() {
     let mut calls: Vec<RegisterCall> = (0..60).map(|at| RegisterCall::Put(at / 20)).collect();
-    calls.insert(
-        30,
-        RegisterCall::CasMismatch {
-            expected: Some(9),
-            new: 9,
-            found: None,
-        },
-    );
+    calls.insert(30, UNMATCHED_CAS);
     calls.push(RegisterCall::Get(Some(0)));
     let rows = sequential(&calls);
+
     let witness = witness_of(&rows);
     let culprit = rows.len() as u32 - 1;
     let WitnessReason::NoLinearization { breaking_operation, .. } = &witness.reason else {
@@ -557,13 +564,8 @@ fn truncated_timeline_keeps_the_breaking_operation() {
         "{}",
         witness.explanation
     );
+
     let columns: ColumnarHistory = rows.into_iter().collect();
-    let gaps = |text: &str| -> usize {
-        text.split("... ")
-            .skip(1)
-            .map(|gap| gap.split(' ').next().unwrap().parse::<usize>().unwrap())
-            .sum()
-    };
     let omitted = witness.operations.len() - explain::TimelineDetail::MAX_OPERATIONS;
     // If the breaking operation is unknown, the timeline shows the last response. If the breaking operation comes
     // first, the timeline omits the last operations.
@@ -572,23 +574,25 @@ fn truncated_timeline_keeps_the_breaking_operation() {
         if let WitnessReason::NoLinearization { breaking_operation, .. } = &mut witness.reason {
             *breaking_operation = breaking;
         }
+
         let diagram = explain::witness_timeline(&columns, &witness, 200, false, explain::TimelineDetail::Core);
         let bars = diagram.lines().filter(|line| line.starts_with("client")).count();
-        assert_eq!(
-            (bars, gaps(&diagram)),
-            (explain::TimelineDetail::MAX_OPERATIONS, omitted),
-            "{diagram}"
-        );
+        assert_eq!(bars, explain::TimelineDetail::MAX_OPERATIONS, "{diagram}");
+        assert_eq!(count_omitted(&diagram), omitted, "{diagram}");
         assert!(diagram.lines().last().unwrap().contains(last), "{diagram}");
     }
+
     let diagram = explain::witness_timeline(&columns, &witness, 200, false, explain::TimelineDetail::Core);
     assert_eq!(
         diagram.matches("put k7=0").count(),
         3,
         "the last writes of the value that was read should be shown: {diagram}"
     );
+
     let svg = explain::witness_svg(&columns, &witness, explain::TimelineDetail::Core);
-    assert!(svg.contains("get k7 -&gt; 0") && gaps(&svg) == omitted, "{svg}");
+    assert!(svg.contains("get k7 -&gt; 0"), "{svg}");
+    assert_eq!(count_omitted(&svg), omitted, "{svg}");
+
     let all = explain::witness_timeline(&columns, &witness, 200, false, explain::TimelineDetail::All);
     assert_eq!(all.lines().count(), witness.operations.len(), "{all}");
 }
@@ -601,6 +605,7 @@ fn witness_starts_at_the_last_read_that_fixes_the_state() {
         .collect();
     calls.extend([RegisterCall::Put(1), RegisterCall::Get(Some(2))]);
     let rows = sequential(&calls);
+
     let witness = witness_of(&rows);
     let last = rows.len() as u32;
     let WitnessReason::NoLinearization {
@@ -611,8 +616,10 @@ fn witness_starts_at_the_last_read_that_fixes_the_state() {
     else {
         panic!("{witness:?}")
     };
-    assert_eq!((*since, *breaking_operation), (Some(last - 5), Some(last - 1)));
+    assert_eq!(*since, Some(last - 5));
+    assert_eq!(*breaking_operation, Some(last - 1));
     assert!(witness.operations.len() <= 3, "{witness:?}");
+
     // If the witness starts at the wrong read, the earlier operations matter and verification fails.
     let columns: ColumnarHistory = rows.into_iter().collect();
     let mut corrupted = witness.clone();
@@ -634,6 +641,7 @@ fn explanation_ignores_repeated_values_outside_the_witness() {
         witness.explanation,
         "client 2 read 8 (from 20 ns to 25 ns), but no client ever wrote 8 to k7."
     );
+
     // Values repeat, but not among the operations of the witness.
     let witness = witness_of(&sequential(&[
         RegisterCall::Put(1),
@@ -659,12 +667,11 @@ fn whole_history_witness_is_dated_at_the_last_response() {
     rows.extend([
         row(40, 40, RegisterCall::Put(7), 0, NEVER_NS),
         row(41, 41, RegisterCall::Get(Some(99)), 0, 10),
-    ]);
-    rows.extend([
         row(42, 42, RegisterCall::Get(Some(7)), 0, 200),
         row(43, 43, RegisterCall::Get(None), 300, 310),
     ]);
     let columns: ColumnarHistory = rows.into_iter().collect();
+
     let report = check_columns(&columns, CheckOptions::default());
     let witness = report.witnesses().next().unwrap();
     assert_eq!(witness.at_ns, 310);
@@ -680,25 +687,17 @@ fn whole_history_witness_is_dated_at_the_last_response() {
 fn verifier_distinguishes_exhausted_budget_from_invalid_witness() {
     let mut rows = vec![row(0, 0, RegisterCall::Put(3), 0, 1)];
     rows.extend((1..60).map(|at| row(at, at, RegisterCall::Put(u64::from(at % 2)), 10, 100)));
-    rows.push(row(
-        60,
-        60,
-        RegisterCall::CasMismatch {
-            expected: Some(9),
-            new: 9,
-            found: None,
-        },
-        2,
-        3,
-    ));
+    rows.push(row(60, 60, UNMATCHED_CAS, 2, 3));
     rows.push(row(61, 61, RegisterCall::Get(Some(3)), 200, 210));
     let columns: ColumnarHistory = rows.into_iter().collect();
+
     let report = check_columns(&columns, CheckOptions::default());
     assert_eq!(report.is_linearizable(), Some(false));
+
     let Err(verify::VerifyError::BudgetExhausted(error)) = verify::verify_report(&columns, &report) else {
         panic!("the verifier should not be able to try every order of 60 writes");
     };
-    assert!(error.contains("too many orders"), "{error}");
+    assert!(error.to_string().contains("too many orders"), "{error}");
 }
 
 /// Histories too large for brute force. The generator knows the expected verdict, and the verifier confirms the
@@ -719,26 +718,22 @@ mod generated {
 
     #[test]
     fn valid_histories_pass_and_stale_histories_fail_with_certificates() {
-        for (seed, mix) in (0..12).zip(
-            [
-                OperationMix::ReadWrite,
-                OperationMix::Cas,
-                OperationMix::Deletes,
-                OperationMix::Creates,
-            ]
-            .into_iter()
-            .cycle(),
-        ) {
+        let mixes = [
+            OperationMix::ReadWrite,
+            OperationMix::Cas,
+            OperationMix::Deletes,
+            OperationMix::Creates,
+        ];
+        for (seed, mix) in (0..12).zip(mixes.into_iter().cycle()) {
             for stale in [false, true] {
-                let columns = generate_history(
-                    GeneratorConfig {
-                        mix,
-                        stale,
-                        clients: 5 + 9 * seed as usize,
-                        ..BASE
-                    },
-                    seed,
-                );
+                let config = GeneratorConfig {
+                    mix,
+                    stale,
+                    clients: 5 + 9 * seed as usize,
+                    ..BASE
+                };
+                let columns = generate_history(config, seed);
+
                 let report = check_columns(&columns, CheckOptions::default());
                 assert_eq!(report.is_linearizable(), Some(!stale), "{mix:?}, seed {seed}");
                 verify::verify_report(&columns, &report)
@@ -765,14 +760,11 @@ mod generated {
                 steps: 0,
                 memory_bytes: 0,
             };
-            let report = check_columns(
-                &columns,
-                CheckOptions {
-                    budget,
-                    ..CheckOptions::default()
-                },
-            );
-            assert_eq!((report.is_linearizable(), report.keys[0].steps), (Some(!stale), 0));
+
+            let report = check_within(&columns, budget);
+
+            assert_eq!(report.is_linearizable(), Some(!stale));
+            assert_eq!(report.keys[0].steps, 0);
             verify::verify_report(&columns, &report).unwrap();
         }
     }
@@ -789,8 +781,10 @@ mod generated {
                 ..BASE
             };
             let columns = generate_history(config, seed);
+
             let report = check_columns(&columns, CheckOptions::default());
             assert_eq!(report.is_linearizable(), Some(true), "seed {seed}");
+
             // Seed 8 needs more steps.
             let max_steps = if seed == 8 { 7_000 } else { 5_000 };
             assert!(
@@ -800,6 +794,19 @@ mod generated {
             );
             verify::verify_report(&columns, &report).unwrap();
         }
+    }
+
+    /// Returns the history up to `until_ns`, in which the operation `id` has no response.
+    fn prefix_without_response(columns: &ColumnarHistory, id: u32, until_ns: u64) -> ColumnarHistory {
+        let mut prefix = ColumnarHistory::default();
+        for mut row in columns.rows().filter(|row| row.start_ns <= until_ns) {
+            if row.id == id || row.end_ns > until_ns {
+                row.completion = CompletionType::Info;
+                row.end_ns = NEVER_NS;
+            }
+            prefix.push(row);
+        }
+        prefix
     }
 
     /// With repeated values, minimization may exceed its budget. The breaking response is still identified correctly
@@ -814,7 +821,9 @@ mod generated {
             values: Some(5),
             ..BASE
         };
-        let (mut long, mut unnamed) = (0, Vec::new());
+        let mut has_long_witness = false;
+        let mut unnamed = Vec::new();
+
         for seed in 0..40 {
             let columns = generate_history(GeneratorConfig { stale: true, ..config }, seed);
             let report = check_columns(&columns, CheckOptions::default());
@@ -833,29 +842,21 @@ mod generated {
                 unnamed.push(seed);
                 continue;
             };
-            assert!(
-                explain::timeline_operation_ids(&columns, witness, explain::TimelineDetail::Core)
-                    .contains(&breaking_operation),
-                "seed {seed}"
-            );
-            long += u32::from(witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS);
-            let make_pending = |row: OperationRow| match row.id == breaking_operation || row.end_ns > until_ns {
-                true => OperationRow {
-                    completion: CompletionType::Info,
-                    end_ns: NEVER_NS,
-                    ..row
-                },
-                false => row,
-            };
-            let invoked = columns.rows().filter(|row| row.start_ns <= until_ns);
-            let report = check_columns(&invoked.map(make_pending).collect(), CheckOptions::default());
+
+            let shown = explain::timeline_operation_ids(&columns, witness, explain::TimelineDetail::Core);
+            assert!(shown.contains(&breaking_operation), "seed {seed}");
+            has_long_witness |= witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS;
+
+            let prefix = prefix_without_response(&columns, breaking_operation, until_ns);
+            let report = check_columns(&prefix, CheckOptions::default());
             assert_eq!(
                 report.is_linearizable(),
                 Some(true),
                 "seed {seed}: the history should be linearizable without {breaking_operation}"
             );
         }
-        assert!(long > 0, "at least one witness should be long");
+
+        assert!(has_long_witness, "at least one witness should be long");
         assert_eq!(unnamed, [11, 14, 21]);
     }
 
@@ -878,11 +879,12 @@ mod generated {
                 },
             )
         };
+
         assert_eq!(with(1), with(4));
     }
 
     #[test]
-    fn corrupted_certificates_are_rejected() {
+    fn corrupted_linearizations_are_rejected() {
         let columns = generate_history(BASE, 1);
         let report = check_columns(&columns, CheckOptions::default());
         let KeyVerdict::Linearizable { order: Some(order) } = &report.keys[0].verdict else {
@@ -890,34 +892,39 @@ mod generated {
         };
         let key = report.keys[0].key.0;
         verify::verify_linearization(&columns, key, order).unwrap();
+
         let mut swapped = order.clone();
         swapped.swap(10, 400);
         verify::verify_linearization(&columns, key, &swapped).unwrap_err();
+
         let mut short = order.clone();
-        short.remove(
-            order
-                .iter()
-                .position(|id| columns.row(*id as usize).completion == CompletionType::Ok)
-                .unwrap(),
-        );
+        let is_acknowledged = |id: &u32| columns.row(*id as usize).completion == CompletionType::Ok;
+        short.remove(order.iter().position(is_acknowledged).unwrap());
         verify::verify_linearization(&columns, key, &short).unwrap_err();
+
         let mut duplicated = order.clone();
         duplicated.push(order[0]);
         verify::verify_linearization(&columns, key, &duplicated).unwrap_err();
+    }
 
-        let valid = columns;
+    #[test]
+    fn corrupted_witnesses_are_rejected() {
+        let valid = generate_history(BASE, 1);
         let columns = generate_history(GeneratorConfig { stale: true, ..BASE }, 1);
         let stale = (0..columns.len())
             .find(|at| columns.row(*at) != valid.row(*at))
             .expect("one read should be stale");
+
         let report = check_columns(&columns, CheckOptions::default());
         let LinearizabilityVerdict::Violation { witness } = report.verdict else {
             panic!("{report:?}")
         };
         verify::verify_witness(&columns, &witness).unwrap();
+
         let mut incomplete = (*witness).clone();
         incomplete.operations.retain(|id| *id != columns.ids[stale]);
         verify::verify_witness(&columns, &incomplete).unwrap_err();
+
         // The same operations, with the stale read restored to its correct value.
         let mut fixed: Vec<OperationRow> = columns.rows().collect();
         fixed[stale].call = valid.row(stale).call;

@@ -26,17 +26,17 @@ impl Model for Bag {
         _times: OperationTimes,
     ) -> Vec<Vec<u32>> {
         let without = |at: usize| {
-            bag.iter()
-                .enumerate()
-                .filter(move |(other, _)| *other != at)
-                .map(|(_, item)| *item)
+            let mut smaller = bag.clone();
+            smaller.remove(at);
+            smaller
         };
+
         match op {
             Some(item) => vec![bag.iter().copied().chain([*item]).collect()],
             // If the removed element is unknown, several bags are possible.
             None => (0..bag.len())
                 .filter(|at| ret.is_none_or(|ret| *ret == Some(bag[*at])))
-                .map(|at| without(at).collect())
+                .map(without)
                 .collect(),
         }
     }
@@ -51,7 +51,9 @@ fn verifier_confirms_only_real_violations() {
         ];
         crate::linearizability::verify::verify_model_violation(&Bag, &history, &ViolationEvidence::new("".into(), &[1]))
     };
-    assert_eq!([4, 5].map(|removal_ns| verify(removal_ns).is_ok()), [true, false]);
+
+    assert!(verify(4).is_ok());
+    assert!(verify(5).is_err());
 }
 
 #[test]
@@ -72,13 +74,13 @@ fn machine_reflects_model_properties() {
         states,
         copied_bytes: 0,
     };
-    assert_eq!([machine.is_read(0), machine.is_read(1)], [false, true]);
+
+    assert!(!machine.is_read(0));
+    assert!(machine.is_read(1));
+
     let tossed = machine.step(0, 0).unwrap();
-    assert_eq!(
-        [machine.can_narrow(0), machine.can_narrow(tossed)],
-        [false, true],
-        "only an ambiguous state can be narrowed"
-    );
+    assert!(!machine.can_narrow(0), "only an ambiguous state can be narrowed");
+    assert!(machine.can_narrow(tossed));
     assert_eq!(machine.step(0, 0), Some(tossed), "equal state sets should share an ID");
 }
 
@@ -98,7 +100,9 @@ impl Model for Log {
 
     fn step(&self, log: &Vec<String>, append: &Option<u64>, ret: Option<&Vec<String>>) -> Option<Vec<String>> {
         let mut after = log.clone();
-        after.extend(append.map(|record| format!("record {record}")));
+        if let Some(record) = append {
+            after.push(format!("record {record}"));
+        }
         ret.is_none_or(|ret| *ret == after).then_some(after)
     }
 
@@ -115,25 +119,24 @@ impl Model for Log {
 /// take effect.
 fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
     let mut log = Vec::new();
-    let call = |record: u64| {
+    let mut history = Vec::new();
+    for record in 0..1_000u64 {
         let is_unknown = record % unknown == unknown - 1;
-        if !is_unknown || record.is_multiple_of(2) {
+        let is_append = is_unknown || !record.is_multiple_of(7);
+        let is_lost = is_unknown && !record.is_multiple_of(2);
+        if is_append && !is_lost {
             log.push(format!("record {record}"));
         }
-        let op = (!record.is_multiple_of(7) || is_unknown).then_some(record);
-        if op.is_none() {
-            log.pop();
-        }
-        let ret = (!is_unknown).then(|| log.clone());
-        Invocation {
+
+        history.push(Invocation {
             client: 0,
-            op,
-            ret,
+            op: is_append.then_some(record),
+            ret: (!is_unknown).then(|| log.clone()),
             start_ns: 10 * record + 7 * record % 40,
             end_ns: 10 * record + 41,
-        }
-    };
-    (0..1_000).map(call).collect()
+        });
+    }
+    history
 }
 
 #[test]
@@ -148,6 +151,7 @@ fn large_states_stay_within_memory_budget() {
     else {
         panic!("indeterminate operations should not cause a violation");
     };
+
     history[990].ret.as_mut().unwrap().remove(3);
     let lost = search_linearizations(
         &Log { grows: true },
@@ -158,6 +162,7 @@ fn large_states_stay_within_memory_budget() {
         },
     );
     assert_eq!(lost, [(0, SearchVerdict::Violation)]);
+
     let tight = SearchBudget {
         memory_bytes: 1 << 10,
         ..budget
@@ -187,6 +192,7 @@ fn nondeterministic_model_is_supported() {
             call(None, Some(Some(second)), 8),
         ]
     };
+
     for taken in [1, 2, 3] {
         let verdicts = search_linearizations(&Bag, &history(taken), SearchBudget::default());
         assert!(
@@ -194,16 +200,19 @@ fn nondeterministic_model_is_supported() {
             "{taken}: {verdicts:?}"
         );
     }
+
     assert_eq!(
         search_linearizations(&Bag, &history(4), SearchBudget::default()),
         [(0, SearchVerdict::Violation)]
     );
+
     let mut all = history(1);
     all.extend([call(None, Some(Some(2)), 10), call(None, Some(Some(3)), 12)]);
     assert!(matches!(
         search_linearizations(&Bag, &all, SearchBudget::default())[..],
         [(0, SearchVerdict::Linearizable(_))]
     ));
+
     all.push(call(None, Some(Some(3)), 14));
     assert_eq!(
         search_linearizations(&Bag, &all, SearchBudget::default()),
@@ -250,6 +259,7 @@ fn read_narrows_nondeterministic_state() {
         start_ns,
         end_ns: start_ns + 1,
     };
+
     for side in [false, true] {
         let seen = [call(true, true, 0), call(false, side, 2), call(false, side, 4)];
         let verdicts = search_linearizations(&Coin, &seen, SearchBudget::default());
@@ -257,6 +267,7 @@ fn read_narrows_nondeterministic_state() {
             matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]),
             "{verdicts:?}"
         );
+
         let flipped = [call(true, true, 0), call(false, side, 2), call(false, !side, 4)];
         assert_eq!(
             search_linearizations(&Coin, &flipped, SearchBudget::default()),
@@ -283,13 +294,11 @@ impl Model for Lease {
     }
 
     fn steps(&self, ends_ns: &u64, (): &(), ret: Option<&bool>, times: OperationTimes) -> Vec<u64> {
-        let granted = times
-            .returned_ns
-            .is_none_or(|at_ns| at_ns >= *ends_ns)
-            .then(|| times.called_ns + 10);
+        let may_have_expired = times.returned_ns.is_none_or(|at_ns| at_ns >= *ends_ns);
         match ret {
             Some(false) => vec![*ends_ns],
-            _ => granted.into_iter().collect(),
+            _ if may_have_expired => vec![times.called_ns + 10],
+            _ => Vec::new(),
         }
     }
 }
@@ -303,11 +312,13 @@ fn time_dependent_model_is_supported() {
         start_ns,
         end_ns: start_ns + 1,
     };
+
     let [(_, SearchVerdict::Linearizable(_))] =
         search_linearizations(&Lease, &[call(0), call(20)], SearchBudget::default())[..]
     else {
         panic!("the first lease should have expired");
     };
+
     assert_eq!(
         search_linearizations(&Lease, &[call(0), call(5)], SearchBudget::default()),
         [(0, SearchVerdict::Violation)]

@@ -14,33 +14,43 @@ const ALPHABETS: [&[&str]; 5] = [
     &["1", "", "11", "2"],
 ];
 
+/// The indices in [`ALPHABETS`] of the distinct strings and of the texts of numbers.
+const DISTINCT: usize = 0;
+const NUMERIC: usize = 4;
+
 /// Generates the history of a simulated store with one key. Some responses may report an earlier or a reordered value.
 fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
     let mut random = rng::stream(seed, "linearizability/appends");
-    let (count, alphabet) = (random.random_range(2..=max_operations), seed as usize % ALPHABETS.len());
-    let (call_kinds, spread_ns) = (random.random_range(8..=16), random.random_range(1..8));
+    let count = random.random_range(2..=max_operations);
+    let alphabet = seed as usize % ALPHABETS.len();
+    let call_kinds = random.random_range(8..=16);
+    let spread_ns = random.random_range(1..8);
+
     let mut columns = ColumnarHistory::default();
     let mut states: Vec<Option<u64>> = vec![None];
     for at in 0..count {
         let pieces = ALPHABETS[alphabet];
-        let piece = pieces[if alphabet == 0 {
-            at
-        } else {
-            random.random_range(0..pieces.len())
-        }];
-        let (current, other) = (states[states.len() - 1], states[random.random_range(0..states.len())]);
+        let piece = match alphabet {
+            DISTINCT => pieces[at],
+            _ => pieces[random.random_range(0..pieces.len())],
+        };
+        let current = states[states.len() - 1];
+        let other = states[random.random_range(0..states.len())];
+
         let text = current.map_or(String::new(), |value| columns.interned.raw_text(value).into_owned());
         let mut intern = |text: String| columns.interned.intern_value(InternedValue::Text(text));
-        let (new, appended) = (intern(piece.to_owned()), intern(text.clone() + piece));
+        let new = intern(piece.to_owned());
+        let appended = intern(text.clone() + piece);
         let seen = match random.random_range(0..10) {
             0 | 1 => other,
             2 => Some(intern(text.chars().rev().collect())),
             _ => current,
         };
+
         let (call, next) = match random.random_range(0..call_kinds) {
             0..3 => (RegisterCall::Get(seen), current),
             8 | 9 => (RegisterCall::Put(new), Some(new)),
-            10 if alphabet == 4 => (RegisterCall::Put(1), Some(1)),
+            10 if alphabet == NUMERIC => (RegisterCall::Put(1), Some(1)),
             10 | 11 => (RegisterCall::Delete, None),
             12 => (RegisterCall::Cas { expected: seen, new }, Some(new)),
             13 => (
@@ -62,25 +72,17 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
             15 => (RegisterCall::DeleteWithResult { found: seen.is_some() }, None),
             _ => (RegisterCall::Append(new), Some(appended)),
         };
+
         let is_write = !matches!(call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
         let is_unknown = is_write && random.random_bool(0.2);
-        states.push(if is_unknown && random.random_bool(0.5) {
-            current
-        } else {
-            next
-        });
+        let is_lost = is_unknown && random.random_bool(0.5);
+        states.push(if is_lost { current } else { next });
+
         let effect_ns = spread_ns + at as u64;
-        let (start_ns, end_ns) = (
-            effect_ns - random.random_range(0..spread_ns),
-            effect_ns + random.random_range(0..spread_ns),
-        );
-        columns.push(row(
-            at as u32,
-            at as u32,
-            call,
-            start_ns,
-            if is_unknown { NEVER_NS } else { end_ns },
-        ));
+        let start_ns = effect_ns - random.random_range(0..spread_ns);
+        let response_ns = effect_ns + random.random_range(0..spread_ns);
+        let end_ns = if is_unknown { NEVER_NS } else { response_ns };
+        columns.push(row(at as u32, at as u32, call, start_ns, end_ns));
     }
     columns
 }
@@ -89,10 +91,13 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
 fn has_linearization(register: &ReferenceRegister, remaining: &[OperationRow]) -> bool {
     let first_end_ns = remaining.iter().map(|row| row.end_ns).min().unwrap_or(NEVER_NS);
     let may_be_next = |at: usize| {
+        if remaining[at].start_ns > first_end_ns {
+            return false;
+        }
+
         let mut after = register.clone();
-        remaining[at].start_ns <= first_end_ns
-            && after.apply(remaining[at].call)
-            && has_linearization(&after, &[&remaining[..at], &remaining[at + 1..]].concat())
+        let is_legal = after.apply(remaining[at].call);
+        is_legal && has_linearization(&after, &[&remaining[..at], &remaining[at + 1..]].concat())
     };
     first_end_ns == NEVER_NS || (0..remaining.len()).any(may_be_next)
 }
@@ -100,28 +105,32 @@ fn has_linearization(register: &ReferenceRegister, remaining: &[OperationRow]) -
 #[test]
 fn appends_match_brute_force_with_valid_certificates() {
     // The number of keys with appends, by verdict and by whether they needed the search.
-    let mut decided = [[0; 2]; 2];
+    let mut decided = std::collections::BTreeMap::new();
     for seed in seeds(10_000) {
         let columns = random_history(seed, if seed % 8 == 0 { 14 } else { 7 });
         let report = assert_matches_brute_force(seed, &columns);
         let is_linearizable = report.is_linearizable() == Some(true);
+
         if columns.len() <= 7 {
             let rows: Vec<OperationRow> = columns.rows().collect();
             let expected = has_linearization(&ReferenceRegister::new(&columns.interned), &rows);
             assert_eq!(is_linearizable, expected, "seed {seed}:\n{}", format_history(&columns));
         }
+
         for key in report
             .keys
             .iter()
             .filter(|key| key.algorithm == CheckAlgorithm::Appends)
         {
-            decided[usize::from(is_linearizable)][usize::from(key.steps > 0)] += 1;
+            let needed_search = key.steps > 0;
+            *decided.entry((is_linearizable, needed_search)).or_insert(0) += 1;
         }
     }
-    assert!(
-        seeds(1).count() == 1 || decided.as_flattened().iter().all(|count| *count > 100),
-        "{decided:?}"
-    );
+
+    if seeds(1).count() != 1 {
+        assert_eq!(decided.len(), 4, "{decided:?}");
+        assert!(decided.values().all(|count| *count > 100), "{decided:?}");
+    }
 }
 
 /// The verifier accepts a witness with a write removed only if that write cannot have been observed.
@@ -129,7 +138,11 @@ fn appends_match_brute_force_with_valid_certificates() {
 fn no_witness_is_accepted_for_a_linearizable_history() {
     for seed in 0..2_000 {
         let columns = random_history(seed, 7);
-        for omitted in columns.ids.iter().filter(|_| brute_force(&columns)) {
+        if !brute_force(&columns) {
+            continue;
+        }
+
+        for omitted in &columns.ids {
             let operations: Vec<u32> = columns.ids.iter().copied().filter(|id| id != omitted).collect();
             let reason = WitnessReason::NoLinearization {
                 operations: operations.clone(),
@@ -144,6 +157,7 @@ fn no_witness_is_accepted_for_a_linearizable_history() {
                 explanation: String::new(),
                 at_ns: 0,
             };
+
             assert!(
                 verify::verify_witness(&columns, &witness).is_err(),
                 "seed {seed} without {omitted}"
@@ -166,11 +180,14 @@ fn unique_appends_need_no_search_at_high_concurrency() {
             stale,
         };
         let columns = generate_history(config, seed);
+
         let report = check_columns(&columns, CheckOptions::default());
         assert_eq!(report.is_linearizable(), Some(!stale), "seed {seed}");
+
         // Minimizing a violation turns a read into a second write of its value.
+        let max_steps = if stale { 1_000 } else { 0 };
         assert!(
-            report.keys[0].steps <= if stale { 1_000 } else { 0 },
+            report.keys[0].steps <= max_steps,
             "seed {seed}: {}",
             report.keys[0].steps
         );
@@ -185,6 +202,7 @@ fn concurrent_appends(pieces: &[String], read: String) -> ColumnarHistory {
         let piece = columns.interned.intern_value(InternedValue::Text(piece.clone()));
         columns.push(row(id, id, RegisterCall::Append(piece), 0, 10));
     }
+
     let read = columns.interned.intern_value(InternedValue::Text(read));
     columns.push(row(pieces.len() as u32, 0, RegisterCall::Get(Some(read)), 20, 30));
     columns

@@ -12,23 +12,25 @@ use crate::linearizability::history_generator::{GeneratorConfig, OperationMix, g
 /// A summary of the results for one family of histories.
 #[derive(Default)]
 struct ResultSummary {
-    counts: [u32; 3],
+    valid: u32,
+    invalid: u32,
+    unknown: u32,
     steps: u64,
     hash: u64,
 }
 
 impl ResultSummary {
     fn add(&mut self, columns: &ColumnarHistory, budget: SearchBudget) {
-        let report = check_columns(
-            columns,
-            CheckOptions {
-                budget,
-                ..CheckOptions::default()
-            },
-        );
-        self.counts[report.is_linearizable().map_or(2, usize::from)] += 1;
+        let report = check_within(columns, budget);
+        match report.is_linearizable() {
+            Some(true) => self.valid += 1,
+            Some(false) => self.invalid += 1,
+            None => self.unknown += 1,
+        }
         self.steps += report.keys.iter().map(|key| key.steps).sum::<u64>();
-        let mut text = format!("{report:?}{:?}", verify::verify_report(columns, &report));
+
+        let verification = format_verification(&verify::verify_report(columns, &report));
+        let mut text = format!("{report:?}{verification}");
         for witness in report.witnesses() {
             for detail in [explain::TimelineDetail::Core, explain::TimelineDetail::All] {
                 text += &explain::witness_timeline(columns, witness, 90, true, detail);
@@ -40,7 +42,9 @@ impl ResultSummary {
 
     fn line(&self, name: &str) -> String {
         let ResultSummary {
-            counts: [invalid, valid, unknown],
+            valid,
+            invalid,
+            unknown,
             steps,
             hash,
         } = self;
@@ -80,47 +84,82 @@ fn with_appends(columns: &ColumnarHistory) -> ColumnarHistory {
     columns
 }
 
+/// Checks `histories`, and returns their line of the table.
+fn summarize(name: &str, budget: SearchBudget, histories: impl Iterator<Item = ColumnarHistory>) -> String {
+    let mut summary = ResultSummary::default();
+    for history in histories {
+        summary.add(&history, budget);
+    }
+    summary.line(name)
+}
+
+/// Returns the lines of the table for the histories that are small enough for brute force.
+fn summarize_small_histories() -> String {
+    let full = SearchBudget::default();
+    let tiny = SearchBudget {
+        steps: 12,
+        memory_bytes: 2048,
+    };
+    let memory = |memory_bytes| SearchBudget { memory_bytes, ..full };
+
+    let small = |kind| (0..1500).map(move |seed| small_history_with(seed, kind));
+    let later = (0..1000).map(|seed| rescaled(&small_history_with(seed, HistoryKind::creates_every(3, seed)), seed));
+    let texts = || (0..1000).map(|seed| with_appends(&small_history(seed)));
+    let contradictory = |contradiction| {
+        (0..1000).flat_map(move |seed| {
+            let original = contradictory_history(seed, contradiction);
+            let later = rescaled(&original, seed);
+            [original, later]
+        })
+    };
+
+    let lines = [
+        summarize("small", full, small(HistoryKind::Any)),
+        summarize("creates", full, small(HistoryKind::Creates)),
+        summarize("little budget", tiny, small(HistoryKind::Any)),
+        summarize("later", full, later),
+        summarize("texts", full, texts()),
+        summarize("few deletes", full, contradictory(Contradiction::FewDeletes)),
+        summarize("repeated values", full, contradictory(Contradiction::RepeatedValues)),
+        summarize(
+            "little memory",
+            memory(420),
+            contradictory(Contradiction::RepeatedValues),
+        ),
+        summarize("texts, little memory", memory(400), texts()),
+    ];
+    lines.concat()
+}
+
+/// Returns the line of the table for generated histories with the given mix and number of distinct values.
+fn summarize_generated_histories(mix: OperationMix, values: Option<u64>) -> String {
+    let name = match values {
+        Some(count) => format!("{mix:?} of {count} values"),
+        None => format!("{mix:?} of unique values"),
+    };
+    let budget = SearchBudget {
+        steps: 20_000,
+        ..SearchBudget::default()
+    };
+
+    let histories = (0..36u64).map(|seed| {
+        let config = GeneratorConfig {
+            operations: 60,
+            clients: 3 + seed as usize % 9,
+            keys: 1 + seed as usize % 2,
+            unknown_ppm: 60_000,
+            mix,
+            values,
+            stale: seed % 3 > 0,
+        };
+        generate_history(config, seed)
+    });
+    summarize(&name, budget, histories)
+}
+
 #[test]
 fn results_match_snapshot() {
-    let (full, tiny) = (
-        SearchBudget::default(),
-        SearchBudget {
-            steps: 12,
-            memory_bytes: 2048,
-        },
-    );
-    let mut table = String::new();
-    let memory = |memory_bytes| SearchBudget { memory_bytes, ..full };
-    for (name, creates, budget) in [
-        ("small", false, full),
-        ("creates", true, full),
-        ("little budget", false, tiny),
-    ] {
-        let mut summary = ResultSummary::default();
-        (0..1500).for_each(|seed| summary.add(&small_history_with(seed, creates), budget));
-        table += &summary.line(name);
-    }
-    let (mut moved, mut appended) = (ResultSummary::default(), ResultSummary::default());
-    for seed in 0..1000 {
-        moved.add(&rescaled(&small_history_with(seed, seed % 3 == 0), seed), full);
-        appended.add(&with_appends(&small_history(seed)), full);
-    }
-    table += &(moved.line("later") + &appended.line("texts"));
-    for (name, repeats, budget) in [
-        ("few deletes", false, full),
-        ("repeated values", true, full),
-        ("little memory", true, memory(420)),
-    ] {
-        let mut summary = ResultSummary::default();
-        for seed in 0..1000 {
-            summary.add(&contradictory_history(seed, repeats), budget);
-            summary.add(&rescaled(&contradictory_history(seed, repeats), seed), budget);
-        }
-        table += &summary.line(name);
-    }
-    let mut summary = ResultSummary::default();
-    (0..1000).for_each(|seed| summary.add(&with_appends(&small_history(seed)), memory(400)));
-    table += &summary.line("texts, little memory");
+    let mut table = summarize_small_histories();
     for mix in [
         OperationMix::ReadWrite,
         OperationMix::Cas,
@@ -128,26 +167,10 @@ fn results_match_snapshot() {
         OperationMix::Creates,
     ] {
         for values in [None, Some(4)] {
-            let mut summary = ResultSummary::default();
-            for seed in 0..36 {
-                let (clients, keys, stale) = (3 + seed as usize % 9, 1 + seed as usize % 2, seed % 3 > 0);
-                let config = GeneratorConfig {
-                    operations: 60,
-                    clients,
-                    keys,
-                    unknown_ppm: 60_000,
-                    mix,
-                    values,
-                    stale,
-                };
-                summary.add(&generate_history(config, seed), SearchBudget { steps: 20_000, ..full });
-            }
-            table += &summary.line(&format!(
-                "{mix:?} of {}",
-                values.map_or("unique values".into(), |n| format!("{n} values"))
-            ));
+            table += &summarize_generated_histories(mix, values);
         }
     }
+
     assert_eq!(
         table,
         include_str!("output_snapshot.txt"),

@@ -20,18 +20,63 @@ struct SmallHistoryConfig {
     plausible: bool,
 }
 
-/// Generates a small single-key history with many tied times.
-pub(super) fn small_history(seed: u64) -> ColumnarHistory {
-    small_history_with(seed, false)
+/// The kind of a small history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum HistoryKind {
+    Any,
+    /// A history for the presence sweep. It has unique values, deletes, and cas operations that expect absence.
+    Creates,
 }
 
-/// Like [`small_history`], but if `creates` is set, the history exercises the presence sweep. Such a history has unique
-/// values, deletes, and cas operations that expect the key to be absent.
-pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
+impl HistoryKind {
+    /// Returns `Creates` for one in every `period` seeds.
+    pub(super) fn creates_every(period: u64, seed: u64) -> HistoryKind {
+        if seed.is_multiple_of(period) {
+            HistoryKind::Creates
+        } else {
+            HistoryKind::Any
+        }
+    }
+}
+
+/// Generates a small single-key history with many tied times.
+pub(super) fn small_history(seed: u64) -> ColumnarHistory {
+    small_history_with(seed, HistoryKind::Any)
+}
+
+/// Like [`small_history`], but generates a history of the given kind.
+pub(super) fn small_history_with(seed: u64, kind: HistoryKind) -> ColumnarHistory {
     let mut random = rng::stream(seed, "linearizability/small");
+    let config = random_config(&mut random, kind);
+    let span = random.random_range(2..=3 * config.operations as u64);
+
+    let mut rows: Vec<OperationRow> = Vec::new();
+    let mut effects: Vec<(u64, usize)> = Vec::new();
+    for at in 0..config.operations {
+        let start_ns = random.random_range(0..span);
+        let end_ns = start_ns + random.random_range(0..=span / 2 + 1);
+        let unknown = config.unknown && random.random_bool(0.25);
+        let call = random_call(config, &mut random, at);
+        let effect_ns = random.random_range(start_ns..=end_ns);
+        effects.push((effect_ns, at));
+
+        let id = at as u32;
+        let end_ns = if unknown { NEVER_NS } else { end_ns };
+        rows.push(OperationRow {
+            key: 3,
+            ..row(id, id, call, start_ns, end_ns)
+        });
+    }
+
+    if config.plausible {
+        simulate_responses(config, &mut random, &mut rows, effects);
+    }
+    rows.into_iter().collect()
+}
+
+fn random_config(random: &mut impl RngExt, kind: HistoryKind) -> SmallHistoryConfig {
     let mut flag = |chance| random.random_bool(chance);
     let config = SmallHistoryConfig {
-        operations: 0,
         repeats: flag(0.25),
         deletes: flag(0.5),
         cas: flag(0.6),
@@ -39,9 +84,12 @@ pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
         unusual_results: flag(0.1),
         unknown: flag(0.5),
         plausible: flag(0.7),
+        operations: random.random_range(1..=8),
     };
-    let config = match creates {
-        true => SmallHistoryConfig {
+
+    match kind {
+        HistoryKind::Any => config,
+        HistoryKind::Creates => SmallHistoryConfig {
             repeats: false,
             deletes: true,
             cas: true,
@@ -49,82 +97,68 @@ pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
             unusual_results: false,
             ..config
         },
-        false => config,
-    };
-    let config = SmallHistoryConfig {
-        operations: random.random_range(1..=8),
-        ..config
-    };
-    let span = random.random_range(2..=3 * config.operations as u64);
-    let mut rows: Vec<OperationRow> = Vec::new();
-    let mut effects: Vec<(u64, usize)> = Vec::new();
-    for at in 0..config.operations {
-        let start_ns = random.random_range(0..span);
-        let end_ns = start_ns + random.random_range(0..=span / 2 + 1);
-        let unknown = config.unknown && random.random_bool(0.25);
-        let own = if config.repeats {
-            random.random_range(0..3)
-        } else {
-            at as u64 + 1
-        };
-        let any = random.random_range(0..=config.operations as u64 + 1);
-        let other = if config.repeats { any % 3 } else { any };
-        let seen = if random.random_bool(0.2) { None } else { Some(other) };
-        let expected = if config.creates { seen } else { Some(other) };
-        let call = match random.random_range(0..12) {
-            0..4 => RegisterCall::Get(seen),
-            4..7 => RegisterCall::Put(own),
-            7..9 if config.deletes => RegisterCall::Delete,
-            9 if config.unusual_results => RegisterCall::DeleteWithResult {
-                found: random.random_bool(0.5),
-            },
-            9..12 if config.cas => match random.random_range(0..4) {
-                0 => RegisterCall::CasMismatch {
-                    expected,
-                    new: own,
-                    found: Some(seen),
-                },
-                1 if config.unusual_results => RegisterCall::CasMismatch {
-                    expected,
-                    new: own,
-                    found: None,
-                },
-                _ => RegisterCall::Cas { expected, new: own },
-            },
-            _ => RegisterCall::Put(own),
-        };
-        effects.push((random.random_range(start_ns..=end_ns), at));
-        rows.push(OperationRow {
-            id: at as u32,
-            client: at as u32,
-            key: 3,
-            call,
-            start_ns,
-            end_ns: if unknown { NEVER_NS } else { end_ns },
-            completion: if unknown {
-                CompletionType::Info
-            } else {
-                CompletionType::Ok
-            },
-        });
     }
-    if config.plausible {
-        simulate_responses(config, &mut random, &mut rows, effects);
-    }
-    rows.into_iter().collect()
 }
 
-/// Generates a history that is often not linearizable. If `repeats` is set, the history reads values that are written
-/// more than once. Otherwise, it has more reads that find the key absent than deletes.
-pub(super) fn contradictory_history(seed: u64, repeats: bool) -> ColumnarHistory {
+/// Draws the call at index `at`, with an arbitrary response.
+fn random_call(config: SmallHistoryConfig, random: &mut impl RngExt, at: usize) -> RegisterCall {
+    let own = if config.repeats {
+        random.random_range(0..3)
+    } else {
+        at as u64 + 1
+    };
+    let any = random.random_range(0..=config.operations as u64 + 1);
+    let other = if config.repeats { any % 3 } else { any };
+    let seen = if random.random_bool(0.2) { None } else { Some(other) };
+    let expected = if config.creates { seen } else { Some(other) };
+
+    match random.random_range(0..12) {
+        0..4 => RegisterCall::Get(seen),
+        4..7 => RegisterCall::Put(own),
+        7..9 if config.deletes => RegisterCall::Delete,
+        9 if config.unusual_results => RegisterCall::DeleteWithResult {
+            found: random.random_bool(0.5),
+        },
+        9..12 if config.cas => match random.random_range(0..4) {
+            0 => RegisterCall::CasMismatch {
+                expected,
+                new: own,
+                found: Some(seen),
+            },
+            1 if config.unusual_results => RegisterCall::CasMismatch {
+                expected,
+                new: own,
+                found: None,
+            },
+            _ => RegisterCall::Cas { expected, new: own },
+        },
+        _ => RegisterCall::Put(own),
+    }
+}
+
+/// The likely reason that a [`contradictory_history`] is not linearizable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Contradiction {
+    /// The history reads values that are written more than once.
+    RepeatedValues,
+    /// The history has more reads that find the key absent than deletes.
+    FewDeletes,
+}
+
+/// Generates a history that is often not linearizable.
+pub(super) fn contradictory_history(seed: u64, contradiction: Contradiction) -> ColumnarHistory {
+    let repeats = contradiction == Contradiction::RepeatedValues;
     let mut random = rng::stream(seed, "linearizability/contradictory");
-    let operation = |id: u32| {
+
+    let mut columns = ColumnarHistory::default();
+    for id in 0..7u32 {
         let start_ns = 2 * u64::from(id) + random.random_range(0..3);
         let end_ns = if random.random_bool(0.1) {
             NEVER_NS
         } else {
             start_ns + random.random_range(0..6)
         };
+
         let written = u64::from(if repeats { id % 3 } else { id });
         let call = match random.random_range(0..8) {
             0..3 => RegisterCall::Put(written),
@@ -133,11 +167,12 @@ pub(super) fn contradictory_history(seed: u64, repeats: bool) -> ColumnarHistory
                 expected: Some(random.random_range(0..7)),
                 new: written,
             },
-            _ => RegisterCall::Get(repeats.then(|| random.random_range(0..3))),
+            _ if repeats => RegisterCall::Get(Some(random.random_range(0..3))),
+            _ => RegisterCall::Get(None),
         };
-        row(id, id, call, start_ns, end_ns)
-    };
-    (0..7).map(operation).collect()
+        columns.push(row(id, id, call, start_ns, end_ns));
+    }
+    columns
 }
 
 /// Fills in responses from a simulated store that applies each operation at its time in `effects`. One response may be
@@ -150,40 +185,15 @@ fn simulate_responses(
 ) {
     effects.sort_unstable();
     let corrupted = random.random_range(0..2 * config.operations);
+
     let mut current = None;
     for (_, at) in effects {
         let lost = rows[at].completion == CompletionType::Info && random.random_bool(0.3);
         if at == corrupted || lost {
             continue;
         }
-        let call = match rows[at].call {
-            RegisterCall::Get(_) => RegisterCall::Get(current),
-            RegisterCall::Cas { new, expected } => {
-                // Usually expect the current value, or few cas operations would succeed.
-                let expected = if random.random_bool(0.7) && (config.creates || current.is_some()) {
-                    current
-                } else {
-                    expected
-                };
-                match current == expected || rows[at].completion == CompletionType::Info {
-                    true => RegisterCall::Cas { expected, new },
-                    false => RegisterCall::CasMismatch {
-                        expected,
-                        new,
-                        found: Some(current),
-                    },
-                }
-            }
-            RegisterCall::CasMismatch { expected, new, found } if current != expected => RegisterCall::CasMismatch {
-                expected,
-                new,
-                found: found.map(|_| current),
-            },
-            RegisterCall::DeleteWithResult { .. } => RegisterCall::DeleteWithResult {
-                found: current.is_some(),
-            },
-            call => call,
-        };
+
+        let call = simulate_response(config, random, &rows[at], current);
         rows[at].call = call;
         match call {
             RegisterCall::Put(value) => current = Some(value),
@@ -191,5 +201,41 @@ fn simulate_responses(
             RegisterCall::Delete | RegisterCall::DeleteWithResult { .. } => current = None,
             _ => {}
         }
+    }
+}
+
+/// Returns the call of `row` with the response of a store that holds `current`.
+fn simulate_response(
+    config: SmallHistoryConfig,
+    random: &mut impl RngExt,
+    row: &OperationRow,
+    current: Option<u64>,
+) -> RegisterCall {
+    match row.call {
+        RegisterCall::Get(_) => RegisterCall::Get(current),
+        RegisterCall::Cas { new, expected } => {
+            // Usually expect the current value, or few cas operations would succeed.
+            let expects_current = random.random_bool(0.7) && (config.creates || current.is_some());
+            let expected = if expects_current { current } else { expected };
+
+            if current == expected || row.completion == CompletionType::Info {
+                RegisterCall::Cas { expected, new }
+            } else {
+                RegisterCall::CasMismatch {
+                    expected,
+                    new,
+                    found: Some(current),
+                }
+            }
+        }
+        RegisterCall::CasMismatch { expected, new, found } if current != expected => RegisterCall::CasMismatch {
+            expected,
+            new,
+            found: found.map(|_| current),
+        },
+        RegisterCall::DeleteWithResult { .. } => RegisterCall::DeleteWithResult {
+            found: current.is_some(),
+        },
+        call => call,
     }
 }

@@ -6,13 +6,6 @@ use RegisterCall::{Delete, Get, Put};
 /// A call with the times of its invocation and completion.
 type TimedCall = (RegisterCall, u64, u64);
 
-const fn cas(expected: u64, new: u64) -> RegisterCall {
-    RegisterCall::Cas {
-        expected: Some(expected),
-        new,
-    }
-}
-
 const LINEARIZABLE: &[(&str, &[TimedCall])] = &[
     (
         "an observed cas proves the write that it replaced",
@@ -92,13 +85,11 @@ fn each_rule_of_the_zone_algorithm_decides_a_history() {
                 .zip(*calls)
                 .map(|(id, &(call, start_ns, end_ns))| row(id, id, call, start_ns, end_ns));
             let columns: ColumnarHistory = rows.collect();
+
             let report = check_columns(&columns, CheckOptions::default());
             assert_eq!(report.keys[0].algorithm, CheckAlgorithm::Zones, "{rule}");
-            assert_eq!(
-                (report.is_linearizable(), brute_force(&columns)),
-                (Some(expected), expected),
-                "{rule}"
-            );
+            assert_eq!(report.is_linearizable(), Some(expected), "{rule}");
+            assert_eq!(brute_force(&columns), expected, "{rule}");
             assert_eq!(verify::verify_report(&columns, &report), Ok(()), "{rule}");
         }
     }

@@ -4,7 +4,10 @@
 //! Appends give each order a different result. To verify a witness with more than a few of them, the search treats all
 //! strings that are not a prefix of an observed value as one *unobservable* state, which only an overwrite can leave.
 
-use super::{Content, ReferenceRegister, VerifyError, is_append, may_write, observed_state, precedes, written_state};
+use super::{
+    CertificateError, Content, ReferenceRegister, TooManyOrders, VerifyError, is_append, may_write, observed_state,
+    precedes, written_state,
+};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternTable, NEVER_NS, OperationRow, RegisterCall};
 use std::borrow::Cow;
@@ -25,10 +28,11 @@ pub(crate) fn is_linearizable(rows: &[OperationRow], intern_table: &InternTable,
         .iter()
         .filter_map(|row| observed_state(row).flatten())
         .map(|value| intern_table.raw_text(value));
-    let observed = (rows.iter().any(is_append) && !rows.iter().any(only_excludes)).then(|| observed.collect());
+    let has_unobservable_states = rows.iter().any(is_append) && !rows.iter().any(only_excludes);
+
     let mut search = BruteForce {
         rows,
-        observed,
+        observed: has_unobservable_states.then(|| observed.collect()),
         remaining_work: limit,
         dead_ends: BTreeSet::new(),
     };
@@ -61,9 +65,18 @@ impl<'a> BruteForce<'a> {
         register.state.is_none() || self.observed.as_ref().is_none_or(is_prefix)
     }
 
+    /// Returns `true` if one of the operations that are not `done` must observe a state, but none can overwrite the
+    /// current one.
+    fn must_observe_without_overwrite(&self, done: &[bool]) -> bool {
+        let remaining = || (0..self.rows.len()).filter(|at| !done[*at]).map(|at| &self.rows[at]);
+        remaining().all(|row| written_state(row).is_none())
+            && remaining().any(|row| row.completion == CompletionType::Ok && observed_state(row).is_some())
+    }
+
+    /// Returns whether the operations that are not `done` can be linearized from the state of `register`, or `None` if
+    /// the work limit is exceeded.
     fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister<'a>) -> Option<bool> {
         let missing = |at: &usize| !done[*at] && self.rows[*at].completion == CompletionType::Ok;
-        // An operation cannot go next if it was invoked after a remaining operation completed.
         let first_end_ns = (0..self.rows.len())
             .filter(missing)
             .map(|at| self.rows[at].end_ns)
@@ -72,30 +85,28 @@ impl<'a> BruteForce<'a> {
             return Some(true);
         };
         self.remaining_work = self.remaining_work.checked_sub(self.rows.len() as u64)?;
+
         let state = self.is_observable(register).then(|| register.state.clone());
-        let remaining = || {
-            self.rows
-                .iter()
-                .zip(&*done)
-                .filter(|(_, is_done)| !**is_done)
-                .map(|(row, _)| row)
-        };
-        let is_stuck = state.is_none()
-            && remaining().all(|row| written_state(row).is_none())
-            && remaining().any(|row| row.completion == CompletionType::Ok && observed_state(row).is_some());
+        let is_stuck = state.is_none() && self.must_observe_without_overwrite(done);
         let visit = (done.clone(), state);
         if is_stuck || self.dead_ends.contains(&visit) {
             return Some(false);
         }
+
         for at in 0..self.rows.len() {
+            // An operation cannot go next if it was invoked after a remaining operation completed.
             if done[at] || self.rows[at].start_ns > first_end_ns {
                 continue;
             }
-            let (mut after, is_optional) = (register.clone(), self.rows[at].completion != CompletionType::Ok);
+
+            let mut after = register.clone();
+            let is_legal = after.apply(self.rows[at].call);
+            let is_optional = self.rows[at].completion != CompletionType::Ok;
             // An indeterminate operation with an unobservable result can be left out of any linearization.
-            if !after.apply(self.rows[at].call) || is_optional && !self.is_observable(&after) {
+            if !is_legal || (is_optional && !self.is_observable(&after)) {
                 continue;
             }
+
             done[at] = true;
             let possible = self.search(done, &after)?;
             done[at] = false;
@@ -103,6 +114,7 @@ impl<'a> BruteForce<'a> {
                 return Some(true);
             }
         }
+
         self.dead_ends.insert(visit);
         Some(false)
     }
@@ -133,81 +145,87 @@ pub(super) fn verify_no_linearization(
     since: Option<u32>,
     until_ns: u64,
 ) -> Result<(), VerifyError> {
-    let since = match since.map(|id| rows.iter().find(|row| row.id == id)) {
-        None => None,
-        Some(Some(row)) if row.completion == CompletionType::Ok && row.end_ns <= until_ns && !may_write(row) => {
-            Some(*row)
-        }
-        Some(_) => {
-            return Err("the witness starts at an operation that is not one of its reads"
-                .to_owned()
-                .into());
-        }
-    };
-    let start_state = match since.map(|row| observed_state(&row)) {
-        Some(None) => {
-            return Err("the read at which the witness starts does not report a value"
-                .to_owned()
-                .into());
-        }
-        Some(Some(start_state)) => start_state,
-        None => None,
-    };
-    let is_before_start = |row: &OperationRow| since.is_some_and(|since| precedes(row, &since));
-    let is_concurrent = |row: &OperationRow| since.is_some_and(|since| !precedes(&since, row));
-    let rows: Vec<OperationRow> = rows.iter().filter(|row| !is_before_start(row)).copied().collect();
+    let start = since.map(|id| starting_write(rows, id, until_ns)).transpose()?;
+    let is_before_start = |row: &OperationRow| start.is_some_and(|start| precedes(row, &start));
+    let rows: Vec<OperationRow> = rows
+        .iter()
+        .filter(|row| !is_before_start(row))
+        .map(|row| within_bounds(row, start, until_ns))
+        .collect();
+
     // An operation that observed a value depends on every write of that value. An operation that only reveals which
     // value the key did not hold depends on all writes.
-    let (all_matter, has_appends) = (all.iter().any(only_excludes), all.iter().any(is_append));
-    let sees = |witness_row: &OperationRow, row: &OperationRow| match observed_state(witness_row) {
-        _ if since.is_some_and(|since| since.id == witness_row.id) => false,
-        Some(Some(value)) if has_appends => may_be_part_of(&columns.interned, row, value),
-        observed => observed.is_some() && observed == written_state(row),
+    let all_writes_matter = all.iter().any(only_excludes);
+    let has_appends = all.iter().any(is_append);
+    let may_observe = |reader: &OperationRow, write: &OperationRow| match observed_state(reader) {
+        None => false,
+        Some(Some(value)) if has_appends => may_be_part_of(&columns.interned, write, value),
+        observed => observed == written_state(write),
     };
-    let matters =
-        |row: &OperationRow| may_write(row) && (all_matter || rows.iter().any(|witness_row| sees(witness_row, row)));
-    // An operation invoked at `until_ns` may precede a response at the same time.
-    let relevant = all
-        .iter()
-        .filter(|row| row.start_ns <= until_ns && !is_before_start(row) && matters(row));
-    if let Some(row) = relevant
-        .into_iter()
-        .find(|row| !rows.iter().any(|witness_row| witness_row.id == row.id))
-    {
-        return Err(format!(
-            "operation {} writes an observed value but is missing from the witness",
-            row.id
-        )
-        .into());
+    for write in all.iter().filter(|row| may_write(row)) {
+        // An operation invoked at `until_ns` may precede a response at the same time.
+        if write.start_ns > until_ns || is_before_start(write) {
+            continue;
+        }
+        let matters = all_writes_matter || rows.iter().any(|reader| may_observe(reader, write));
+        if matters && !rows.iter().any(|row| row.id == write.id) {
+            return Err(CertificateError::MissingWrite(write.id).into());
+        }
     }
-    // Operations that were in flight at `until_ns`, or concurrent with the starting read, become indeterminate.
-    // Indeterminate reads constrain nothing.
-    let prefix: Vec<OperationRow> = rows
+
+    verify_no_order(&rows, &columns.interned)
+}
+
+/// Returns the read `id` at which a witness starts, as a write of the state that it observed.
+fn starting_write(rows: &[OperationRow], id: u32, until_ns: u64) -> Result<OperationRow, CertificateError> {
+    let read = rows
         .iter()
-        .map(|row| match row.end_ns <= until_ns && row.end_ns != NEVER_NS {
-            // The starting read becomes a write of the value that it returned.
-            true if since.is_some_and(|since| since.id == row.id) => OperationRow {
-                call: start_state.map_or(RegisterCall::Delete, RegisterCall::Put),
-                ..*row
-            },
-            true if !is_concurrent(row) => *row,
-            _ => OperationRow {
-                completion: CompletionType::Info,
-                ..*row
-            },
-        })
-        .collect();
-    let result = if prefix.len() > MAX_OPERATIONS {
-        None
-    } else {
-        is_linearizable(&prefix, &columns.interned, MAX_WORK)
+        .find(|row| row.id == id)
+        .filter(|row| row.completion == CompletionType::Ok && row.end_ns <= until_ns && !may_write(row))
+        .ok_or(CertificateError::StartIsNotARead)?;
+
+    let call = match observed_state(read) {
+        None => return Err(CertificateError::StartHasNoValue),
+        Some(None) => RegisterCall::Delete,
+        Some(Some(value)) => RegisterCall::Put(value),
     };
-    match result {
+    Ok(OperationRow { call, ..*read })
+}
+
+/// Returns `row` as it appears in a proof from the [`starting_write`] `start` to `until_ns`. An operation that is in
+/// flight at either bound becomes indeterminate.
+fn within_bounds(row: &OperationRow, start: Option<OperationRow>, until_ns: u64) -> OperationRow {
+    if let Some(start) = start
+        && start.id == row.id
+    {
+        return start;
+    }
+
+    let follows_start = start.is_none_or(|start| precedes(&start, row));
+    let has_completed = row.end_ns <= until_ns && row.end_ns != NEVER_NS;
+    if follows_start && has_completed {
+        *row
+    } else {
+        OperationRow {
+            completion: CompletionType::Info,
+            ..*row
+        }
+    }
+}
+
+/// Verifies that no order of `rows` is a linearization.
+fn verify_no_order(rows: &[OperationRow], interned: &InternTable) -> Result<(), VerifyError> {
+    let too_many_orders = VerifyError::BudgetExhausted(TooManyOrders {
+        key: None,
+        operations: rows.len(),
+    });
+    if rows.len() > MAX_OPERATIONS {
+        return Err(too_many_orders);
+    }
+
+    match is_linearizable(rows, interned, MAX_WORK) {
         Some(false) => Ok(()),
-        Some(true) => Err("the operations of the witness are linearizable".to_owned().into()),
-        None => Err(VerifyError::BudgetExhausted(format!(
-            "{} operations have too many orders to verify exhaustively",
-            prefix.len()
-        ))),
+        Some(true) => Err(CertificateError::WitnessIsLinearizable.into()),
+        None => Err(too_many_orders),
     }
 }

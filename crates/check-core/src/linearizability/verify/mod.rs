@@ -9,10 +9,12 @@
 //! The verifier deliberately favours simplicity over speed.
 
 pub(super) mod brute_force_search;
+mod error;
 mod model_search;
 mod precedence_cycle;
 mod too_few_deletes;
 
+pub use error::{CertificateError, TooManyOrders, VerifyError};
 pub use model_search::verify_model_violation;
 
 use super::{KeyVerdict, LinearizabilityReport, Witness, WitnessReason};
@@ -20,23 +22,6 @@ use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER
 use crate::history::{ColumnarHistory, History, Operation};
 use schism_trace::kv::Response;
 use std::borrow::Cow;
-
-/// The reason that a verdict could not be verified. Only [`VerifyError::Invalid`] is evidence against the verdict.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum VerifyError {
-    /// The certificate does not support the verdict.
-    #[error("{0}")]
-    Invalid(String),
-    /// The verifier's budget ran out. The verdict may still be correct.
-    #[error("{0}")]
-    BudgetExhausted(String),
-}
-
-impl From<String> for VerifyError {
-    fn from(reason: String) -> VerifyError {
-        VerifyError::Invalid(reason)
-    }
-}
 
 /// Verifies the certificate of every key in `report`. Inconclusive keys are skipped.
 ///
@@ -50,21 +35,22 @@ pub fn verify_report(columns: &ColumnarHistory, report: &LinearizabilityReport) 
             KeyVerdict::Linearizable { order: Some(order) } => {
                 verify_linearization(columns, key.key.0, order).map_err(VerifyError::from)
             }
-            KeyVerdict::Linearizable { order: None } => {
-                Err("cannot verify a pass without a linearization".to_owned().into())
-            }
+            KeyVerdict::Linearizable { order: None } => Err(CertificateError::MissingLinearization.into()),
             KeyVerdict::Violation { witness } => verify_witness(columns, witness),
             KeyVerdict::Unknown => Ok(()),
         };
-        let with_key = |reason: String| format!("{}: {reason}", columns.format_key(key.key.0));
+
+        let key_name = || columns.format_key(key.key.0);
         match confirmed {
             Ok(()) => {}
-            Err(VerifyError::Invalid(reason)) => return Err(VerifyError::Invalid(with_key(reason))),
-            Err(VerifyError::BudgetExhausted(reason)) => {
-                budget_error = budget_error.or(Some(VerifyError::BudgetExhausted(with_key(reason))))
+            Err(VerifyError::Invalid(reason)) => return Err(reason.with_key(key_name()).into()),
+            Err(VerifyError::BudgetExhausted(mut reason)) => {
+                reason.key = Some(key_name());
+                budget_error.get_or_insert(VerifyError::BudgetExhausted(reason));
             }
         }
     }
+
     budget_error.map_or(Ok(()), Err)
 }
 
@@ -73,7 +59,7 @@ pub fn verify_report(columns: &ColumnarHistory, report: &LinearizabilityReport) 
 ///
 /// # Errors
 /// Returns the reason why the first invalid witness does not prove a violation.
-pub fn verify_violations(history: &History, report: &LinearizabilityReport) -> Result<(), String> {
+pub fn verify_violations(history: &History, report: &LinearizabilityReport) -> Result<(), CertificateError> {
     for witness in report.witnesses() {
         // The checker may have ignored each cas that failed without reporting a value. Such a cas writes nothing, so a
         // history that is not linearizable without it is not linearizable with it.
@@ -82,8 +68,10 @@ pub fn verify_violations(history: &History, report: &LinearizabilityReport) -> R
                 && (operation.outcome() != Some(Response::Unmatched) || witness.operations.contains(&operation.id))
         };
         let operations = history.operations.iter().copied().filter(is_relevant).collect();
-        if let Err(VerifyError::Invalid(reason)) = verify_witness(&(&History { operations }).into(), witness) {
-            return Err(format!("{}: {reason}", witness.key));
+        let columns = ColumnarHistory::from(&History { operations });
+
+        if let Err(VerifyError::Invalid(reason)) = verify_witness(&columns, witness) {
+            return Err(reason.with_key(witness.key.to_string()));
         }
     }
     Ok(())
@@ -92,39 +80,37 @@ pub fn verify_violations(history: &History, report: &LinearizabilityReport) -> R
 /// Verifies that `order`, a list of operation IDs, is a linearization of the operations on `key`.
 ///
 /// # Errors
-/// Returns a description of the first operation that is invalid or missing.
-pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &[u32]) -> Result<(), String> {
+/// Returns an error for the first operation that is invalid or missing.
+pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &[u32]) -> Result<(), CertificateError> {
     let mut register = ReferenceRegister::new(&columns.interned);
     let mut listed = vec![false; columns.len()];
     let mut latest_start_ns = 0;
-    for id in order {
-        let at = columns.index_of(*id).ok_or(format!("there is no operation {id}"))?;
+
+    for &id in order {
+        let at = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
         let row = columns.row(at);
-        if row.key != key || row.completion == CompletionType::Fail || std::mem::replace(&mut listed[at], true) {
-            return Err(format!("operation {id} is on another key, failed, or is listed twice"));
+        if row.key != key || row.completion == CompletionType::Fail || listed[at] {
+            return Err(CertificateError::IneligibleOperation(id));
         }
+        listed[at] = true;
+
         if row.end_ns < latest_start_ns {
-            return Err(format!(
-                "operation {id} completed before one of its predecessors in the linearization was invoked"
-            ));
+            return Err(CertificateError::OutOfOrder(id));
         }
         latest_start_ns = latest_start_ns.max(row.start_ns);
-        if !register.apply(row.call) {
-            return Err(format!(
-                "the response of operation {id} is illegal at its position in the linearization"
-            ));
+
+        let is_legal = register.apply(row.call);
+        if !is_legal {
+            return Err(CertificateError::IllegalResponse(id));
         }
     }
-    let missing = (0..columns.len()).find(|at| {
-        let row = columns.row(*at);
-        row.key == key && row.completion == CompletionType::Ok && !listed[*at]
-    });
-    missing.map_or(Ok(()), |at| {
-        Err(format!(
-            "operation {} was acknowledged but is not listed",
-            columns.ids[at]
-        ))
-    })
+
+    for (row, is_listed) in columns.rows().zip(listed) {
+        if row.key == key && row.completion == CompletionType::Ok && !is_listed {
+            return Err(CertificateError::UnlistedOperation(row.id));
+        }
+    }
+    Ok(())
 }
 
 /// Verifies that `witness` proves the history non-linearizable.
@@ -136,13 +122,16 @@ pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &
 pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<(), VerifyError> {
     let key = witness.key.0;
     let mut rows: Vec<OperationRow> = Vec::new();
-    for id in &witness.operations {
-        let row = columns.row(columns.index_of(*id).ok_or(format!("there is no operation {id}"))?);
-        if row.key != key || row.completion == CompletionType::Fail || rows.iter().any(|row| row.id == *id) {
-            return Err(format!("operation {id} is on another key, failed, or is listed twice").into());
+    for &id in &witness.operations {
+        let at = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
+        let row = columns.row(at);
+        let is_repeated = rows.iter().any(|earlier| earlier.id == id);
+        if row.key != key || row.completion == CompletionType::Fail || is_repeated {
+            return Err(CertificateError::IneligibleOperation(id).into());
         }
         rows.push(row);
     }
+
     // An indeterminate read constrains nothing, regardless of its recorded result.
     let is_irrelevant = |row: &OperationRow| {
         row.completion == CompletionType::Fail || (row.completion == CompletionType::Info && !may_write(row))
@@ -151,6 +140,7 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
         .rows()
         .filter(|row| row.key == key && !is_irrelevant(row))
         .collect();
+
     match &witness.reason {
         WitnessReason::TooFewDeletes {
             needs,
@@ -246,6 +236,13 @@ fn written_state(row: &OperationRow) -> Option<Option<u64>> {
         | RegisterCall::DeleteWithResult { found: false }
         | RegisterCall::Append(_) => None,
     }
+}
+
+/// Returns the number of `rows` that write `value`.
+fn count_writes(rows: &[OperationRow], value: u64) -> usize {
+    rows.iter()
+        .filter(|row| written_state(row) == Some(Some(value)))
+        .count()
 }
 
 /// Returns `true` if the operation can change the key's value.

@@ -1,5 +1,6 @@
 //! Brute-force search that confirms a violation of any [`Model`].
 
+use super::CertificateError;
 use crate::linearizability::sequential_model::{Invocation, Model, OperationTimes, ViolationEvidence};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -11,28 +12,42 @@ const MAX_WORK: usize = 2_000_000;
 /// time. A violation that exceeds the verifier's budget is accepted.
 ///
 /// # Errors
-/// Returns the message of the evidence if there is a linearization.
+/// Returns [`CertificateError::OrderExists`] if there is a linearization.
 pub fn verify_model_violation<M: Model>(
     model: &M,
     history: &[Invocation<M::Op, M::Ret>],
     evidence: &ViolationEvidence,
-) -> Result<(), String> {
-    let key = evidence.operations.first().map(|at| model.key(&history[*at].op));
-    let on_key =
-        Vec::from_iter((0..history.len()).filter(|at| key.is_none_or(|key| model.key(&history[*at].op) == key)));
-    let (mut stack, mut visited, mut work) = (vec![(model.initial(), on_key)], BTreeSet::new(), 0);
-    while let Some((state, remaining)) = stack.pop().filter(|_| work < MAX_WORK) {
-        if !visited.insert(BuildHasherDefault::<DefaultHasher>::new().hash_one((&state, &remaining))) {
+) -> Result<(), CertificateError> {
+    let key_of = |at: &usize| model.key(&history[*at].op);
+    let mut on_key: Vec<usize> = (0..history.len()).collect();
+    if let Some(key) = evidence.operations.first().map(key_of) {
+        on_key.retain(|at| key_of(at) == key);
+    }
+
+    let hasher = BuildHasherDefault::<DefaultHasher>::new();
+    let mut stack = vec![(model.initial(), on_key)];
+    let mut visited = BTreeSet::new();
+    let mut work = 0;
+    while work < MAX_WORK
+        && let Some((state, remaining)) = stack.pop()
+    {
+        let is_new = visited.insert(hasher.hash_one((&state, &remaining)));
+        if !is_new {
             continue;
         }
+
         let calls = remaining.iter().map(|at| &history[*at]);
         let ends_ns = calls
             .clone()
             .filter(|call| call.ret.is_some())
             .map(|call| call.end_ns.max(call.start_ns));
         let Some(first_end_ns) = ends_ns.min() else {
-            return Err(format!("an order exists, but {}", evidence.message));
+            // Every acknowledged operation has been ordered.
+            let claim = evidence.message.clone();
+            return Err(CertificateError::OrderExists { claim });
         };
+
+        // An operation cannot go next if it was invoked after a remaining operation completed.
         for (at, call) in calls.enumerate().filter(|(_, call)| call.start_ns <= first_end_ns) {
             let times = OperationTimes {
                 called_ns: call.start_ns,
@@ -40,7 +55,8 @@ pub fn verify_model_violation<M: Model>(
             };
             for next in model.steps(&state, &call.op, call.ret.as_ref(), times) {
                 work += remaining.len();
-                stack.push((next, [&remaining[..at], &remaining[at + 1..]].concat()));
+                let others = [&remaining[..at], &remaining[at + 1..]].concat();
+                stack.push((next, others));
             }
         }
     }

@@ -8,7 +8,7 @@
 //!
 //! Each rule holds in every linearization, so a cycle proves that none exists.
 
-use super::{is_append, observed_state, precedes, written_state};
+use super::{CertificateError, count_writes, is_append, observed_state, precedes, written_state};
 use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
 
 /// A node of the precedence graph, identified by an operation's index. The index after the last operation represents
@@ -16,26 +16,46 @@ use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
 type Node = usize;
 
 /// Verifies that `rows`, a subset of the key's operations `all`, are contradictory.
-pub(super) fn verify_contradiction(rows: &[OperationRow], all: &[OperationRow]) -> Result<(), String> {
-    let happened = took_effect(rows, all);
-    let rows: Vec<OperationRow> = rows
-        .iter()
-        .zip(&happened)
-        .filter(|(_, happened)| **happened)
-        .map(|(row, _)| *row)
-        .collect();
-    let impossible = |row: &OperationRow| matches!(row.call, RegisterCall::CasMismatch { expected, found, .. } if found == Some(expected));
-    let is_never_written = |row: &OperationRow| match observed_state(row) {
-        Some(Some(value)) => !all
-            .iter()
-            .any(|second| written_state(second) == Some(Some(value)) || is_append(second)),
-        _ => false,
-    };
-    if rows.iter().any(|row| impossible(row) || is_never_written(row)) {
+pub(super) fn verify_contradiction(rows: &[OperationRow], all: &[OperationRow]) -> Result<(), CertificateError> {
+    let rows = effective_rows(rows, all);
+    if rows.iter().any(|row| has_impossible_response(row, all)) {
         return Ok(());
     }
 
     let initial: Node = rows.len();
+    let values = unique_values(&rows, all, initial);
+    let mut before = direct_constraints(&rows, &values, initial);
+    loop {
+        transitive_closure(&mut before);
+        let has_cycle = (0..=initial).any(|node| before[node][node]);
+        if has_cycle {
+            return Ok(());
+        }
+
+        let has_changed = propagate(&rows, &values, &mut before);
+        if !has_changed {
+            return Err(CertificateError::NoContradiction);
+        }
+    }
+}
+
+/// Returns `true` for a cas that failed although it found its expected value, and for an operation that observed a
+/// value that none of `all` can have written.
+fn has_impossible_response(row: &OperationRow, all: &[OperationRow]) -> bool {
+    if let RegisterCall::CasMismatch { expected, found, .. } = row.call
+        && found == Some(expected)
+    {
+        return true;
+    }
+
+    let Some(Some(value)) = observed_state(row) else {
+        return false;
+    };
+    count_writes(all, value) == 0 && !all.iter().any(is_append)
+}
+
+/// Returns the constraints of rules 1 and 3 as a matrix, in which `[a][b]` is `true` if `a` must precede `b`.
+fn direct_constraints(rows: &[OperationRow], values: &[UniqueValue], initial: Node) -> Vec<Vec<bool>> {
     let mut before = vec![vec![false; rows.len() + 1]; rows.len() + 1];
     for (first, first_row) in rows.iter().enumerate() {
         before[initial][first] = true;
@@ -43,52 +63,43 @@ pub(super) fn verify_contradiction(rows: &[OperationRow], all: &[OperationRow]) 
             before[first][second] |= precedes(first_row, second_row);
         }
     }
-    let values = unique_values(&rows, all, initial);
-    for value in &values {
-        for observer in &value.observers {
-            before[value.writer][*observer] = true;
-            if written_state(&rows[*observer]).is_some() {
-                value
-                    .observers
-                    .iter()
-                    .filter(|second| *second != observer)
-                    .for_each(|second| before[*second][*observer] = true);
+
+    for value in values {
+        for &observer in &value.observers {
+            before[value.writer][observer] = true;
+
+            let replaces_value = written_state(&rows[observer]).is_some();
+            if replaces_value {
+                for &other in value.observers.iter().filter(|other| **other != observer) {
+                    before[other][observer] = true;
+                }
             }
         }
     }
-    loop {
-        transitive_closure(&mut before);
-        if (0..=initial).any(|node| before[node][node]) {
-            return Ok(());
-        }
-        if !propagate(&rows, &values, &mut before) {
-            return Err("the operations of the witness do not contradict each other".to_owned());
-        }
-    }
+    before
 }
 
-/// Returns, for each operation, whether it certainly took effect. An operation did if it was acknowledged, or if it is
-/// the only write of a value observed by an operation that took effect.
-pub(super) fn took_effect(rows: &[OperationRow], all: &[OperationRow]) -> Vec<bool> {
-    let mut happened: Vec<bool> = rows.iter().map(|row| row.completion == CompletionType::Ok).collect();
-    loop {
-        let proven = |at: usize| {
-            let written = written_state(&rows[at]).flatten();
-            let unique = all
-                .iter()
-                .filter(|other| written_state(other).flatten() == written || is_append(other))
-                .count()
-                == 1;
-            let mut others = rows.iter().zip(&happened);
-            written.is_some()
-                && unique
-                && others.any(|(row, happened)| *happened && observed_state(row) == Some(written))
+/// Returns those of `rows` that certainly took effect. An operation did if it was acknowledged, or if it is the only
+/// write in `all` of a value observed by an operation that took effect.
+pub(super) fn effective_rows(rows: &[OperationRow], all: &[OperationRow]) -> Vec<OperationRow> {
+    let is_proven = |write: &OperationRow, took_effect: &[bool]| {
+        let Some(Some(value)) = written_state(write) else {
+            return false;
         };
-        match (0..rows.len()).find(|at| !happened[*at] && proven(*at)) {
-            Some(at) => happened[at] = true,
-            None => return happened,
-        }
+        let is_only_write = count_writes(all, value) == 1 && !all.iter().any(is_append);
+        let observes_value = |at: usize| took_effect[at] && observed_state(&rows[at]) == Some(Some(value));
+        is_only_write && (0..rows.len()).any(observes_value)
+    };
+
+    let mut took_effect: Vec<bool> = rows.iter().map(|row| row.completion == CompletionType::Ok).collect();
+    while let Some(at) = (0..rows.len()).find(|at| !took_effect[*at] && is_proven(&rows[*at], &took_effect)) {
+        took_effect[at] = true;
     }
+
+    (0..rows.len())
+        .filter(|at| took_effect[*at])
+        .map(|at| rows[at])
+        .collect()
 }
 
 /// A value with a unique writer, and the operations that observed it.
@@ -101,22 +112,19 @@ struct UniqueValue {
 /// Returns the values that exactly one operation writes. If the key has no deletes, absence counts as such a value,
 /// written by the node `initial`.
 fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> Vec<UniqueValue> {
+    if all.iter().any(is_append) {
+        return Vec::new();
+    }
+
     let observers = |value: Option<u64>| -> Vec<Node> {
         (0..rows.len())
             .filter(|at| observed_state(&rows[*at]) == Some(value))
             .collect()
     };
     let mut values = Vec::new();
-    if all.iter().any(is_append) {
-        return values;
-    }
     for (writer, row) in rows.iter().enumerate() {
         if let Some(Some(value)) = written_state(row)
-            && all
-                .iter()
-                .filter(|other| written_state(other) == Some(Some(value)))
-                .count()
-                == 1
+            && count_writes(all, value) == 1
         {
             values.push(UniqueValue {
                 value: Some(value),
@@ -125,7 +133,9 @@ fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> 
             });
         }
     }
-    if !all.iter().any(|row| written_state(row) == Some(None)) {
+
+    let has_deletes = all.iter().any(|row| written_state(row) == Some(None));
+    if !has_deletes {
         values.push(UniqueValue {
             value: None,
             writer: initial,
@@ -140,12 +150,15 @@ fn transitive_closure(before: &mut [Vec<bool>]) {
     for middle in 0..before.len() {
         let from_middle = before[middle].clone();
         for from in before.iter_mut().filter(|from| from[middle]) {
-            from.iter_mut().zip(&from_middle).for_each(|(to, more)| *to |= more);
+            for (reaches, middle_reaches) in from.iter_mut().zip(&from_middle) {
+                *reaches |= middle_reaches;
+            }
         }
     }
 }
 
-/// Applies rule 2 to every value. Returns `true` if it added a constraint.
+/// Applies rule 2 to every value: a conflicting operation cannot lie between the value's write and its observers.
+/// Returns `true` if it added a constraint.
 fn propagate(rows: &[OperationRow], values: &[UniqueValue], before: &mut [Vec<bool>]) -> bool {
     let mut changed = false;
     for UniqueValue {
@@ -156,19 +169,22 @@ fn propagate(rows: &[OperationRow], values: &[UniqueValue], before: &mut [Vec<bo
     {
         for (candidate, row) in rows.iter().enumerate() {
             let observes_other = observed_state(row).is_some_and(|seen| seen != *value);
-            if candidate == *writer
-                || observers.contains(&candidate)
-                || !(written_state(row).is_some() || observes_other)
-            {
+            let conflicts = written_state(row).is_some() || observes_other;
+            let belongs_to_value = candidate == *writer || observers.contains(&candidate);
+            if belongs_to_value || !conflicts {
                 continue;
             }
+
             if before[*writer][candidate] {
-                observers
-                    .iter()
-                    .for_each(|observer| changed |= !std::mem::replace(&mut before[*observer][candidate], true));
+                for &observer in observers {
+                    changed |= !before[observer][candidate];
+                    before[observer][candidate] = true;
+                }
             }
+
             if observers.iter().any(|observer| before[candidate][*observer]) {
-                changed |= !std::mem::replace(&mut before[candidate][*writer], true);
+                changed |= !before[candidate][*writer];
+                before[candidate][*writer] = true;
             }
         }
     }
