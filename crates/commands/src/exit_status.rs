@@ -145,11 +145,12 @@ impl From<RunError> for CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use schism_core::check::linearizability::verify::CertificateError;
 
     #[test]
     fn rejected_witness_is_an_internal_error() {
         assert_eq!(
-            CliError::from(RunError::invalid_witness("k1".into())).status(),
+            CliError::from(RunError::invalid_witness(CertificateError::NoContradiction)).status(),
             CommandStatus::Harness
         );
     }

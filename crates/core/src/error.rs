@@ -1,5 +1,6 @@
 //! The errors that leave a run without a verdict.
 
+use crate::check::linearizability::verify::CertificateError;
 use crate::scenario::ScenarioError;
 use crate::scenario::shrink::{FailedCheck, Failure};
 use crate::sim::{AbortCause, SimulationError};
@@ -53,7 +54,7 @@ impl RunError {
     }
 
     /// Creates the error for a violation of linearizability whose witness the independent verifier rejects.
-    pub fn invalid_witness(reason: String) -> RunError {
+    pub fn invalid_witness(reason: CertificateError) -> RunError {
         let message = format!(
             "internal error: the verifier rejected the witness of a linearizability violation ({reason}); please \
              report this as a bug in schism, with the command and the seed"

@@ -1,6 +1,6 @@
 //! The checker for queues. Writes in the history are enqueues, and reads are dequeues.
 
-use schism::check::linearizability::verify::verify_model_violation;
+use schism::check::linearizability::verify::{CertificateError, verify_model_violation};
 use schism::check::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
 use schism::harness::WorkloadModel;
 use schism::harness::models::{Queue, QueueOp, QueueResponse};
@@ -18,7 +18,7 @@ impl ModelChecker for QueueChecker {
         CheckName::Linearizability
     }
 
-    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, String> {
+    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
         let mut violations = lost_items(history);
         let operations: Vec<&Operation> = history
             .operations

@@ -1,6 +1,7 @@
 //! The target of a run, and the checker for its history.
 
 use crate::check::linearizability::SearchBudget;
+use crate::check::linearizability::verify::CertificateError;
 use crate::check::{CheckName, Violation};
 use crate::history::History;
 use crate::systems::Cluster;
@@ -22,7 +23,7 @@ pub trait ModelChecker {
     ///
     /// # Errors
     /// Returns the reason why the independent verifier rejects a violation that the checker has found.
-    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, String>;
+    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, CertificateError>;
 
     /// Returns the property that this checker decides.
     fn property(&self) -> CheckName;

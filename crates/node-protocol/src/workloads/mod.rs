@@ -14,6 +14,7 @@ mod unique_ids;
 use crate::cluster::NodesCluster;
 use crate::cluster::node_program::NodeService;
 use crate::cluster::workload_trait::{NodeWorkload, RequestExchange};
+use schism::check::linearizability::verify::CertificateError;
 use schism::check::{Certificate, CheckName, Invocation, SearchBudget, Violation, ViolationEvidence, format_seconds};
 use schism::history::{History, Operation, OperationStatus};
 use schism::run::{ModelCheckResult, ModelChecker};
@@ -67,7 +68,7 @@ impl ModelChecker for WorkloadChecker {
         CheckName::Service
     }
 
-    fn check(&self, history: &History, _budget: SearchBudget) -> Result<ModelCheckResult, String> {
+    fn check(&self, history: &History, _budget: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
         let (leaders, final_reads) = (self.cluster.leaders(), self.cluster.final_reads());
         let context = CheckContext { leaders, final_reads };
         let mut violations = self

@@ -4,6 +4,7 @@
 use super::consistency::{ExplainRead, Update};
 use super::linearizability_checker::{CallLog, CallRecord};
 use super::service_traits::WorkloadModel;
+use crate::check::linearizability::verify::CertificateError;
 use crate::check::{Certificate, CheckName, SearchBudget, Violation};
 use crate::history::{History, Operation, OperationStatus};
 use crate::host::lock;
@@ -31,7 +32,7 @@ impl<M: WorkloadModel> ModelChecker for ConvergenceChecker<M> {
         CheckName::Service
     }
 
-    fn check(&self, history: &History, _: SearchBudget) -> Result<ModelCheckResult, String> {
+    fn check(&self, history: &History, _: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
         let (call_log, final_reads) = (lock(&self.calls), lock(&self.final_reads));
         let mut keys: BTreeMap<u64, Vec<Call<'_, M>>> = BTreeMap::new();
         for operation in history

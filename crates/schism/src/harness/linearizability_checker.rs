@@ -1,7 +1,7 @@
 //! Linearizability checking for models other than the key-value store.
 
 use super::service_traits::WorkloadModel;
-use crate::check::linearizability::verify::verify_model_violation;
+use crate::check::linearizability::verify::{CertificateError, verify_model_violation};
 use crate::check::{Certificate, CheckName, Invocation, ModelVerdict, SearchBudget, Violation, check};
 use crate::history::{History, OperationStatus};
 use crate::host::lock;
@@ -33,7 +33,7 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
         true
     }
 
-    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, String> {
+    fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
         let call_log = lock(&self.calls);
         let (mut operations, mut calls) = (Vec::new(), Vec::new());
         // Operations that definitely failed or were never sent had no effect.

@@ -6,6 +6,7 @@
 //! for how long they believe that they hold it, and `lease_exclusivity` compares those events.
 
 use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use schism::check::linearizability::verify::CertificateError;
 use schism::check::{CheckName, SearchBudget};
 use schism::history::History;
 use schism::host::Host;
@@ -55,7 +56,7 @@ type QueuedRequest = (LockRequest, oneshot::Sender<bool>);
 pub(crate) struct LockChecker;
 
 impl ModelChecker for LockChecker {
-    fn check(&self, _: &History, _: SearchBudget) -> Result<ModelCheckResult, String> {
+    fn check(&self, _: &History, _: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
         Ok(ModelCheckResult {
             linearizable: Some(true),
             violations: Vec::new(),
