@@ -133,6 +133,7 @@ fn members_at(trace: &Trace, instant_ns: u64) -> impl Iterator<Item = HostId> {
             Some((at, voters.union(joint).union(learners)))
         });
     let newest = configurations.max_by_key(|(at, _)| *at);
+
     trace
         .node_ids()
         .filter(move |node| newest.is_none_or(|(_, members)| members.contains(*node)))
@@ -267,6 +268,7 @@ fn test_trace(nodes: usize, steps: impl IntoIterator<Item = (u64, u16, EventKind
         seq,
         kind,
     });
+
     Trace {
         names,
         nodes,

@@ -119,58 +119,160 @@ impl EffectFlags {
     fn has(self, bit: u8) -> bool {
         self.0 & bit != 0
     }
+
     /// Returns `true` if the operation observed the key's state, which is either the value in the `observed` column or
     /// the absence of the key.
     pub(crate) fn observes(self) -> bool {
         self.has(Self::OBSERVES)
     }
+
     /// Returns `true` if the operation found the key absent. If [`EffectFlags::is_negated`] holds, `true` means instead
     /// that the key was not absent.
     pub(crate) fn observes_absent(self) -> bool {
         self.has(Self::OBSERVES_ABSENT)
     }
+
     /// Returns `true` if the operation only excludes a state.
     pub(crate) fn is_negated(self) -> bool {
         self.has(Self::NEGATED)
     }
+
     /// Returns `true` if the operation either writes the value in the `written` column or deletes the key.
     pub(crate) fn writes(self) -> bool {
         self.has(Self::WRITES)
     }
+
     /// Returns `true` if the operation writes absence.
     pub(crate) fn writes_absent(self) -> bool {
         self.has(Self::WRITES_ABSENT)
     }
+
     /// Returns `true` if the operation may not have taken effect.
     pub(crate) fn is_optional(self) -> bool {
         self.has(Self::OPTIONAL)
     }
+
     /// Returns the same flags, marked as optional.
     pub(crate) fn as_optional(self) -> EffectFlags {
         EffectFlags(self.0 | Self::OPTIONAL)
     }
+
     /// Returns the flags of an unconditional write of the state that this operation observed.
     pub(crate) fn as_write_of_observed(self) -> EffectFlags {
         let absent = if self.observes_absent() { Self::WRITES_ABSENT } else { 0 };
         EffectFlags(Self::WRITES | absent | self.0 & Self::OPTIONAL)
     }
+
     /// Returns the flags of a put that is optional if this operation is.
     pub(crate) fn as_put(self) -> EffectFlags {
         EffectFlags(Self::WRITES | self.0 & Self::OPTIONAL)
     }
+
     /// Returns the flags of a cas that took effect.
     pub(crate) fn acknowledged_cas(expects_absence: bool) -> EffectFlags {
-        EffectFlags(Self::OBSERVES | Self::WRITES | if expects_absence { Self::OBSERVES_ABSENT } else { 0 })
+        let absent = if expects_absence { Self::OBSERVES_ABSENT } else { 0 };
+        EffectFlags(Self::OBSERVES | Self::WRITES | absent)
     }
+
     /// Returns `true` if the operation definitely did not take effect.
     pub(crate) fn is_failed(self) -> bool {
         self.has(Self::FAILED)
     }
+
     /// Returns `true` if the operation is an append or has an impossible result. A result is impossible if a cas failed
     /// even though it found its expected value.
     pub(crate) fn is_special(self) -> bool {
         self.has(Self::SPECIAL)
     }
+}
+
+/// A [`RegisterCall`] as the entries of its columns.
+struct EncodedCall {
+    kind: CallKind,
+    /// The bits of its [`EffectFlags`].
+    effect: u8,
+    observed: u64,
+    written: u64,
+}
+
+impl EncodedCall {
+    fn new(call: RegisterCall, completion: CompletionType) -> EncodedCall {
+        let blank = |kind| EncodedCall {
+            kind,
+            effect: 0,
+            observed: 0,
+            written: 0,
+        };
+
+        let encoded = match call {
+            // An unacknowledged read has no result, regardless of the row's contents.
+            RegisterCall::Get(_) if completion != CompletionType::Ok => blank(CallKind::Get).with_observed(None),
+            RegisterCall::Get(value) => blank(CallKind::Get).with_observed(value),
+            RegisterCall::Put(value) => blank(CallKind::Put).with_written(Some(value)),
+            RegisterCall::Delete => blank(CallKind::Delete).with_written(None),
+            RegisterCall::DeleteWithResult { found: true } => {
+                blank(CallKind::DeleteWithResult).with_excluded(None).with_written(None)
+            }
+            RegisterCall::DeleteWithResult { found: false } => blank(CallKind::DeleteWithResult).with_observed(None),
+            RegisterCall::Cas { expected, new } => blank(CallKind::Cas).with_observed(expected).with_written(Some(new)),
+            RegisterCall::CasMismatch { expected, new, found } => {
+                let mismatch = EncodedCall {
+                    written: new,
+                    ..blank(CallKind::CasMismatch)
+                };
+                match found {
+                    None => mismatch.with_excluded(expected),
+                    // A cas that finds its expected value cannot fail.
+                    Some(found) if found == expected => mismatch.with_observed(found).with_flags(EffectFlags::SPECIAL),
+                    Some(found) => mismatch.with_observed(found),
+                }
+            }
+            RegisterCall::Append(text) => blank(CallKind::Append)
+                .with_written(Some(text))
+                .with_flags(EffectFlags::SPECIAL),
+        };
+
+        match completion {
+            CompletionType::Ok => encoded,
+            CompletionType::Fail => encoded.with_flags(EffectFlags::FAILED),
+            CompletionType::Info => encoded.with_flags(EffectFlags::OPTIONAL),
+        }
+    }
+
+    fn with_flags(mut self, flags: u8) -> EncodedCall {
+        self.effect |= flags;
+        self
+    }
+
+    /// Records that the call found the key in `state`, where `None` is absence.
+    fn with_observed(mut self, state: Option<u64>) -> EncodedCall {
+        match state {
+            Some(value) => self.observed = value,
+            None => self.effect |= EffectFlags::OBSERVES_ABSENT,
+        }
+        self.with_flags(EffectFlags::OBSERVES)
+    }
+
+    /// Records that the call found the key in any state other than `state`.
+    fn with_excluded(self, state: Option<u64>) -> EncodedCall {
+        self.with_observed(state).with_flags(EffectFlags::NEGATED)
+    }
+
+    /// Records that the call wrote `state`, where `None` is absence.
+    fn with_written(mut self, state: Option<u64>) -> EncodedCall {
+        match state {
+            Some(value) => self.written = value,
+            None => self.effect |= EffectFlags::WRITES_ABSENT,
+        }
+        self.with_flags(EffectFlags::WRITES)
+    }
+}
+
+/// The expected value of a failed cas, for which there is no column.
+#[derive(Debug, Clone, Copy, PartialEq)]
+struct Mismatch {
+    row: u32,
+    expected: Option<u64>,
 }
 
 /// A nemesis action, shown on timelines.
@@ -217,25 +319,21 @@ impl fmt::Display for InternedValue {
     /// Quotes strings that could be mistaken for another value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            InternedValue::Text(text) => {
-                let is_plain = text.starts_with(|first: char| first.is_alphabetic() || first == '_');
-                let is_key_number = text
-                    .strip_prefix('k')
-                    .is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit()));
-                let is_keyword = matches!(text.as_str(), "true" | "false" | "nil" | "null" | "absent" | "absence");
-                match is_plain
-                    && !is_key_number
-                    && !is_keyword
-                    && !text.contains(['"', '\\'])
-                    && !text.contains(char::is_control)
-                {
-                    true => f.write_str(text),
-                    false => write!(f, "{}", serde_json::Value::from(text.as_str())),
-                }
-            }
-            InternedValue::Other(spelling) => f.write_str(spelling),
+            InternedValue::Text(text) if needs_quotes(text) => write!(f, "{}", serde_json::Value::from(text.as_str())),
+            InternedValue::Text(text) | InternedValue::Other(text) => f.write_str(text),
         }
     }
+}
+
+fn needs_quotes(text: &str) -> bool {
+    let starts_like_word = text.starts_with(|first: char| first.is_alphabetic() || first == '_');
+    let is_key_number = text
+        .strip_prefix('k')
+        .is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit()));
+    let is_keyword = matches!(text, "true" | "false" | "nil" | "null" | "absent" | "absence");
+    let needs_escapes = text.contains(['"', '\\']) || text.contains(char::is_control);
+
+    !starts_like_word || is_key_number || is_keyword || needs_escapes
 }
 
 impl InternTable {
@@ -262,9 +360,8 @@ impl InternTable {
     /// Parses `text` if it is the canonical decimal form of a number below [`InternTable::FIRST_ID`].
     pub fn parse_number(text: &str) -> Option<u64> {
         let is_canonical = text == "0" || text.starts_with(|first: char| matches!(first, '1'..='9'));
-        text.parse()
-            .ok()
-            .filter(|number| is_canonical && *number < InternTable::FIRST_ID)
+        let number = text.parse().ok()?;
+        (is_canonical && number < InternTable::FIRST_ID).then_some(number)
     }
 }
 
@@ -287,8 +384,8 @@ pub struct ColumnarHistory {
     pub starts: Vec<u64>,
     /// The completion times in nanoseconds, or [`NEVER_NS`] for indeterminate operations.
     pub ends: Vec<u64>,
-    /// The arguments of failed cas operations as `(row, expected, new)`, sorted by row.
-    mismatches: Vec<(u32, Option<u64>, u64)>,
+    /// The failed cas operations, sorted by row.
+    mismatches: Vec<Mismatch>,
     /// The interned keys, clients and values.
     pub interned: InternTable,
     /// The nemesis actions, in chronological order.
@@ -327,67 +424,21 @@ impl ColumnarHistory {
     /// A completion time before the invocation time is clamped to the invocation time. The file parsers reject such
     /// input instead.
     pub fn push(&mut self, row: OperationRow) {
-        let absent = |value: Option<u64>, bit: u8| if value.is_none() { bit } else { 0 };
-        let (kind, mut effect, observed, written) = match row.call {
-            // An unacknowledged read has no result, regardless of the row's contents.
-            RegisterCall::Get(_) if row.completion != CompletionType::Ok => (
-                CallKind::Get,
-                EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT,
-                0,
-                0,
-            ),
-            RegisterCall::Get(out) => (
-                CallKind::Get,
-                EffectFlags::OBSERVES | absent(out, EffectFlags::OBSERVES_ABSENT),
-                out.unwrap_or(0),
-                0,
-            ),
-            RegisterCall::Put(value) => (CallKind::Put, EffectFlags::WRITES, 0, value),
-            RegisterCall::Delete => (CallKind::Delete, EffectFlags::WRITES | EffectFlags::WRITES_ABSENT, 0, 0),
-            RegisterCall::DeleteWithResult { found: true } => {
-                let seen = EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT | EffectFlags::NEGATED;
-                (
-                    CallKind::DeleteWithResult,
-                    seen | EffectFlags::WRITES | EffectFlags::WRITES_ABSENT,
-                    0,
-                    0,
-                )
-            }
-            RegisterCall::DeleteWithResult { found: false } => (
-                CallKind::DeleteWithResult,
-                EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT,
-                0,
-                0,
-            ),
-            RegisterCall::Cas { expected, new } => {
-                let seen = EffectFlags::OBSERVES | absent(expected, EffectFlags::OBSERVES_ABSENT);
-                (CallKind::Cas, seen | EffectFlags::WRITES, expected.unwrap_or(0), new)
-            }
-            RegisterCall::CasMismatch { expected, new, found } => {
-                self.mismatches.push((self.len() as u32, expected, new));
-                let seen = found.unwrap_or(expected);
-                let mut effect = EffectFlags::OBSERVES | absent(seen, EffectFlags::OBSERVES_ABSENT);
-                if found.is_none() {
-                    effect |= EffectFlags::NEGATED;
-                } else if found == Some(expected) {
-                    effect |= EffectFlags::SPECIAL;
-                }
-                (CallKind::CasMismatch, effect, seen.unwrap_or(0), new)
-            }
-            RegisterCall::Append(text) => (CallKind::Append, EffectFlags::WRITES | EffectFlags::SPECIAL, 0, text),
-        };
-        effect |= match row.completion {
-            CompletionType::Ok => 0,
-            CompletionType::Fail => EffectFlags::FAILED,
-            CompletionType::Info => EffectFlags::OPTIONAL,
-        };
+        if let RegisterCall::CasMismatch { expected, .. } = row.call {
+            let row = self.len() as u32;
+            self.mismatches.push(Mismatch { row, expected });
+        }
+
         self.ids.push(row.id);
         self.clients.push(row.client);
         self.keys.push(row.key);
-        self.kinds.push(kind);
-        self.effects.push(EffectFlags(effect));
-        self.observed.push(observed);
-        self.written.push(written);
+
+        let call = EncodedCall::new(row.call, row.completion);
+        self.kinds.push(call.kind);
+        self.effects.push(EffectFlags(call.effect));
+        self.observed.push(call.observed);
+        self.written.push(call.written);
+
         let start = row.start_ns.min(MAX_TIME_NS);
         self.starts.push(start);
         self.ends.push(match row.completion {
@@ -404,6 +455,7 @@ impl ColumnarHistory {
         let effect = self.effects[index];
         let observed = (!effect.observes_absent()).then_some(self.observed[index]);
         let written = self.written[index];
+
         let call = match self.kinds[index] {
             CallKind::Get => RegisterCall::Get(observed),
             CallKind::Put => RegisterCall::Put(written),
@@ -416,21 +468,27 @@ impl ColumnarHistory {
                 new: written,
             },
             CallKind::CasMismatch => {
-                let at = self.mismatches.binary_search_by_key(&(index as u32), |entry| entry.0);
-                let (_, expected, new) = self.mismatches[at.expect("`push` should record every mismatch")];
+                let at = self
+                    .mismatches
+                    .binary_search_by_key(&(index as u32), |mismatch| mismatch.row)
+                    .expect("`push` should record every mismatch");
                 RegisterCall::CasMismatch {
-                    expected,
-                    new,
+                    expected: self.mismatches[at].expected,
+                    new: written,
                     found: (!effect.is_negated()).then_some(observed),
                 }
             }
             CallKind::Append => RegisterCall::Append(written),
         };
-        let completion = match (effect.is_failed(), effect.is_optional()) {
-            (true, _) => CompletionType::Fail,
-            (_, true) => CompletionType::Info,
-            _ => CompletionType::Ok,
+
+        let completion = if effect.is_failed() {
+            CompletionType::Fail
+        } else if effect.is_optional() {
+            CompletionType::Info
+        } else {
+            CompletionType::Ok
         };
+
         OperationRow {
             id: self.ids[index],
             client: self.clients[index],
@@ -461,20 +519,14 @@ impl ColumnarHistory {
     /// A history that starts at time 0 is shifted by one nanosecond to make room.
     pub fn add_initial_values(&mut self, initial: &[(u32, u64)]) {
         if !initial.is_empty() && self.starts.contains(&0) {
-            let later = |ns: &mut u64| {
-                *ns = if *ns == NEVER_NS {
-                    NEVER_NS
-                } else {
-                    (*ns + 1).min(MAX_TIME_NS)
-                }
-            };
             let nemesis_times = self.nemesis_events.iter_mut().map(|event| &mut event.at_ns);
-            self.starts
-                .iter_mut()
-                .chain(&mut self.ends)
-                .chain(nemesis_times)
-                .for_each(later);
+            for time_ns in self.starts.iter_mut().chain(&mut self.ends).chain(nemesis_times) {
+                if *time_ns != NEVER_NS {
+                    *time_ns = (*time_ns + 1).min(MAX_TIME_NS);
+                }
+            }
         }
+
         // If IDs equal row indices, the new IDs do too.
         let mut id = self.ids.iter().max().map_or(0, |max| max.saturating_add(1));
         for (key, value) in initial {
@@ -540,7 +592,9 @@ impl From<&History> for ColumnarHistory {
 impl FromIterator<OperationRow> for ColumnarHistory {
     fn from_iter<I: IntoIterator<Item = OperationRow>>(rows: I) -> Self {
         let mut columns = ColumnarHistory::default();
-        rows.into_iter().for_each(|row| columns.push(row));
+        for row in rows {
+            columns.push(row);
+        }
         columns
     }
 }
@@ -600,27 +654,28 @@ mod tests {
             },
             RegisterCall::Append(7),
         ];
-        let rows: Vec<OperationRow> = calls
-            .iter()
-            .enumerate()
-            .flat_map(|(index, call)| {
-                [
-                    (CompletionType::Ok, 9),
-                    (CompletionType::Fail, 9),
-                    (CompletionType::Info, NEVER_NS),
-                ]
-                .map(|(completion, end_ns)| OperationRow {
-                    id: index as u32,
+        let completions = [
+            (CompletionType::Ok, 9),
+            (CompletionType::Fail, 9),
+            (CompletionType::Info, NEVER_NS),
+        ];
+        let mut rows = Vec::new();
+        for (id, call) in (0..).zip(calls) {
+            for (completion, end_ns) in completions {
+                rows.push(OperationRow {
+                    id,
                     client: 1,
                     key: 2,
-                    call: *call,
+                    call,
                     start_ns: 3,
                     end_ns,
                     completion,
-                })
-            })
-            .collect();
+                });
+            }
+        }
+
         let columns: ColumnarHistory = rows.iter().copied().collect();
+
         let normalized = |row: &OperationRow| match row.call {
             RegisterCall::Get(_) if row.completion != CompletionType::Ok => OperationRow {
                 call: RegisterCall::Get(None),

@@ -80,18 +80,14 @@ impl Operation {
             session: u64::from(id),
             sequence: 1,
         };
-        let Range {
-            start: start_ns,
-            end: end_ns,
-        } = span_ns;
         Operation {
             id,
             client: id,
             request_id,
             op,
-            planned_ns: start_ns,
-            start_ns,
-            end_ns,
+            planned_ns: span_ns.start,
+            start_ns: span_ns.start,
+            end_ns: span_ns.end,
             status,
             attempts: 1,
         }

@@ -17,6 +17,7 @@ pub fn escape_control_chars(text: &str) -> Cow<'_, str> {
     if !text.contains(needs_escaping) {
         return Cow::Borrowed(text);
     }
+
     let mut escaped = String::with_capacity(text.len() + 16);
     for character in text.chars() {
         if needs_escaping(character) {
@@ -33,6 +34,7 @@ pub fn mask_control_chars(text: &str) -> Cow<'_, str> {
     if !text.contains(needs_escaping) {
         return Cow::Borrowed(text);
     }
+
     let mut output = String::with_capacity(text.len());
     for character in text.chars() {
         if needs_escaping(character) {
@@ -62,6 +64,7 @@ mod tests {
             escape_control_chars("a\u{1b}]0;b\u{7}c\r\u{9b}d\u{202e}"),
             "a\\u001b]0;b\\u0007c\\u000d\\u009bd\\u202e"
         );
+
         let masked = mask_control_chars("a\u{1b}b\u{9b}c\u{202e}d");
         assert_eq!(masked, "a?b??c???d");
     }

@@ -32,18 +32,18 @@ pub(super) fn decide(interned: &InternTable, operations: &[PackedOp], budget: Se
     })
 }
 
+/// Rewrites the appends among `operations` and checks the result. Returns the outcome and the number of search steps.
 fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> (SearchOutcome, u64) {
     let mut resolver = Resolver::new(graph, operations);
     resolver.propagate_forwards();
-    if !graph
-        .edges
-        .chunk_by(|left, right| left.to == right.to)
-        .rev()
-        .all(|edges| resolver.propagate_backwards(edges))
-    {
-        return (SearchOutcome::NotLinearizable, 0);
+    for edges in graph.edges.chunk_by(|left, right| left.to == right.to).rev() {
+        let is_possible = resolver.propagate_backwards(edges);
+        if !is_possible {
+            return (SearchOutcome::NotLinearizable, 0);
+        }
     }
     let rewritten: Vec<PackedOp> = (0..operations.len()).map(|at| resolver.rewrite(at)).collect();
+
     // The zone algorithm needs distinct values, whereas the search benefits from equal ones.
     let make_unique = |(at, operation): (usize, &PackedOp)| match operation.written {
         UNOBSERVABLE => PackedOp {
@@ -53,6 +53,7 @@ fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> 
         _ => *operation,
     };
     let unique: Vec<PackedOp> = rewritten.iter().enumerate().map(make_unique).collect();
+
     let order = match check_with_zones(&unique, true) {
         ZoneOutcome::Decided(verdict) => verdict.ok(),
         ZoneOutcome::NeedsPresence(layout) => key_existence_check::linearize(&unique, &layout).ok().flatten(),
@@ -60,10 +61,10 @@ fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> 
             return register_search::run_search(&rewritten, &resolver.ambiguous_edges(), budget);
         }
     };
-    (
-        order.map_or(SearchOutcome::NotLinearizable, SearchOutcome::Linearizable),
-        0,
-    )
+    match order {
+        Some(order) => (SearchOutcome::Linearizable(order), 0),
+        None => (SearchOutcome::NotLinearizable, 0),
+    }
 }
 
 /// The number of appends of one piece above which they are all considered ambiguous. Telling them apart takes time
@@ -81,6 +82,38 @@ struct NodeTimes {
     latest: EventTime,
     /// The key must have held the value by this time. [`NEVER`] if it is not known to hold the value at all.
     deadline: EventTime,
+}
+
+/// Returns the times of each node that follow from the operations that write or observe its value directly.
+fn direct_node_times(graph: &PrefixGraph, operations: &[PackedOp]) -> Vec<NodeTimes> {
+    let unknown = NodeTimes {
+        first_write: NEVER,
+        earliest: NEVER,
+        latest: 0,
+        deadline: NEVER,
+    };
+    let mut nodes = vec![unknown; graph.node_count];
+    nodes[ABSENT].first_write = 0;
+    nodes[ABSENT].earliest = 0;
+
+    for operation in operations {
+        if !operation.is_append()
+            && let Some(written) = operation.written_value().and_then(|value| graph.node(value))
+        {
+            let node = &mut nodes[written];
+            node.first_write = node.first_write.min(operation.start);
+            node.earliest = node.first_write;
+        }
+
+        if let Some(observed) = operation.observed_value().and_then(|value| graph.node(value)) {
+            let node = &mut nodes[observed];
+            node.latest = node.latest.max(operation.end);
+            if !operation.effect.is_negated() {
+                node.deadline = node.deadline.min(operation.end);
+            }
+        }
+    }
+    nodes
 }
 
 /// The times of an append.
@@ -116,16 +149,6 @@ struct Resolver<'a> {
 
 impl<'a> Resolver<'a> {
     fn new(graph: &'a PrefixGraph, operations: &'a [PackedOp]) -> Resolver<'a> {
-        let mut nodes = vec![
-            NodeTimes {
-                first_write: NEVER,
-                earliest: NEVER,
-                latest: 0,
-                deadline: NEVER
-            };
-            graph.node_count
-        ];
-        (nodes[ABSENT].first_write, nodes[ABSENT].earliest) = (0, 0);
         let mut appends = vec![Vec::new(); graph.piece_count];
         for (at, operation) in operations.iter().enumerate() {
             if operation.is_append() {
@@ -134,36 +157,26 @@ impl<'a> Resolver<'a> {
                     start: operation.start,
                     end: operation.end,
                 });
-            } else if let Some(written) = operation.written_value().and_then(|value| graph.node(value)) {
-                let node = &mut nodes[written];
-                node.first_write = node.first_write.min(operation.start);
-                node.earliest = node.first_write;
-            }
-            if let Some(observed) = operation.observed_value().and_then(|value| graph.node(value)) {
-                let node = &mut nodes[observed];
-                node.latest = node.latest.max(operation.end);
-                if !operation.effect.is_negated() {
-                    node.deadline = node.deadline.min(operation.end);
-                }
             }
         }
+
         let mut resolutions = vec![Resolution::Unobservable; operations.len()];
         for equal in appends.iter_mut().filter(|equal| equal.len() > MAX_EQUAL_APPENDS) {
-            equal
-                .iter()
-                .filter_map(|append| append.at)
-                .for_each(|at| resolutions[at] = Resolution::Ambiguous);
+            for at in equal.iter().filter_map(|append| append.at) {
+                resolutions[at] = Resolution::Ambiguous;
+            }
             *equal = vec![Append {
                 at: None,
                 start: 0,
                 end: NEVER,
             }];
         }
+
         Resolver {
             graph,
             operations,
             appends,
-            nodes,
+            nodes: direct_node_times(graph, operations),
             resolutions,
             uses: Vec::new(),
         }
@@ -182,52 +195,66 @@ impl<'a> Resolver<'a> {
     /// Classifies the appends on `edges`, which are all the edges into one node, and updates the times of the preceding
     /// nodes. Returns `false` if this shows that there is no linearization.
     fn propagate_backwards(&mut self, edges: &[Edge]) -> bool {
-        let NodeTimes {
-            first_write,
-            latest,
-            deadline,
-            ..
-        } = self.nodes[edges[0].to];
+        let target = self.nodes[edges[0].to];
         let first_use = self.uses.len();
         for &edge in edges {
-            let earliest = self.nodes[edge.from].earliest;
-            for append in self.appends[edge.piece]
-                .iter()
-                .filter(|append| append.end > earliest && append.start < latest)
-            {
-                self.nodes[edge.from].latest = self.nodes[edge.from].latest.max(latest.min(append.end));
-                if let Some(at) = append
-                    .at
-                    .filter(|at| matches!(self.resolutions[*at], Resolution::Unobservable))
-                {
-                    self.resolutions[at] = Resolution::Ambiguous;
-                }
-                self.uses.push((edge, *append));
-            }
+            self.record_uses(edge, target.latest);
         }
-        if deadline == NEVER || first_write < deadline {
+
+        // An append must produce the value if the key must hold it, and no other write can produce it in time.
+        if target.deadline == NEVER || target.first_write < target.deadline {
             return true;
         }
-        // One of these appends must be the first to produce the value.
+        self.require_append(first_use, target.deadline)
+    }
+
+    /// Records the appends that can follow `edge` before `latest`, the last time at which its result can be observed.
+    fn record_uses(&mut self, edge: Edge, latest: EventTime) {
+        let source = &mut self.nodes[edge.from];
+        for append in &self.appends[edge.piece] {
+            let is_in_time = append.end > source.earliest && append.start < latest;
+            if !is_in_time {
+                continue;
+            }
+
+            source.latest = source.latest.max(latest.min(append.end));
+            if let Some(at) = append.at
+                && matches!(self.resolutions[at], Resolution::Unobservable)
+            {
+                self.resolutions[at] = Resolution::Ambiguous;
+            }
+            self.uses.push((edge, *append));
+        }
+    }
+
+    /// Records that one of the appends in `uses[first_use..]` must produce their common result by `deadline`. Returns
+    /// `false` if none can.
+    fn require_append(&mut self, first_use: usize, deadline: EventTime) -> bool {
         let mut sources = self.uses[first_use..]
             .iter()
             .filter(|(edge, append)| append.start < deadline && edge.from != edge.to);
         let Some(&(edge, append)) = sources.next() else {
             return false;
         };
+
+        // If all of them extend the same value, the key must hold that value too.
         let previous = &mut self.nodes[edge.from];
         if sources.clone().all(|(other, _)| other.from == edge.from) {
             previous.deadline = previous.deadline.min(deadline);
         }
-        let (Some(at), None) = (append.at, sources.next()) else {
-            return true;
-        };
-        previous.deadline = previous.deadline.min(append.end);
-        // One append cannot produce two values.
-        !matches!(
-            std::mem::replace(&mut self.resolutions[at], Resolution::Forced(edge)),
-            Resolution::Forced(_)
-        )
+
+        // If there is only one, it must follow its edge.
+        let has_alternative = sources.next().is_some();
+        if !has_alternative && let Some(at) = append.at {
+            previous.deadline = previous.deadline.min(append.end);
+
+            // One append cannot produce two values.
+            if matches!(self.resolutions[at], Resolution::Forced(_)) {
+                return false;
+            }
+            self.resolutions[at] = Resolution::Forced(edge);
+        }
+        true
     }
 
     /// Returns the edges that an ambiguous append may follow.
@@ -245,14 +272,18 @@ impl<'a> Resolver<'a> {
         let operation = self.operations[at];
         if !operation.is_append() {
             let node = |value: Option<Option<u64>>| self.graph.node(value?);
-            let written = node(operation.written_value()).filter(|node| operation.start < self.nodes[*node].latest);
+            let written = match node(operation.written_value()) {
+                Some(node) if operation.start < self.nodes[node].latest => node as u64,
+                _ => UNOBSERVABLE,
+            };
             let observed = node(operation.observed_value()).unwrap_or(ABSENT) as u64;
             return PackedOp {
                 observed,
-                written: written.map_or(UNOBSERVABLE, |node| node as u64),
+                written,
                 ..operation
             };
         }
+
         match self.resolutions[at] {
             Resolution::Unobservable => PackedOp {
                 written: UNOBSERVABLE,

@@ -18,24 +18,35 @@ use super::zone_algorithm::{Zone, ZoneLayout};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// The part of an operation's or chain's interval that no forward zone covers.
+/// The part of an operation's interval that no forward zone covers.
 #[derive(Debug, Clone, Copy)]
 struct Window {
     low: EventTime,
     high: EventTime,
-    /// The index of the operation, or the head of the chain.
+    /// The index of the operation.
     index: u32,
+}
+
+/// An operation and its linearization point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Placed {
+    pub point: EventTime,
+    pub operation: u32,
 }
 
 /// The result of the greedy placement, from which a linearization can be built.
 #[derive(Debug, Default)]
 pub(super) struct DeletePlacement {
-    /// The deletes as `(linearization point, operation)`, in order of placement.
-    pub deletes: Vec<(EventTime, u32)>,
-    /// The reads of absence as `(linearization point, operation)`.
-    pub reads: Vec<(EventTime, u32)>,
-    /// The chains with backward zones, as `(clamped low, clamped high, head)`.
-    pub chains: Vec<(EventTime, EventTime, u32)>,
+    /// The deletes, in order of placement.
+    pub deletes: Vec<Placed>,
+    /// The reads of absence.
+    pub reads: Vec<Placed>,
+}
+
+impl DeletePlacement {
+    fn place_delete(&mut self, operation: u32, point: EventTime) {
+        self.deletes.push(Placed { point, operation });
+    }
 }
 
 /// A chain that ends a period of absence, as seen by later reads.
@@ -60,87 +71,56 @@ struct Assignment {
 
 /// Assigns linearization points to deletes and reads of absence, or returns the conflict that makes this impossible.
 pub(super) fn place(operations: &[PackedOp], layout: &ZoneLayout) -> Result<DeletePlacement, Conflict> {
-    let (mut deletes, mut reads) = (Vec::new(), Vec::new());
-    for (at, operation) in operations.iter().enumerate() {
-        let effect = operation.effect;
-        let delete = effect.writes_absent();
-        if !delete && (effect.writes() || !effect.observes_absent()) {
-            continue;
-        }
-        let window = clamp(layout, operation.start, operation.end, at as u32);
-        if window.low > window.high {
-            return Err(within_zone_conflict(operations, layout, operation.start, at as u32));
-        }
-        if delete {
-            deletes.push(window)
+    let mut deletes = Vec::new();
+    let mut reads = Vec::new();
+    for (index, operation) in (0..).zip(operations) {
+        let windows = if operation.effect.writes_absent() {
+            &mut deletes
+        } else if operation.is_read_of_absence() {
+            &mut reads
         } else {
-            reads.push(window)
-        }
+            continue;
+        };
+        let (low, high) = layout.clamp_operation(operations, index)?;
+        windows.push(Window { low, high, index });
     }
-    let mut placement = DeletePlacement::default();
-    for zone in &layout.backward {
-        let window = clamp(layout, zone.low, zone.high, zone.head);
-        assert!(
-            window.low < window.high,
-            "a backward zone must not lie inside a forward zone"
-        );
-        placement.chains.push((window.low, window.high, zone.head));
-    }
-    let sorted_barriers = barriers(layout, &placement);
     reads.sort_unstable_by_key(|read| read.high);
     deletes.sort_unstable_by_key(|delete| delete.low);
+
     let mut greedy = GreedyScheduler {
         operations,
         layout,
-        barriers: sorted_barriers,
+        barriers: barriers(layout),
         deletes,
         next: 0,
         open: BinaryHeap::new(),
         assignments: Vec::new(),
     };
-    greedy.run(&reads, &mut placement)?;
-    Ok(placement)
-}
-
-/// Trims the ends of an interval that extend into a forward zone.
-fn clamp(layout: &ZoneLayout, low: EventTime, high: EventTime, index: u32) -> Window {
-    let low = layout.forward_zone_at(low).map_or(low, |zone| zone.high);
-    let high = layout.forward_zone_at(high).map_or(high, |zone| zone.low);
-    Window { low, high, index }
-}
-
-fn within_zone_conflict(operations: &[PackedOp], layout: &ZoneLayout, start: EventTime, operation: u32) -> Conflict {
-    let zone = layout
-        .forward_zone_at(start)
-        .expect("an interval is empty only if a zone covers both of its ends");
-    Conflict::WithinLifetime {
-        lifetime: layout.bounds(operations, zone),
-        operation,
-    }
+    greedy.run(&reads)
 }
 
 /// Returns one barrier per chain, sorted by `end`. Each barrier's `low` is the maximum over that chain and all earlier
 /// ones.
-fn barriers(layout: &ZoneLayout, placement: &DeletePlacement) -> Vec<Barrier> {
+fn barriers(layout: &ZoneLayout) -> Vec<Barrier> {
     let forward = layout.forward.iter().map(|zone| Barrier {
         end: zone.high - 1,
         low: zone.high,
         zone: *zone,
     });
-    let backward = layout.backward.iter().zip(&placement.chains);
-    let backward = backward.map(|(zone, (low, high, _))| Barrier {
-        end: *high,
-        low: *low,
-        zone: *zone,
+    let backward = layout.backward.iter().map(|&zone| {
+        let (low, high) = layout.clamp(zone.low, zone.high);
+        assert!(low < high, "a backward zone must not lie inside a forward zone");
+        Barrier { end: high, low, zone }
     });
     let mut barriers: Vec<Barrier> = forward.chain(backward).collect();
     barriers.sort_unstable_by_key(|barrier| barrier.end);
-    let mut greatest: Option<Barrier> = None;
-    for barrier in &mut barriers {
-        if let Some(previous) = greatest.filter(|previous| previous.low > barrier.low) {
-            (barrier.low, barrier.zone) = (previous.low, previous.zone);
+
+    for at in 1..barriers.len() {
+        let previous = barriers[at - 1];
+        if previous.low > barriers[at].low {
+            barriers[at].low = previous.low;
+            barriers[at].zone = previous.zone;
         }
-        greatest = Some(*barrier);
     }
     barriers
 }
@@ -158,21 +138,23 @@ struct GreedyScheduler<'a> {
 }
 
 impl GreedyScheduler<'_> {
-    fn run(&mut self, reads: &[Window], placement: &mut DeletePlacement) -> Result<(), Conflict> {
+    /// Places all deletes and `reads`, which are sorted by deadline. Each delete is placed as late as possible.
+    fn run(&mut self, reads: &[Window]) -> Result<DeletePlacement, Conflict> {
+        let mut placement = DeletePlacement::default();
         // The latest delete placed so far. The initial absence counts as a delete at instant 0.
         let mut latest: EventTime = 0;
+
         for read in reads {
-            while let Some(delete) = self.deletes.get(self.next).filter(|delete| delete.low < read.high) {
-                self.open.push(Reverse((delete.high, delete.index)));
-                self.next += 1;
-            }
+            self.open_deletes_before(read.high);
             while let Some(Reverse((deadline, delete))) = self.open.peek().copied()
                 && deadline < read.high
             {
                 self.open.pop();
-                placement.deletes.push((deadline, delete));
+                placement.place_delete(delete, deadline);
                 latest = deadline;
             }
+
+            // The read needs another delete if it follows a chain that made the key present after the latest one.
             let passed = self.barriers.partition_point(|barrier| barrier.end < read.low);
             let barrier = passed.checked_sub(1).map(|at| self.barriers[at]);
             let low = barrier.map_or(0, |barrier| barrier.low);
@@ -180,7 +162,7 @@ impl GreedyScheduler<'_> {
                 let Some(Reverse((_, delete))) = self.open.pop() else {
                     return Err(self.hall_violation(*read, barrier, low));
                 };
-                placement.deletes.push((read.high, delete));
+                placement.place_delete(delete, read.high);
                 latest = read.high;
                 self.assignments.push(Assignment {
                     delete,
@@ -189,18 +171,37 @@ impl GreedyScheduler<'_> {
                     low,
                 });
             }
-            placement.reads.push((read.low.max(latest), read.index));
+
+            placement.reads.push(Placed {
+                point: read.low.max(latest),
+                operation: read.index,
+            });
         }
-        // Place each remaining delete at its deadline. Treat the remaining indeterminate deletes as not having taken
-        // effect.
+
+        self.place_remaining_deletes(&mut placement);
+        Ok(placement)
+    }
+
+    fn open_deletes_before(&mut self, instant: EventTime) {
+        while let Some(delete) = self.deletes.get(self.next)
+            && delete.low < instant
+        {
+            self.open.push(Reverse((delete.high, delete.index)));
+            self.next += 1;
+        }
+    }
+
+    /// Places each remaining delete at its deadline. The remaining indeterminate deletes do not take effect.
+    fn place_remaining_deletes(&mut self, placement: &mut DeletePlacement) {
         let unopened = self.deletes[self.next..]
             .iter()
             .map(|delete| (delete.high, delete.index));
         let open = self.open.drain().map(|Reverse(delete)| delete);
-        placement
-            .deletes
-            .extend(open.chain(unopened).filter(|(deadline, _)| *deadline != NEVER));
-        Ok(())
+        for (deadline, delete) in open.chain(unopened) {
+            if deadline != NEVER {
+                placement.place_delete(delete, deadline);
+            }
+        }
     }
 
     /// Collects a set of reads that needs more deletes than are available, which violates Hall's marriage condition.
@@ -213,48 +214,58 @@ impl GreedyScheduler<'_> {
             low,
         }];
         let mut deletes: Vec<u32> = Vec::new();
-        let mut lifetimes: Vec<Zone> = Vec::new();
+
         let mut at = 0;
         while at < set.len() {
             let Assignment { read, low, .. } = set[at];
             for delete in &self.deletes {
-                if delete.low < read.high && delete.high >= low && !deletes.contains(&delete.index) {
-                    deletes.push(delete.index);
-                    set.extend(
-                        self.assignments
-                            .iter()
-                            .find(|assignment| assignment.delete == delete.index),
-                    );
+                let could_serve = delete.low < read.high && delete.high >= low;
+                if !could_serve || deletes.contains(&delete.index) {
+                    continue;
+                }
+
+                deletes.push(delete.index);
+                if let Some(competitor) = self.assignments.iter().find(|other| other.delete == delete.index) {
+                    set.push(*competitor);
                 }
             }
             at += 1;
         }
-        // Collect the forward zones that shorten an interval on which the witness depends.
-        let mut add_covering_zones = |instants: [EventTime; 2]| {
-            lifetimes.extend(instants.iter().filter_map(|at| self.layout.forward_zone_at(*at)))
-        };
-        let span = |at: u32| [self.operations[at as usize].start, self.operations[at as usize].end];
-        set.iter()
-            .for_each(|assignment| add_covering_zones(span(assignment.read.index)));
-        set.iter()
-            .filter_map(|assignment| assignment.barrier)
-            .for_each(|barrier| add_covering_zones([barrier.zone.low, barrier.zone.high]));
-        lifetimes.sort_unstable_by_key(|zone| zone.low);
-        lifetimes.dedup();
+
         let bounds = |zone: Zone| self.layout.bounds(self.operations, zone);
-        let needs = set.iter().map(|assignment| RequiredDelete {
-            read: assignment.read.index,
-            after: bounds(
-                assignment
-                    .barrier
-                    .expect("a read needs a delete only if it follows a chain")
-                    .zone,
-            ),
+        let needs = set.iter().map(|assignment| {
+            let barrier = assignment
+                .barrier
+                .expect("a read needs a delete only if it follows a chain");
+            RequiredDelete {
+                read: assignment.read.index,
+                after: bounds(barrier.zone),
+            }
         });
         Conflict::TooFewDeletes {
             needs: needs.collect(),
             deletes,
-            lifetimes: lifetimes.into_iter().map(bounds).collect(),
+            lifetimes: self.covering_zones(&set).into_iter().map(bounds).collect(),
         }
+    }
+
+    /// Returns the forward zones that shorten the interval of a read or chain of `assignments`.
+    fn covering_zones(&self, assignments: &[Assignment]) -> Vec<Zone> {
+        let mut instants = Vec::new();
+        for assignment in assignments {
+            let read = &self.operations[assignment.read.index as usize];
+            instants.extend([read.start, read.end]);
+        }
+        for barrier in assignments.iter().filter_map(|assignment| assignment.barrier) {
+            instants.extend([barrier.zone.low, barrier.zone.high]);
+        }
+
+        let mut zones: Vec<Zone> = instants
+            .iter()
+            .filter_map(|at| self.layout.forward_zone_at(*at))
+            .collect();
+        zones.sort_unstable_by_key(|zone| zone.low);
+        zones.dedup();
+        zones
     }
 }

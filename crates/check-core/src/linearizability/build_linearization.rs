@@ -6,10 +6,36 @@
 
 use super::blind_delete_placement::DeletePlacement;
 use super::partition_by_key::{EventTime, PackedOp};
-use super::zone_algorithm::{Zone, ZoneLayout};
+use super::value_to_write_index::NO_INDEX;
+use super::zone_algorithm::ZoneLayout;
 
-/// A position in the linearization: an instant, a priority within that instant, and a tie-breaker.
-type SortKey = (EventTime, u8, u32);
+/// A contiguous part of a linearization.
+#[derive(Debug, Clone, Copy)]
+struct Segment {
+    kind: SegmentKind,
+    point: EventTime,
+    /// The index of the operation, or the head of the chain.
+    index: u32,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum SegmentKind {
+    Delete,
+    ReadOfAbsence,
+    ForwardChain,
+    BackwardChain,
+}
+
+impl SegmentKind {
+    /// Returns the position of this kind among the segments at one instant.
+    fn rank(self) -> u8 {
+        match self {
+            SegmentKind::Delete | SegmentKind::ForwardChain => 0,
+            SegmentKind::ReadOfAbsence => 1,
+            SegmentKind::BackwardChain => 2,
+        }
+    }
+}
 
 /// Returns a linearization of one key's retained operations, as indices.
 pub(super) fn build_linearization(
@@ -17,67 +43,64 @@ pub(super) fn build_linearization(
     layout: &ZoneLayout,
     placement: &DeletePlacement,
 ) -> Vec<u32> {
-    let mut deletes = placement.deletes.clone();
-    deletes.sort_unstable();
-    let mut reads = placement.reads.clone();
-    reads.sort_unstable();
-    let spans = absence_spans(&deletes, &reads);
-
-    let mut segments: Vec<(SortKey, Segment)> = Vec::new();
-    segments.extend(
-        deletes
-            .iter()
-            .map(|(point, delete)| ((*point, 0, *delete), Segment::Operation(*delete))),
-    );
-    segments.extend(
-        reads
-            .iter()
-            .map(|(point, read)| ((*point, 1, *read), Segment::Operation(*read))),
-    );
-    segments.extend(
-        layout
-            .forward
-            .iter()
-            .map(|zone| ((zone.high, 0, zone.head), Segment::Chain(zone.head))),
-    );
-    for zone in &layout.backward {
-        let low = layout
-            .forward_zone_at(zone.low)
-            .map_or(zone.low, |forward: Zone| forward.high);
-        let span = spans
-            .partition_point(|(deleted, _)| *deleted < low)
-            .checked_sub(1)
-            .map(|at| spans[at]);
-        let point = span.map_or(low, |(_, last_read)| low.max(last_read));
-        segments.push(((point, 2, zone.head), Segment::Chain(zone.head)));
-    }
-    segments.sort_unstable_by_key(|(sort_key, _)| *sort_key);
+    let mut segments = segments(layout, placement);
+    segments.sort_unstable_by_key(|segment| (segment.point, segment.kind.rank(), segment.index));
 
     let readers = ClusterReads::new(operations, layout);
     let mut order = Vec::with_capacity(operations.len());
-    for (_, segment) in segments {
-        match segment {
-            Segment::Operation(operation) => order.push(operation),
-            Segment::Chain(head) => readers.append_chain(operations, layout, head, &mut order),
+    for Segment { kind, index, .. } in segments {
+        match kind {
+            SegmentKind::Delete | SegmentKind::ReadOfAbsence => order.push(index),
+            SegmentKind::ForwardChain | SegmentKind::BackwardChain => readers.append_chain(layout, index, &mut order),
         }
     }
     order
 }
 
-#[derive(Debug, Clone, Copy)]
-enum Segment {
-    Operation(u32),
-    Chain(u32),
+/// Returns every delete, read of absence and chain with its linearization point.
+fn segments(layout: &ZoneLayout, placement: &DeletePlacement) -> Vec<Segment> {
+    let mut segments = Vec::new();
+    let mut add = |kind, point, index| segments.push(Segment { kind, point, index });
+
+    for delete in &placement.deletes {
+        add(SegmentKind::Delete, delete.point, delete.operation);
+    }
+    for read in &placement.reads {
+        add(SegmentKind::ReadOfAbsence, read.point, read.operation);
+    }
+    for zone in &layout.forward {
+        add(SegmentKind::ForwardChain, zone.high, zone.head);
+    }
+
+    // A chain with a backward zone comes as early as it can without separating a delete from its reads.
+    let spans = absence_spans(placement);
+    for zone in &layout.backward {
+        let low = layout
+            .forward_zone_at(zone.low)
+            .map_or(zone.low, |forward| forward.high);
+        let earlier_spans = &spans[..spans.partition_point(|span| span.deleted < low)];
+        let point = earlier_spans.last().map_or(low, |span| low.max(span.last_read));
+        add(SegmentKind::BackwardChain, point, zone.head);
+    }
+    segments
 }
 
-/// Returns, for each delete, the time of the delete and the time of the last read that depends on it. The first entry
-/// represents the initial absence of the key.
-fn absence_spans(deletes: &[(EventTime, u32)], reads: &[(EventTime, u32)]) -> Vec<(EventTime, EventTime)> {
-    let mut spans = vec![(0, 0)];
-    spans.extend(deletes.iter().map(|(point, _)| (*point, 0)));
-    for (point, _) in reads {
-        let at = spans.partition_point(|(deleted, _)| deleted <= point) - 1;
-        spans[at].1 = spans[at].1.max(*point);
+/// The time of a delete, and of the last read that depends on it, or 0 if none does.
+struct AbsenceSpan {
+    deleted: EventTime,
+    last_read: EventTime,
+}
+
+/// Returns the span of each delete, in time order. The first entry represents the initial absence of the key.
+fn absence_spans(placement: &DeletePlacement) -> Vec<AbsenceSpan> {
+    let unread = |deleted| AbsenceSpan { deleted, last_read: 0 };
+    let mut spans = vec![unread(0)];
+    spans.extend(placement.deletes.iter().map(|delete| unread(delete.point)));
+    spans.sort_unstable_by_key(|span| span.deleted);
+
+    for read in &placement.reads {
+        let at = spans.partition_point(|span| span.deleted <= read.point) - 1;
+        spans[at].last_read = spans[at].last_read.max(read.point);
     }
     spans
 }
@@ -92,31 +115,35 @@ pub(super) struct ClusterReads {
 impl ClusterReads {
     /// Groups and sorts the reads of one key.
     pub(crate) fn new(operations: &[PackedOp], layout: &ZoneLayout) -> ClusterReads {
-        let reads = |operation: &PackedOp| match operation.effect.observes() && !operation.effect.writes() {
-            true => layout.observed(operation),
-            false => None,
+        let cluster_read_by = |operation: &PackedOp| {
+            let is_read = operation.effect.observes() && !operation.effect.writes();
+            if is_read { layout.observed(operation) } else { None }
         };
+
+        // A counting sort by cluster.
         let mut offsets = vec![0u32; layout.clusters.len() + 1];
-        operations
-            .iter()
-            .filter_map(reads)
-            .for_each(|cluster| offsets[cluster as usize + 1] += 1);
+        for cluster in operations.iter().filter_map(cluster_read_by) {
+            offsets[cluster as usize + 1] += 1;
+        }
         for at in 1..offsets.len() {
             offsets[at] += offsets[at - 1];
         }
+
         let mut next = offsets.clone();
         let mut sorted = vec![0u32; offsets[offsets.len() - 1] as usize];
         for (at, operation) in operations.iter().enumerate() {
-            if let Some(cluster) = reads(operation) {
+            if let Some(cluster) = cluster_read_by(operation) {
                 let position = &mut next[cluster as usize];
                 sorted[*position as usize] = at as u32;
                 *position += 1;
             }
         }
+
         for cluster in 0..layout.clusters.len() {
-            sorted[offsets[cluster] as usize..offsets[cluster + 1] as usize]
-                .sort_by_key(|at| operations[*at as usize].start);
+            let reads = &mut sorted[offsets[cluster] as usize..offsets[cluster + 1] as usize];
+            reads.sort_by_key(|at| operations[*at as usize].start);
         }
+
         ClusterReads {
             offsets,
             operations: sorted,
@@ -124,9 +151,12 @@ impl ClusterReads {
     }
 
     /// Appends a chain to `order`: each write followed by its reads.
-    pub(crate) fn append_chain(&self, operations: &[PackedOp], layout: &ZoneLayout, head: u32, order: &mut Vec<u32>) {
+    pub(crate) fn append_chain(&self, layout: &ZoneLayout, head: u32, order: &mut Vec<u32>) {
         for (at, cluster) in layout.chain(head) {
-            order.extend(operations.get(cluster.writer as usize).map(|_| cluster.writer));
+            if cluster.writer != NO_INDEX {
+                order.push(cluster.writer);
+            }
+
             let at = at as usize;
             order.extend_from_slice(&self.operations[self.offsets[at] as usize..self.offsets[at + 1] as usize]);
         }

@@ -17,6 +17,7 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
         add_observers(packed, &mut rows);
     }
     rows.sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
+
     let last_completion_ns = rows
         .iter()
         .map(|row| columns.ends[*row])
@@ -26,6 +27,7 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
         WitnessReason::NoLinearization { until_ns, .. } if *until_ns != u64::MAX => *until_ns,
         _ => last_completion_ns.unwrap_or(0),
     };
+
     let operations = rows.iter().map(|row| columns.ids[*row]).collect();
     let explanation = super::explain::describe_reason(columns, key, &reason);
     Witness {
@@ -42,35 +44,33 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
 /// The evidence is an operation that observed the written value. If that operation is an indeterminate cas, it needs
 /// evidence too, so its observers are added in turn.
 fn add_observers(packed: &[PackedOp], rows: &mut Vec<usize>) {
-    let at = |row: usize| packed.iter().find(|operation| operation.row as usize == row);
     let mut next = 0;
     while next < rows.len() {
-        let Some(operation) = at(rows[next]) else {
-            unreachable!("a witness refers only to the operations of one key")
-        };
+        let operation = packed
+            .iter()
+            .find(|operation| operation.row as usize == rows[next])
+            .expect("a witness refers only to the operations of one key");
         next += 1;
         if !operation.effect.is_optional() || !operation.writes_value() {
             continue;
         }
+
         let observes_write = |other: &&PackedOp| {
             let effect = other.effect;
             effect.observes() && !effect.observes_absent() && other.observed == operation.written
         };
-        let certain = packed
-            .iter()
-            .filter(observes_write)
-            .find(|other| !other.effect.is_optional());
-        let mut observers = certain
-            .into_iter()
-            .chain(packed.iter().filter(observes_write))
-            .map(|other| other.row as usize);
-        if certain.is_some() {
-            rows.extend(observers.next().filter(|row| !rows.contains(row)));
-        } else {
-            // Only indeterminate cas operations observed the write. Another operation must have observed one of them,
-            // so add them all and examine each in turn.
-            let new_rows: Vec<usize> = observers.filter(|row| !rows.contains(row)).collect();
-            rows.extend(new_rows);
+        let mut observers: Vec<&PackedOp> = packed.iter().filter(observes_write).collect();
+        // One acknowledged observer is enough. If all are indeterminate, another operation must have observed one of
+        // them, so add them all and examine each in turn.
+        if let Some(&acknowledged) = observers.iter().find(|other| !other.effect.is_optional()) {
+            observers = vec![acknowledged];
+        }
+
+        for observer in observers {
+            let row = observer.row as usize;
+            if !rows.contains(&row) {
+                rows.push(row);
+            }
         }
     }
 }

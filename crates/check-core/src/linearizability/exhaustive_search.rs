@@ -96,33 +96,33 @@ pub(super) fn search<M: SearchMachine>(
     intervals: &[Interval],
     budget: SearchBudget,
 ) -> (SearchOutcome, u64) {
-    let (mut spent, mut round_limit) = (0, 8 * intervals.len() as u64 + 1_000);
-    for max_optional_run in if machine.is_costly() {
-        &[1, 2, usize::MAX][..]
-    } else {
-        &[usize::MAX]
-    } {
-        let remaining = budget.steps - spent;
-        let steps = if *max_optional_run == usize::MAX {
-            remaining
-        } else {
-            remaining.min(round_limit)
-        };
-        let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, *max_optional_run);
-        let outcome = search.run(machine);
-        let is_last = *max_optional_run == usize::MAX;
-        spent += if is_last { search.steps } else { search.steps.min(steps) };
-        let is_final = match outcome {
-            SearchOutcome::Linearizable(_) => true,
-            SearchOutcome::NotLinearizable => !search.is_truncated,
-            SearchOutcome::BudgetExhausted => is_last,
-        };
-        if is_final {
-            return (outcome, spent);
+    let mut spent = 0;
+
+    // Iterative deepening: first allow only short runs of optional operations, for a limited number of steps.
+    if machine.is_costly() {
+        let mut round_limit = 8 * intervals.len() as u64 + 1_000;
+        for max_optional_run in [1, 2] {
+            let steps = round_limit.min(budget.steps - spent);
+            let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, max_optional_run);
+            let outcome = search.run(machine);
+            spent += search.steps.min(steps);
+
+            let is_final = match outcome {
+                SearchOutcome::Linearizable(_) => true,
+                SearchOutcome::NotLinearizable => !search.is_truncated,
+                SearchOutcome::BudgetExhausted => false,
+            };
+            if is_final {
+                return (outcome, spent);
+            }
+            round_limit *= 8;
         }
-        round_limit *= 8;
     }
-    (SearchOutcome::BudgetExhausted, spent)
+
+    let steps = budget.steps - spent;
+    let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, usize::MAX);
+    let outcome = search.run(machine);
+    (outcome, spent + search.steps)
 }
 
 /// The number of classes that a machine may use even if it has fewer operations.
@@ -131,7 +131,27 @@ const MIN_CLASSES: usize = 4;
 /// The end-of-list marker.
 const END: u32 = u32::MAX;
 
+/// Returns the index of an operation's invocation in the list of events.
+fn invocation(operation: u32) -> u32 {
+    2 * operation
+}
+
+/// Returns the index of an operation's completion in the list of events.
+fn completion(operation: u32) -> u32 {
+    2 * operation + 1
+}
+
+/// The candidate that represents a class of interchangeable operations.
+#[derive(Clone, Copy, Default)]
+struct ClassCandidate {
+    /// The search step for which the entry is valid.
+    step: u64,
+    /// The index in [`Search::candidates`].
+    position: usize,
+}
+
 /// A choice point of the depth-first search.
+#[derive(Clone, Copy)]
 struct Frame {
     state: u32,
     /// The length of the trail when this frame was pushed.
@@ -164,27 +184,31 @@ struct Search<'a> {
     memo: Memo,
     /// Scratch space: the operations that could come next, and the best candidate of each class.
     enabled: Vec<u32>,
-    best: Vec<(u64, u32)>,
+    best: Vec<ClassCandidate>,
 }
 
 impl<'a> Search<'a> {
     fn new(intervals: &'a [Interval], budget: SearchBudget, max_optional_run: usize) -> Self {
-        let head = 2 * intervals.len() as u32;
         let mut events: Vec<(EventTime, u32)> = Vec::with_capacity(2 * intervals.len());
         for (at, interval) in intervals.iter().enumerate() {
-            events.push((interval.start, 2 * at as u32));
+            events.push((interval.start, invocation(at as u32)));
             if !interval.optional {
-                events.push((interval.end, 2 * at as u32 + 1));
+                events.push((interval.end, completion(at as u32)));
             }
         }
         events.sort_unstable();
-        let (mut next, mut previous) = (vec![END; head as usize + 1], vec![END; head as usize + 1]);
+
+        // Link the events in time order.
+        let head = 2 * intervals.len() as u32;
+        let mut next = vec![END; head as usize + 1];
+        let mut previous = vec![END; head as usize + 1];
         let mut last = head;
         for (_, event) in events {
             next[last as usize] = event;
             previous[event as usize] = last;
             last = event;
         }
+
         Search {
             intervals,
             budget,
@@ -199,40 +223,39 @@ impl<'a> Search<'a> {
             candidates: Vec::new(),
             memo: Memo::new(),
             enabled: Vec::new(),
-            best: vec![(0, 0); intervals.len().max(MIN_CLASSES)],
+            best: vec![ClassCandidate::default(); intervals.len().max(MIN_CLASSES)],
         }
     }
 
+    /// Runs the depth-first search until it finds a linearization, has tried everything, or exceeds the budget.
     fn run<M: SearchMachine>(&mut self, machine: &mut M) -> SearchOutcome {
         let mut state = machine.initial();
         loop {
             self.steps += 1 + machine.take_extra_steps();
-            if self.steps > self.budget.steps
-                || self.memo.bytes().saturating_add(machine.bytes()) > self.budget.memory_bytes
-            {
+            let bytes = self.memo.bytes().saturating_add(machine.bytes());
+            if self.steps > self.budget.steps || bytes > self.budget.memory_bytes {
                 return SearchOutcome::BudgetExhausted;
             }
+
             let pending = self.take_reads(machine, state);
             if self.missing == 0 {
                 return SearchOutcome::Linearizable(std::mem::take(&mut self.trail));
             }
-            let intervals = self.intervals;
-            let mut required = self
-                .enabled
-                .iter()
-                .filter(|operation| !intervals[**operation as usize].optional);
-            let is_dead_end = required.any(|operation| machine.is_permanently_illegal(state, *operation));
-            if !is_dead_end && self.memo.insert(state, pending, self.run_length(), &self.enabled) {
-                self.branch(machine, state);
-            } else {
-                // A frame without candidates makes the next step backtrack.
-                self.frames.push(Frame {
-                    state,
-                    trail: self.trail.len(),
-                    candidates: self.candidates.len(),
-                    next: self.candidates.len(),
-                });
+
+            // If the frame gets no candidates, `advance` backtracks.
+            self.frames.push(Frame {
+                state,
+                trail: self.trail.len(),
+                candidates: self.candidates.len(),
+                next: self.candidates.len(),
+            });
+            if !self.is_dead_end(machine, state) {
+                let is_new = self.memo.insert(state, pending, self.run_length(), &self.enabled);
+                if is_new {
+                    self.add_candidates(machine, state);
+                }
             }
+
             match self.advance(machine) {
                 Some(reached) => state = reached,
                 None => return SearchOutcome::NotLinearizable,
@@ -240,11 +263,22 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Returns `true` if an enabled operation is required, but can never become legal from `state`.
+    fn is_dead_end<M: SearchMachine>(&self, machine: &mut M, state: u32) -> bool {
+        self.enabled
+            .iter()
+            .filter(|operation| !self.intervals[**operation as usize].optional)
+            .any(|operation| machine.is_permanently_illegal(state, *operation))
+    }
+
     /// Returns the number of consecutive optional operations at the end of the trail, if that number is limited.
     fn run_length(&self) -> Option<u32> {
+        if self.max_optional_run == usize::MAX {
+            return None;
+        }
+
         let is_optional = |taken: &&u32| self.intervals[**taken as usize].optional;
-        let run = || self.trail.iter().rev().take_while(is_optional).count() as u32;
-        (self.max_optional_run < usize::MAX).then(run)
+        Some(self.trail.iter().rev().take_while(is_optional).count() as u32)
     }
 
     /// Linearizes every enabled read that matches `state`, and collects the other enabled operations in `enabled`.
@@ -252,108 +286,108 @@ impl<'a> Search<'a> {
     /// Returns the earliest pending completion. An operation is enabled if it was invoked before that completion.
     fn take_reads<M: SearchMachine>(&mut self, machine: &mut M, state: u32) -> u32 {
         self.enabled.clear();
+
         let mut event = self.next[2 * self.intervals.len()];
         while event != END && event.is_multiple_of(2) {
             let operation = event / 2;
+            event = self.next[event as usize];
+
             if machine.is_read(operation) && machine.step(state, operation) == Some(state) {
-                event = self.next[event as usize];
                 // The read's own completion may be the next event.
-                if event == 2 * operation + 1 {
+                if event == completion(operation) {
                     event = self.next[event as usize];
                 }
                 self.linearize(machine, operation);
             } else {
                 self.enabled.push(operation);
-                event = self.next[event as usize];
             }
         }
         event
     }
 
-    /// Pushes a choice point with the operations that are worth trying.
-    fn branch<M: SearchMachine>(&mut self, machine: &mut M, state: u32) {
+    /// Appends the enabled operations that are worth trying in `state` to the candidates, most promising first.
+    fn add_candidates<M: SearchMachine>(&mut self, machine: &mut M, state: u32) {
         let first = self.candidates.len();
-        let enabled = std::mem::take(&mut self.enabled);
-        let (is_costly, is_full) = (
-            machine.is_costly(),
-            self.run_length()
-                .is_some_and(|run| run as usize >= self.max_optional_run),
-        );
-        for operation in &enabled {
-            let interval = self.intervals[*operation as usize];
-            if machine.is_read(*operation) && !machine.can_narrow(state) {
+        let is_costly = machine.is_costly();
+        let is_run_full = self
+            .run_length()
+            .is_some_and(|run| run as usize >= self.max_optional_run);
+
+        for &operation in &self.enabled {
+            let interval = self.intervals[operation as usize];
+            if machine.is_read(operation) && !machine.can_narrow(state) {
                 continue;
             }
-            if interval.optional && is_full {
+            if interval.optional && is_run_full {
                 self.is_truncated = true;
                 continue;
             }
-            let class = machine.class(*operation) as usize;
-            let (step, best) = self.best[class];
-            if step == self.steps {
+
+            let best = &mut self.best[machine.class(operation) as usize];
+            if best.step == self.steps {
                 // Another operation of this class is enabled. Prefer the earliest deadline, then the earliest
                 // invocation.
-                let position = best as usize;
-                if interval.end < self.intervals[self.candidates[position] as usize].end {
-                    self.candidates[position] = *operation;
+                let rival = &mut self.candidates[best.position];
+                if interval.end < self.intervals[*rival as usize].end {
+                    *rival = operation;
                 }
                 continue;
             }
-            let possible = (is_costly || machine.step(state, *operation).is_some())
-                && machine.may_leave(state, *operation)
-                && (!interval.optional || machine.is_useful(state, *operation, &enabled));
-            if possible {
-                self.best[class] = (self.steps, self.candidates.len() as u32);
-                self.candidates.push(*operation);
+
+            let may_be_legal = is_costly || machine.step(state, operation).is_some();
+            if !may_be_legal || !machine.may_leave(state, operation) {
+                continue;
             }
+            if interval.optional && !machine.is_useful(state, operation, &self.enabled) {
+                continue;
+            }
+
+            best.step = self.steps;
+            best.position = self.candidates.len();
+            self.candidates.push(operation);
         }
-        self.enabled = enabled;
-        let intervals = self.intervals;
-        let recency = |interval: &Interval| {
-            Reverse(if is_costly && interval.optional {
+
+        // The earliest deadline comes first. On a costly machine, so does the most recent optional operation.
+        self.candidates[first..].sort_by_key(|operation| {
+            let interval = &self.intervals[*operation as usize];
+            let recency = if is_costly && interval.optional {
                 interval.start
             } else {
                 0
-            })
-        };
-        self.candidates[first..].sort_by_key(|operation| {
-            let interval = &intervals[*operation as usize];
-            (interval.end, recency(interval))
-        });
-        self.frames.push(Frame {
-            state,
-            trail: self.trail.len(),
-            candidates: first,
-            next: first,
+            };
+            (interval.end, Reverse(recency))
         });
     }
 
     /// Linearizes the next untried candidate, backtracking as needed. Returns the resulting state.
     fn advance<M: SearchMachine>(&mut self, machine: &mut M) -> Option<u32> {
         loop {
-            let frame = self.frames.last_mut()?;
-            let (state, trail, first, next) = (frame.state, frame.trail, frame.candidates, frame.next);
-            frame.next += 1;
-            while self.trail.len() > trail {
+            let top = self.frames.last_mut()?;
+            let frame = *top;
+            top.next += 1;
+            while self.trail.len() > frame.trail {
                 self.backtrack(machine);
             }
-            if let Some(operation) = self.candidates.get(next).copied() {
-                let Some(reached) = machine.step(state, operation) else {
-                    self.steps += 1;
-                    continue;
-                };
-                self.linearize(machine, operation);
-                return Some(reached);
-            }
-            self.candidates.truncate(first);
-            self.frames.pop();
+
+            let Some(&operation) = self.candidates.get(frame.next) else {
+                self.candidates.truncate(frame.candidates);
+                self.frames.pop();
+                continue;
+            };
+            let Some(reached) = machine.step(frame.state, operation) else {
+                self.steps += 1;
+                continue;
+            };
+
+            self.linearize(machine, operation);
+            return Some(reached);
         }
     }
 
     fn linearize<M: SearchMachine>(&mut self, machine: &mut M, operation: u32) {
-        self.unlink(2 * operation);
+        self.unlink(invocation(operation));
         if !self.intervals[operation as usize].optional {
-            self.unlink(2 * operation + 1);
+            self.unlink(completion(operation));
             self.missing -= 1;
         }
         self.trail.push(operation);
@@ -366,15 +400,16 @@ impl<'a> Search<'a> {
             .pop()
             .expect("the trail should be longer than it was at the choice point");
         if !self.intervals[operation as usize].optional {
-            self.relink(2 * operation + 1);
+            self.relink(completion(operation));
             self.missing += 1;
         }
-        self.relink(2 * operation);
+        self.relink(invocation(operation));
         machine.on_backtrack(operation);
     }
 
     fn unlink(&mut self, event: u32) {
-        let (previous, next) = (self.previous[event as usize], self.next[event as usize]);
+        let previous = self.previous[event as usize];
+        let next = self.next[event as usize];
         self.next[previous as usize] = next;
         if next != END {
             self.previous[next as usize] = previous;
@@ -382,7 +417,8 @@ impl<'a> Search<'a> {
     }
 
     fn relink(&mut self, event: u32) {
-        let (previous, next) = (self.previous[event as usize], self.next[event as usize]);
+        let previous = self.previous[event as usize];
+        let next = self.next[event as usize];
         self.next[previous as usize] = event;
         if next != END {
             self.previous[next as usize] = event;
@@ -424,14 +460,15 @@ impl Memo {
 
     /// Records a search state, and returns `true` if it had not been visited.
     fn insert(&mut self, state: u32, completion: u32, run: Option<u32>, operations: &[u32]) -> bool {
+        // Append the entry in order to compare it, and remove it again if it is known. Its first word is its length.
         let start = self.words.len();
-        self.words.extend([
-            operations.len() as u32 + 3 + u32::from(run.is_some()),
-            state,
-            completion,
-        ]);
-        self.words.extend(run);
+        self.words.extend([0, state, completion]);
+        if let Some(run) = run {
+            self.words.push(run);
+        }
         self.words.extend_from_slice(operations);
+        self.words[start] = (self.words.len() - start) as u32;
+
         let mut slot = self.home_slot(start);
         while self.slots[slot] != 0 {
             let other = self.slots[slot] as usize - 1;
@@ -441,6 +478,7 @@ impl Memo {
             }
             slot = (slot + 1) & (self.slots.len() - 1);
         }
+
         self.slots[slot] = start as u32 + 1;
         self.used += 1;
         if 2 * self.used > self.slots.len() {

@@ -56,7 +56,9 @@ pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
     let mut rows: Vec<OperationRow> = Vec::with_capacity(config.operations);
     let mut free: Vec<u32> = (0..config.clients as u32).collect();
     let mut busy = BinaryHeap::new();
-    let (mut now_ns, mut next_value) = (0u64, 1u64);
+    let mut now_ns = 0u64;
+    let mut next_value = 1u64;
+
     while rows.len() < config.operations {
         now_ns += 1;
         while let Some(Reverse((end_ns, client))) = busy.peek().copied()
@@ -69,15 +71,17 @@ pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
         if free.is_empty() {
             continue;
         }
+
         let client = free.swap_remove(generator.random_range(0..free.len()));
         let length = generator.random_range(2..=2 * config.clients as u64 + 2);
         let key = generator.random_range(0..config.keys);
         let unknown = generator.random_range(0..1_000_000) < config.unknown_ppm;
+        let call = random_call(config, &mut generator, &mut next_value, store.values[key]);
         let row = OperationRow {
             id: rows.len() as u32,
             client,
             key: key as u32,
-            call: random_call(config, &mut generator, &mut next_value, store.values[key]),
+            call,
             start_ns: now_ns,
             end_ns: if unknown { NEVER_NS } else { now_ns + length },
             completion: if unknown {
@@ -86,26 +90,28 @@ pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
                 CompletionType::Ok
             },
         };
-        if let (OperationMix::Appends, RegisterCall::Put(value) | RegisterCall::Append(value)) = (config.mix, row.call)
+        if config.mix == OperationMix::Appends
+            && let RegisterCall::Put(value) | RegisterCall::Append(value) = call
         {
-            store
-                .interned
-                .values
-                .insert(value, InternedValue::Text(format!("<{value}>")));
+            let text = InternedValue::Text(format!("<{value}>"));
+            store.interned.values.insert(value, text);
         }
+
         // Half of the indeterminate operations never take effect.
-        if !unknown || generator.random_bool(0.5) {
-            store
-                .in_flight
-                .push(Reverse((now_ns + generator.random_range(0..=length), row.id)));
+        let takes_effect = !unknown || generator.random_bool(0.5);
+        if takes_effect {
+            let effect_ns = now_ns + generator.random_range(0..=length);
+            store.in_flight.push(Reverse((effect_ns, row.id)));
         }
         busy.push(Reverse((now_ns + length, client)));
         rows.push(row);
     }
+
     store.advance_to(u64::MAX, &mut rows);
     if config.stale {
         inject_stale_read(&mut rows);
     }
+
     let mut columns: ColumnarHistory = rows.into_iter().collect();
     columns.interned = store.interned;
     columns
@@ -129,6 +135,7 @@ impl Store {
             let current = &mut self.values[row.key as usize];
             let (call, value) = apply_call(row.call, *current, &mut self.interned);
             *current = value;
+
             // The result of an indeterminate operation never reaches the client.
             if row.completion == CompletionType::Ok {
                 row.call = call;
@@ -146,20 +153,19 @@ fn inject_stale_read(rows: &mut [OperationRow]) {
         if !matches!(read.call, RegisterCall::Get(_)) || read.completion != CompletionType::Ok {
             continue;
         }
+
         let puts = || rows[..at].iter().rev().filter(|row| row.key == read.key && put(row));
-        let replaced = puts().find(|row| row.end_ns < read.start_ns);
-        let stale = replaced.and_then(|newer| puts().find(|row| row.end_ns < newer.start_ns));
-        if let Some(OperationRow {
-            call: RegisterCall::Put(value),
-            ..
-        }) = stale
+        if let Some(newer) = puts().find(|row| row.end_ns < read.start_ns)
+            && let Some(older) = puts().find(|row| row.end_ns < newer.start_ns)
+            && let RegisterCall::Put(value) = older.call
         {
-            rows[at].call = RegisterCall::Get(Some(*value));
+            rows[at].call = RegisterCall::Get(Some(value));
             return;
         }
     }
 }
 
+/// Draws a call from the mix of `config`, for a key that holds `current`.
 fn random_call(
     config: GeneratorConfig,
     random: &mut RngStream,
@@ -174,21 +180,20 @@ fn random_call(
             *next_value - 1
         }
     };
-    let (gets, puts, cas) = match config.mix {
-        OperationMix::ReadWrite => (50, 100, 100),
-        OperationMix::Cas => (45, 75, 100),
-        OperationMix::Deletes | OperationMix::Creates => (45, 75, 85),
-        OperationMix::Appends => (50, 55, 55),
-    };
-    match roll {
-        roll if roll < gets => RegisterCall::Get(None),
-        roll if roll < puts => RegisterCall::Put(value()),
-        roll if roll < cas => match (config.mix, current) {
-            (OperationMix::Deletes, None) => RegisterCall::Put(value()),
-            (_, expected) => RegisterCall::Cas { expected, new: value() },
+
+    match (config.mix, roll) {
+        (OperationMix::ReadWrite | OperationMix::Appends, 0..50) => RegisterCall::Get(None),
+        (OperationMix::ReadWrite, _) | (OperationMix::Appends, 50..55) => RegisterCall::Put(value()),
+        (OperationMix::Appends, _) => RegisterCall::Append(value()),
+        (_, 0..45) => RegisterCall::Get(None),
+        (_, 45..75) => RegisterCall::Put(value()),
+        (OperationMix::Deletes | OperationMix::Creates, 85..) => RegisterCall::Delete,
+        // In this mix, no cas expects absence.
+        (OperationMix::Deletes, _) if current.is_none() => RegisterCall::Put(value()),
+        _ => RegisterCall::Cas {
+            expected: current,
+            new: value(),
         },
-        _ if config.mix == OperationMix::Appends => RegisterCall::Append(value()),
-        _ => RegisterCall::Delete,
     }
 }
 
@@ -207,12 +212,10 @@ fn apply_call(call: RegisterCall, current: Option<u64>, interned: &mut InternTab
             current,
         ),
         RegisterCall::Append(piece) => {
-            let text = current
-                .into_iter()
-                .chain([piece])
-                .map(|value| interned.raw_text(value))
-                .collect();
-            (call, Some(interned.intern_value(InternedValue::Text(text))))
+            let prefix = current.map(|value| interned.raw_text(value)).unwrap_or_default();
+            let text = [prefix, interned.raw_text(piece)].concat();
+            let appended = interned.intern_value(InternedValue::Text(text));
+            (call, Some(appended))
         }
         _ => (call, None),
     }

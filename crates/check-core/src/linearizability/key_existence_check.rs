@@ -60,14 +60,26 @@ pub(super) struct PresenceItem {
     pub index: u32,
 }
 
+/// A position in the sweep.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    time: EventTime,
+    /// `false` for a forward zone, which therefore precedes the other items at the same time.
+    is_interval: bool,
+}
+
 impl PresenceItem {
-    /// Returns the earliest and latest positions of the item. For a forward zone, both lie just before the end of the
-    /// zone.
-    fn span(&self) -> [(EventTime, u8); 2] {
-        if self.is_point {
-            [(self.high, 0); 2]
-        } else {
-            [(self.low, 1), (self.high, 1)]
+    fn earliest(&self) -> Position {
+        Position {
+            time: if self.is_point { self.high } else { self.low },
+            is_interval: !self.is_point,
+        }
+    }
+
+    fn deadline(&self) -> Position {
+        Position {
+            time: self.high,
+            is_interval: !self.is_point,
         }
     }
 }
@@ -77,21 +89,24 @@ pub(super) fn decide(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec
     if let Some(order) = linearize(operations, layout)? {
         return Ok(order);
     }
+
     // Allow the explanation to cost several times as much as the verdict.
     let mut remaining = 40 * operations.len().max(10_000);
+    let oracle = |subset: &[PackedOp]| {
+        remaining = remaining.checked_sub(subset.len())?;
+        is_non_linearizable(subset)
+    };
     Err(minimize_violation::minimize(
         &InternTable::default(),
         operations,
-        |subset| {
-            remaining = remaining.checked_sub(subset.len())?;
-            is_non_linearizable(subset)
-        },
+        oracle,
     ))
 }
 
 /// Like [`decide`], but returns `None` instead of a conflict that would have to be minimized.
 pub(super) fn linearize(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Option<Vec<u32>>, Conflict> {
-    Ok(place(&collect_items(operations, layout)?).map(|placed| expand_items(operations, layout, &placed)))
+    let items = collect_items(operations, layout)?;
+    Ok(place(&items).map(|placed| expand_items(operations, layout, &placed)))
 }
 
 /// Returns whether `subset` has no linearization, or `None` if the zone algorithm does not apply.
@@ -102,15 +117,20 @@ fn is_non_linearizable(subset: &[PackedOp]) -> Option<bool> {
         ZoneResult::Compatible(layout) if !layout.has_deletes => return Some(false),
         ZoneResult::Compatible(layout) => layout,
     };
-    Some(collect_items(subset, &layout).map_or(true, |items| place(&items).is_none()))
+
+    match collect_items(subset, &layout) {
+        Ok(items) => Some(place(&items).is_none()),
+        Err(_) => Some(true),
+    }
 }
 
 /// Orders the items, or returns `None` if that is impossible. Unneeded optional items are omitted.
 pub(super) fn place(items: &[PresenceItem]) -> Option<Vec<PresenceItem>> {
     let mut opens: Vec<usize> = (0..items.len()).collect();
     let mut closes: Vec<usize> = (0..items.len()).filter(|at| !items[*at].optional).collect();
-    opens.sort_by_key(|at| items[*at].span()[0]);
-    closes.sort_by_key(|at| items[*at].span()[1]);
+    opens.sort_by_key(|at| items[*at].earliest());
+    closes.sort_by_key(|at| items[*at].deadline());
+
     let mut sweep = PresenceSweep {
         items,
         placed: Vec::with_capacity(items.len()),
@@ -120,12 +140,12 @@ pub(super) fn place(items: &[PresenceItem]) -> Option<Vec<PresenceItem>> {
         creates: BinaryHeap::new(),
         deletes: BinaryHeap::new(),
     };
-    let mut opened = 0;
-    for group in closes.chunk_by(|left, right| items[*left].span()[1] == items[*right].span()[1]) {
-        let now = items[group[0]].span()[1];
-        while let Some(at) = opens.get(opened).filter(|at| items[**at].span()[0] <= now) {
-            sweep.open(*at);
-            opened += 1;
+
+    let mut unopened = opens.into_iter().peekable();
+    for group in closes.chunk_by(|left, right| items[*left].deadline() == items[*right].deadline()) {
+        let now = items[group[0]].deadline();
+        while let Some(at) = unopened.next_if(|at| items[*at].earliest() <= now) {
+            sweep.open(at);
         }
         sweep.close(group)?;
     }
@@ -133,7 +153,7 @@ pub(super) fn place(items: &[PresenceItem]) -> Option<Vec<PresenceItem>> {
 }
 
 /// The open items, earliest deadline first.
-type DeadlineQueue = BinaryHeap<Reverse<((EventTime, u8), usize)>>;
+type DeadlineQueue = BinaryHeap<Reverse<(Position, usize)>>;
 
 struct PresenceSweep<'a> {
     items: &'a [PresenceItem],
@@ -156,18 +176,19 @@ impl PresenceSweep<'_> {
     /// Sets whether the key is present, and places all items that were waiting for that state.
     fn set_present(&mut self, present: bool) {
         self.present = present;
-        std::mem::take(&mut self.waiting)
-            .into_iter()
-            .for_each(|at| self.place(at));
+        for at in std::mem::take(&mut self.waiting) {
+            self.place(at);
+        }
     }
 
     fn open(&mut self, at: usize) {
-        let entry = Reverse((self.items[at].span()[1], at));
+        let entry = Reverse((self.items[at].deadline(), at));
         match self.items[at].kind {
             PresenceItemKind::Create => self.creates.push(entry),
             PresenceItemKind::Delete => self.deletes.push(entry),
-            kind if (kind == PresenceItemKind::Fill) == self.present => self.place(at),
-            _ => self.waiting.push(at),
+            PresenceItemKind::Fill if self.present => self.place(at),
+            PresenceItemKind::ReadAbsent if !self.present => self.place(at),
+            PresenceItemKind::Fill | PresenceItemKind::ReadAbsent => self.waiting.push(at),
         }
     }
 
@@ -186,10 +207,12 @@ impl PresenceSweep<'_> {
         self.set_present(true);
     }
 
-    /// Places all remaining items of `group`, which have reached their deadline.
+    /// Places all remaining items of `group`, which have reached their deadline. Returns `None` if that needs a delete
+    /// and none is open.
     fn close(&mut self, group: &[usize]) -> Option<()> {
         let items = self.items;
         let items_of_kind = |kind: PresenceItemKind| group.iter().copied().filter(move |at| items[*at].kind == kind);
+
         // The heaps yield this group's items first, in arbitrary order.
         for at in items_of_kind(PresenceItemKind::Create) {
             if self.done[at] {
@@ -200,9 +223,11 @@ impl PresenceSweep<'_> {
             }
             self.fill();
         }
+
         if items_of_kind(PresenceItemKind::ReadAbsent).any(|at| !self.done[at]) {
             self.take_delete()?;
         }
+
         for at in items_of_kind(PresenceItemKind::Delete) {
             if self.done[at] {
                 continue;
@@ -212,6 +237,7 @@ impl PresenceSweep<'_> {
             }
             self.take_delete()?;
         }
+
         if items_of_kind(PresenceItemKind::Fill).any(|at| !self.done[at]) {
             self.fill();
         }
@@ -229,31 +255,21 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
             PresenceItemKind::Fill
         }
     };
-    let outside = |low, high| {
-        let low = layout
-            .forward_zone_at(low)
-            .map_or(low, |forward_zone| forward_zone.high);
-        (
-            low,
-            layout
-                .forward_zone_at(high)
-                .map_or(high, |forward_zone| forward_zone.low),
-        )
-    };
+
     let mut items = Vec::new();
     for zone in &layout.forward {
-        let (kind, index) = (kind(zone.head), zone.head);
         items.push(PresenceItem {
-            kind,
+            kind: kind(zone.head),
             low: zone.low,
             high: zone.high,
             is_point: true,
             optional: false,
-            index,
+            index: zone.head,
         });
     }
+
     for zone in &layout.backward {
-        let (low, high) = outside(zone.low, zone.high);
+        let (low, high) = layout.clamp(zone.low, zone.high);
         items.push(PresenceItem {
             kind: kind(zone.head),
             low,
@@ -263,23 +279,16 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
             index: zone.head,
         });
     }
+
     for (at, operation) in operations.iter().enumerate() {
-        let effect = operation.effect;
-        let kind = match (effect.writes_absent(), effect.observes_absent() && !effect.writes()) {
-            (true, _) => PresenceItemKind::Delete,
-            (_, true) => PresenceItemKind::ReadAbsent,
-            _ => continue,
+        let kind = if operation.effect.writes_absent() {
+            PresenceItemKind::Delete
+        } else if operation.is_read_of_absence() {
+            PresenceItemKind::ReadAbsent
+        } else {
+            continue;
         };
-        let (low, high) = outside(operation.start, operation.end);
-        if low > high {
-            let zone = layout
-                .forward_zone_at(operation.start)
-                .expect("an interval is empty only if a zone covers both of its ends");
-            return Err(Conflict::WithinLifetime {
-                lifetime: layout.bounds(operations, zone),
-                operation: at as u32,
-            });
-        }
+        let (low, high) = layout.clamp_operation(operations, at as u32)?;
         let optional = operation.end == NEVER;
         items.push(PresenceItem {
             kind,
@@ -299,9 +308,7 @@ fn expand_items(operations: &[PackedOp], layout: &ZoneLayout, items: &[PresenceI
     for item in items {
         match item.kind {
             PresenceItemKind::Delete | PresenceItemKind::ReadAbsent => order.push(item.index),
-            PresenceItemKind::Fill | PresenceItemKind::Create => {
-                readers.append_chain(operations, layout, item.index, &mut order)
-            }
+            PresenceItemKind::Fill | PresenceItemKind::Create => readers.append_chain(layout, item.index, &mut order),
         }
     }
     order

@@ -12,7 +12,7 @@
 //!
 //! Removing a write whose value is still observed would create a false violation.
 
-use super::partition_by_key::{EventTime, NEVER, PackedOp};
+use super::partition_by_key::{EventTime, PackedOp, completion_ns};
 use super::violation_witness::Conflict;
 use super::zone_algorithm::{self, ZoneResult};
 use crate::history::columnar::InternTable;
@@ -30,24 +30,31 @@ pub(super) trait ViolationOracle: FnMut(&[PackedOp]) -> Option<bool> {}
 
 impl<F: FnMut(&[PackedOp]) -> Option<bool>> ViolationOracle for F {}
 
+fn without_indices(retained: &[(u32, PackedOp)]) -> Vec<PackedOp> {
+    retained.iter().map(|(_, operation)| *operation).collect()
+}
+
+fn observed_values(retained: &[(u32, PackedOp)]) -> BTreeSet<Value> {
+    retained
+        .iter()
+        .filter_map(|(_, operation)| operation.observed_value())
+        .collect()
+}
+
 fn is_known_violation(retained: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> bool {
-    let operations: Vec<PackedOp> = retained.iter().map(|(_, operation)| *operation).collect();
-    is_violation(&operations) == Some(true)
+    is_violation(&without_indices(retained)) == Some(true)
 }
 
 /// Minimizes the non-linearizable operations `all`, using `is_violation` to check subsets. The conflict refers to
 /// indices into `all`.
 pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violation: impl ViolationOracle) -> Conflict {
-    let indexed: IndexedOps = all
-        .iter()
-        .enumerate()
-        .map(|(at, operation)| (at as u32, *operation))
-        .collect();
+    let indexed: IndexedOps = (0..).zip(all.iter().copied()).collect();
     let Prefix {
         mut retained,
         mut until,
         mut is_minimal,
     } = shortest_prefix(&indexed, &mut is_violation);
+
     // Values can be removed only if each operation depends on the writes of a single value. A read after appends depends
     // on several, and a response that only reveals which value the key did not hold depends on all of them.
     let has_negations = all.iter().any(|operation| operation.effect.is_negated());
@@ -58,34 +65,38 @@ pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violatio
             return conflict;
         }
     }
+
     let since = shortest_suffix(&mut retained, until, &mut is_violation);
     if by_value {
         drop_values(&mut retained, &mut is_violation);
         // Removing values may have moved the violation to an earlier response, so shorten the prefix again.
         let shorter = shortest_prefix(&retained, &mut is_violation);
         if is_known_violation(&shorter.retained, &mut is_violation) {
-            Prefix {
-                retained,
-                until,
-                is_minimal,
-            } = shorter;
+            retained = shorter.retained;
+            until = shorter.until;
+            is_minimal = shorter.is_minimal;
         }
     }
+
     drop_reads(&mut retained, since, &mut is_violation);
     if by_value {
         drop_values(&mut retained, &mut is_violation);
     } else if !has_negations {
         drop_unobserved_strings(interned, &mut retained, since, &mut is_violation);
     }
+
     let breaking_operation = breaking_response(&retained, until, is_minimal, &mut is_violation);
     let mut operations: Vec<u32> = retained.into_iter().map(|(at, _)| at).collect();
-    operations.extend(since.filter(|since| !operations.contains(since)));
-    let until_ns = if until == NEVER { u64::MAX } else { (until - 3) / 2 };
+    if let Some(read) = since
+        && !operations.contains(&read)
+    {
+        operations.push(read);
+    }
     Conflict::NoLinearization {
         operations,
         since,
         breaking_operation,
-        until_ns,
+        until_ns: completion_ns(until),
     }
 }
 
@@ -101,20 +112,23 @@ struct Prefix {
 fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> Prefix {
     let mut ends: Vec<EventTime> = all.iter().map(|(_, operation)| operation.end).collect();
     ends.sort_unstable();
+
     // There is nothing to explain before the first response.
-    let (mut low, mut high, mut is_minimal) = (0, ends.len().saturating_sub(1), true);
+    let mut low = 0;
+    let mut high = ends.len().saturating_sub(1);
+    let mut is_minimal = true;
     while low < high {
         let middle = (low + high) / 2;
-        let operations: Vec<PackedOp> = truncated(all, ends[middle])
-            .into_iter()
-            .map(|(_, operation)| operation)
-            .collect();
-        match is_violation(&operations) {
-            Some(true) => high = middle,
+        let verdict = is_violation(&without_indices(&truncated(all, ends[middle])));
+        if verdict == Some(true) {
+            high = middle;
+        } else {
+            low = middle + 1;
             // When the loop ends, `is_minimal` records whether the next shorter prefix was proved linearizable.
-            decided => (low, is_minimal) = (middle + 1, decided == Some(false)),
+            is_minimal = verdict == Some(false);
         }
     }
+
     let until = ends.get(high).copied().unwrap_or(0);
     Prefix {
         retained: truncated(all, until),
@@ -124,13 +138,16 @@ fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOra
 }
 
 fn truncated(all: &[(u32, PackedOp)], until: EventTime) -> IndexedOps {
-    let started = all.iter().filter(|(_, operation)| operation.start < until);
-    let prefix = started.filter_map(|(at, operation)| match operation.end <= until {
-        true => Some((*at, *operation)),
+    let mut prefix = Vec::new();
+    for &(at, operation) in all.iter().filter(|(_, operation)| operation.start < until) {
         // A read that is still in flight constrains nothing.
-        false => operation.effect.writes().then(|| (*at, operation.to_optional())),
-    });
-    prefix.collect()
+        if operation.end <= until {
+            prefix.push((at, operation));
+        } else if operation.effect.writes() {
+            prefix.push((at, operation.to_optional()));
+        }
+    }
+    prefix
 }
 
 /// Finds the shortest non-linearizable suffix that starts at a read, and removes the operations before it. Returns the
@@ -150,9 +167,11 @@ fn shortest_suffix(
         .copied()
         .collect();
     reads.sort_by_key(|(at, operation)| (operation.end, *at));
+
     // Binary search is valid: if the suffix from a read has no linearization, neither does the suffix from an earlier
     // read.
-    let (mut low, mut high) = (0, reads.len());
+    let mut low = 0;
+    let mut high = reads.len();
     while low < high {
         let middle = (low + high) / 2;
         if is_known_violation(&suffix_from(retained, reads[middle]), is_violation) {
@@ -161,30 +180,30 @@ fn shortest_suffix(
             high = middle
         }
     }
-    let read = reads[low.checked_sub(1)?];
-    *retained = suffix_from(retained, read);
-    Some(read.0)
+
+    let (at, read) = *reads[..low].last()?;
+    *retained = suffix_from(retained, (at, read));
+    Some(at)
 }
 
 /// Returns the suffix that starts at a read. The read becomes a write of the value that it returned.
 fn suffix_from(retained: &[(u32, PackedOp)], (read, since): (u32, PackedOp)) -> IndexedOps {
-    let remaining = retained.iter().filter(|(_, operation)| operation.end > since.start);
-    let remaining = remaining.filter_map(|(at, operation)| match operation.start > since.end {
-        _ if *at == read => Some((*at, operation.to_write())),
-        true => Some((*at, *operation)),
-        false => operation.effect.writes().then(|| (*at, operation.to_optional())),
-    });
-    remaining.collect()
+    let mut suffix = Vec::new();
+    for &(at, operation) in retained.iter().filter(|(_, operation)| operation.end > since.start) {
+        if at == read {
+            suffix.push((at, operation.to_write()));
+        } else if operation.start > since.end {
+            suffix.push((at, operation));
+        } else if operation.effect.writes() {
+            suffix.push((at, operation.to_optional()));
+        }
+    }
+    suffix
 }
 
 /// Removes values in chunks of decreasing size (Zeller and Hildebrandt's ddmin, testing complements only).
 fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracle) {
-    let mut values: Vec<Value> = retained
-        .iter()
-        .filter_map(|(_, operation)| operation.observed_value())
-        .collect();
-    values.sort_unstable();
-    values.dedup();
+    let values: Vec<Value> = observed_values(retained).into_iter().collect();
     in_chunks(values, |dropped| {
         let rest = without_values(retained, dropped);
         let is_violation = is_known_violation(&rest, is_violation);
@@ -193,12 +212,10 @@ fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracl
         }
         is_violation
     });
+
     // A write that no operation observed can still be part of the violation, by overwriting a value that is observed
     // later. Usually only some of these writes are needed, so try removing them.
-    let seen: BTreeSet<Value> = retained
-        .iter()
-        .filter_map(|(_, operation)| operation.observed_value())
-        .collect();
+    let seen = observed_values(retained);
     let unseen = |operation: &PackedOp| {
         operation.observed_value().is_none() && operation.written_value().is_some_and(|value| !seen.contains(&value))
     };
@@ -221,6 +238,7 @@ fn drop_unobserved_strings(
         .iter()
         .filter_map(|(_, operation)| operation.observed_value().flatten());
     let observed: Vec<_> = observed.map(|value| interned.raw_text(value)).collect();
+
     let is_unobserved = |(at, write): &&(u32, PackedOp)| {
         let text = interned.raw_text(write.written);
         let is_part_of = |value: &str| {
@@ -232,6 +250,7 @@ fn drop_unobserved_strings(
         };
         write.writes_value() && Some(*at) != since && !observed.iter().any(|value| is_part_of(value))
     };
+
     let writes: Vec<u32> = retained.iter().filter(is_unobserved).map(|(at, _)| *at).collect();
     drop_each(retained, writes, is_violation);
 }
@@ -280,34 +299,30 @@ fn in_chunks<T>(mut items: Vec<T>, mut try_remove: impl FnMut(&[T]) -> bool) {
 /// observed.
 fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps {
     let mut dropped: BTreeSet<Value> = values.iter().copied().collect();
+    let observes_any = |operation: &PackedOp, values: &BTreeSet<Value>| {
+        operation.observed_value().is_some_and(|value| values.contains(&value))
+    };
+
     // Removing a cas removes its write, and therefore every operation that observed that write.
     loop {
-        let follows = |operation: &PackedOp| {
-            let is_removed = operation.observed_value().is_some_and(|value| dropped.contains(&value));
-            operation
-                .written_value()
-                .filter(|value| is_removed && !dropped.contains(value))
-        };
         let more: Vec<Value> = retained
             .iter()
-            .filter_map(|(_, operation)| follows(operation))
+            .filter(|(_, operation)| observes_any(operation, &dropped))
+            .filter_map(|(_, operation)| operation.written_value())
+            .filter(|value| !dropped.contains(value))
             .collect();
         if more.is_empty() {
             break;
         }
         dropped.extend(more);
     }
-    let unseen = |operation: &PackedOp| operation.observed_value().is_some_and(|value| dropped.contains(&value));
-    let mut rest: IndexedOps = retained
-        .iter()
-        .filter(|(_, operation)| !unseen(operation))
-        .copied()
-        .collect();
+
+    let mut rest = retained.to_vec();
+    rest.retain(|(_, operation)| !observes_any(operation, &dropped));
+
+    // Removing an unobserved cas may leave the value that it expected unobserved.
     loop {
-        let seen: BTreeSet<Value> = rest
-            .iter()
-            .filter_map(|(_, operation)| operation.observed_value())
-            .collect();
+        let seen = observed_values(&rest);
         let before = rest.len();
         rest.retain(|(_, operation)| operation.written_value().is_none_or(|value| seen.contains(&value)));
         if rest.len() == before {
@@ -321,10 +336,11 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
 /// This requires that no write of an observed value was removed, and that no delete was removed if absence was
 /// observed.
 fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Conflict> {
-    let subset: Vec<PackedOp> = retained.iter().map(|(_, operation)| *operation).collect();
+    let subset = without_indices(retained);
     let ZoneResult::Conflict(conflict) = zone_algorithm::decide(&subset) else {
         return None;
     };
+
     let observed: BTreeSet<Value> = subset.iter().filter_map(PackedOp::observed_value).collect();
     let writes = |operations: &[PackedOp], value: Value| {
         operations
@@ -335,7 +351,11 @@ fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Confl
     let is_complete = observed
         .into_iter()
         .all(|value| writes(all, value) == writes(&subset, value));
-    is_complete.then(|| conflict.map_operations(&|at| retained[at as usize].0))
+    let index_in_all = |at: u32| {
+        let (index, _) = retained[at as usize];
+        index
+    };
+    is_complete.then(|| conflict.map_operations(&index_in_all))
 }
 
 /// Returns the operation whose response ends the prefix, if the prefix is linearizable without that response.
@@ -351,14 +371,21 @@ fn breaking_response(
     let mut ended = retained
         .iter()
         .filter(|(_, operation)| operation.end == until && !operation.effect.is_optional());
-    let last = ended.next()?;
-    if is_minimal && ended.next().is_none() {
-        return Some(last.0);
+    let &(last, _) = ended.next()?;
+    let is_tied = ended.next().is_some();
+    if is_minimal && !is_tied {
+        return Some(last);
     }
-    let others = retained.iter().filter_map(|(at, operation)| match *at == last.0 {
-        true => operation.effect.writes().then(|| operation.to_optional()),
-        false => Some(*operation),
-    });
-    let others: Vec<PackedOp> = others.collect();
-    (is_violation(&others) == Some(false)).then_some(last.0)
+
+    let mut without_response = Vec::new();
+    for &(at, operation) in retained {
+        if at != last {
+            without_response.push(operation);
+        } else if operation.effect.writes() {
+            without_response.push(operation.to_optional());
+        }
+    }
+
+    let is_linearizable = is_violation(&without_response) == Some(false);
+    is_linearizable.then_some(last)
 }

@@ -196,13 +196,12 @@ pub fn check(history: &History, budget: SearchBudget) -> LinearizabilityReport {
             return report;
         }
     }
-    check_columns(
-        &ColumnarHistory::from(history),
-        CheckOptions {
-            budget,
-            ..CheckOptions::default()
-        },
-    )
+
+    let options = CheckOptions {
+        budget,
+        ..CheckOptions::default()
+    };
+    check_columns(&ColumnarHistory::from(history), options)
 }
 
 /// Checks a history in columnar form.
@@ -212,6 +211,7 @@ pub fn check_columns(columns: &ColumnarHistory, options: CheckOptions) -> Linear
         let (key, operations) = by_key.get(index);
         check_key(columns, key, operations, options)
     });
+
     let undecided = keys.iter().any(|key| key.verdict == KeyVerdict::Unknown);
     let mut report = LinearizabilityReport {
         verdict: if undecided {
@@ -221,6 +221,7 @@ pub fn check_columns(columns: &ColumnarHistory, options: CheckOptions) -> Linear
         },
         keys,
     };
+
     let first = report
         .witnesses()
         .min_by_key(|witness| (witness.at_ns, witness.key))
@@ -242,21 +243,22 @@ struct KeySearchResult {
     steps: u64,
 }
 
-fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], options: CheckOptions) -> KeyReport {
-    let (algorithm, result) = match check_with_zones(operations, options.record_linearizations) {
-        ZoneOutcome::Decided(verdict) => (
-            CheckAlgorithm::Zones,
-            KeySearchResult {
-                verdict: verdict.map(Some),
-                steps: 0,
-            },
-        ),
+/// Checks one key with the first algorithm that applies.
+fn decide_key(
+    columns: &ColumnarHistory,
+    operations: &[PackedOp],
+    options: CheckOptions,
+) -> (CheckAlgorithm, KeySearchResult) {
+    let without_search = |verdict: Result<Vec<u32>, Conflict>| KeySearchResult {
+        verdict: verdict.map(Some),
+        steps: 0,
+    };
+
+    match check_with_zones(operations, options.record_linearizations) {
+        ZoneOutcome::Decided(verdict) => (CheckAlgorithm::Zones, without_search(verdict)),
         ZoneOutcome::NeedsPresence(layout) => (
             CheckAlgorithm::Presence,
-            KeySearchResult {
-                verdict: key_existence_check::decide(operations, &layout).map(Some),
-                steps: 0,
-            },
+            without_search(key_existence_check::decide(operations, &layout)),
         ),
         ZoneOutcome::NotApplicable if operations.iter().any(PackedOp::is_append) => (
             CheckAlgorithm::Appends,
@@ -266,7 +268,13 @@ fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], optio
             CheckAlgorithm::Search,
             register_search::decide(&columns.interned, operations, options.budget),
         ),
-    };
+    }
+}
+
+/// Checks one key, and reports the result in terms of operation IDs.
+fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], options: CheckOptions) -> KeyReport {
+    let (algorithm, result) = decide_key(columns, operations, options);
+
     let id = |at: u32| columns.ids[operations[at as usize].row as usize];
     let key_verdict = match result.verdict {
         Ok(Some(order)) => {
@@ -280,6 +288,7 @@ fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], optio
             witness: Box::new(build_witness::build_witness(columns, key, operations, conflict)),
         },
     };
+
     KeyReport {
         key: Key(key),
         operations: operations.len(),
@@ -304,8 +313,12 @@ fn find_violation_without_mismatches(
             RegisterCall::CasMismatch { found: None, .. }
         )
     });
-    let verdict = (others.len() < operations.len()).then(|| check_key(columns, key, &others, options).verdict);
-    verdict.filter(|verdict| matches!(verdict, KeyVerdict::Violation { .. }))
+    if others.len() == operations.len() {
+        return None;
+    }
+
+    let verdict = check_key(columns, key, &others, options).verdict;
+    matches!(verdict, KeyVerdict::Violation { .. }).then_some(verdict)
 }
 
 /// The outcome of applying the zone algorithm to a key.
@@ -328,18 +341,20 @@ fn check_with_zones(operations: &[PackedOp], record_linearization: bool) -> Zone
         }
         ZoneResult::Compatible(layout) => layout,
     };
-    let placement = match layout.has_deletes {
-        true => match blind_delete_placement::place(operations, &layout) {
-            Ok(placement) => placement,
-            Err(conflict) => return ZoneOutcome::Decided(Err(conflict)),
-        },
-        false => blind_delete_placement::DeletePlacement::default(),
-    };
-    ZoneOutcome::Decided(Ok(if record_linearization {
-        build_linearization::build_linearization(operations, &layout, &placement)
+
+    let placement = if layout.has_deletes {
+        blind_delete_placement::place(operations, &layout)
     } else {
-        Vec::new()
-    }))
+        Ok(blind_delete_placement::DeletePlacement::default())
+    };
+    let verdict = match placement {
+        Ok(placement) if record_linearization => Ok(build_linearization::build_linearization(
+            operations, &layout, &placement,
+        )),
+        Ok(_) => Ok(Vec::new()),
+        Err(conflict) => Err(conflict),
+    };
+    ZoneOutcome::Decided(verdict)
 }
 
 /// Runs `work` for every index below `count` on up to `jobs` threads, and returns the results in index order.
@@ -347,25 +362,33 @@ fn parallel_map<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + 
     if jobs <= 1 || count <= 1 || cfg!(target_family = "wasm") {
         return (0..count).map(work).collect();
     }
+
     let next = std::sync::atomic::AtomicUsize::new(0);
-    let mut results: Vec<(usize, T)> = std::thread::scope(|scope| {
-        let worker = || {
-            let mut local_results = Vec::new();
-            loop {
-                // Relaxed is enough: the counter hands out indices and publishes nothing else.
-                let index = next.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-                if index >= count {
-                    return local_results;
-                }
-                local_results.push((index, work(index)));
+    let worker = || {
+        let mut local_results = Vec::new();
+        loop {
+            // Relaxed is enough: the counter hands out indices and publishes nothing else.
+            let index = next.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+            if index >= count {
+                return local_results;
             }
-        };
-        let threads: Vec<_> = (1..jobs.min(count)).map(|_| scope.spawn(worker)).collect();
-        let others = threads
-            .into_iter()
-            .flat_map(|thread| thread.join().expect("checker thread panicked"));
-        worker().into_iter().chain(others).collect()
+            local_results.push((index, work(index)));
+        }
+    };
+
+    let mut results: Vec<(usize, T)> = std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for _ in 1..jobs.min(count) {
+            threads.push(scope.spawn(worker));
+        }
+
+        let mut results = worker();
+        for thread in threads {
+            results.extend(thread.join().expect("checker thread panicked"));
+        }
+        results
     });
+
     results.sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
 }

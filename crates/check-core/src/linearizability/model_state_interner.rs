@@ -47,21 +47,20 @@ pub(super) struct StateCache<S> {
 impl<S: Hash> StateCache<S> {
     /// Creates a cache in which `initial` has ID 0.
     pub(crate) fn new(initial: Vec<S>, capacity_bytes: usize) -> StateCache<S> {
-        let (initial, hash, bytes) = canonicalize(initial);
+        let CanonicalSet { states, hash, bytes } = canonicalize(initial);
         let origins = vec![Origin {
             from: 0,
             operation: 0,
             bytes,
-            is_ambiguous: initial.len() > 1,
+            is_ambiguous: states.len() > 1,
         }];
-        let (young, old) = Default::default();
-        let ids = BTreeMap::from_iter([(hash, 0)]);
+
         StateCache {
             origins,
-            ids,
-            initial: Rc::new(initial),
-            young,
-            old,
+            ids: BTreeMap::from([(hash, 0)]),
+            initial: Rc::new(states),
+            young: BTreeMap::new(),
+            old: BTreeMap::new(),
             young_bytes: 0,
             old_bytes: 0,
             capacity_bytes,
@@ -70,7 +69,7 @@ impl<S: Hash> StateCache<S> {
 
     /// Returns the ID of a state set that `operation` produced from state `from`.
     pub(crate) fn intern(&mut self, states: Vec<S>, from: u32, operation: u32) -> u32 {
-        let (states, hash, bytes) = canonicalize(states);
+        let CanonicalSet { states, hash, bytes } = canonicalize(states);
         let next = self.origins.len() as u32;
         let number = *self.ids.entry(hash).or_insert(next);
         if number == next {
@@ -81,6 +80,7 @@ impl<S: Hash> StateCache<S> {
                 is_ambiguous: states.len() > 1,
             });
         }
+
         self.insert(number, Rc::new(states));
         number
     }
@@ -89,7 +89,8 @@ impl<S: Hash> StateCache<S> {
     ///
     /// Also returns the steps needed to recompute the state from there, as `(ID, operation)` pairs in reverse order.
     pub(crate) fn lookup(&mut self, number: u32) -> (Vec<(u32, u32)>, StateSet<S>) {
-        let (mut evicted, mut at) = (Vec::new(), number);
+        let mut evicted = Vec::new();
+        let mut at = number;
         loop {
             if let Some(states) = self.find(at) {
                 return (evicted, states);
@@ -104,7 +105,7 @@ impl<S: Hash> StateCache<S> {
     pub(crate) fn store(&mut self, number: u32, states: Vec<S>) -> StateSet<S> {
         // A single state needs no sorting.
         let states = Rc::new(if states.len() > 1 {
-            canonicalize(states).0
+            canonicalize(states).states
         } else {
             states
         });
@@ -134,6 +135,7 @@ impl<S: Hash> StateCache<S> {
         if let Some(states) = self.young.get(&number) {
             return Some(states.clone());
         }
+
         let states = self.old.remove(&number)?;
         self.old_bytes -= self.origins[number as usize].bytes;
         self.insert(number, states.clone());
@@ -142,9 +144,11 @@ impl<S: Hash> StateCache<S> {
 
     fn insert(&mut self, number: u32, states: StateSet<S>) {
         let bytes = self.origins[number as usize].bytes;
-        if self.young.insert(number, states).is_none() {
+        let replaced = self.young.insert(number, states);
+        if replaced.is_none() {
             self.young_bytes += bytes;
         }
+
         if self.young_bytes > self.capacity_bytes / 2 {
             self.old = std::mem::take(&mut self.young);
             self.old_bytes = std::mem::take(&mut self.young_bytes);
@@ -152,31 +156,56 @@ impl<S: Hash> StateCache<S> {
     }
 }
 
-/// Sorts and deduplicates `states`, and returns them with their combined hash and approximate size in bytes.
-fn canonicalize<S: Hash>(states: Vec<S>) -> (Vec<S>, u128, usize) {
-    let mut hashed: Vec<(u128, usize, S)> = states
-        .into_iter()
-        .map(|state| {
-            let mut hasher = SizingHasher {
-                hash: Xxh3::new(),
-                bytes: size_of::<S>(),
-            };
-            state.hash(&mut hasher);
-            (hasher.hash.digest128(), hasher.bytes, state)
-        })
-        .collect();
-    hashed.sort_by_key(|(hash, ..)| *hash);
-    hashed.dedup_by_key(|(hash, ..)| *hash);
-    let bytes = SET_BYTES + hashed.iter().map(|(_, bytes, _)| bytes).sum::<usize>();
+/// Sorted and distinct states, with their combined hash and approximate size in bytes.
+struct CanonicalSet<S> {
+    states: Vec<S>,
+    hash: u128,
+    bytes: usize,
+}
+
+/// A state with its hash and approximate size in bytes.
+struct HashedState<S> {
+    state: S,
+    hash: u128,
+    bytes: usize,
+}
+
+impl<S: Hash> HashedState<S> {
+    fn new(state: S) -> Self {
+        let mut hasher = SizingHasher {
+            hash: Xxh3::new(),
+            bytes: size_of::<S>(),
+        };
+        state.hash(&mut hasher);
+
+        HashedState {
+            state,
+            hash: hasher.hash.digest128(),
+            bytes: hasher.bytes,
+        }
+    }
+}
+
+/// Sorts and deduplicates `states`, so that equal sets have equal hashes.
+fn canonicalize<S: Hash>(states: Vec<S>) -> CanonicalSet<S> {
+    let mut hashed: Vec<HashedState<S>> = states.into_iter().map(HashedState::new).collect();
+    hashed.sort_by_key(|entry| entry.hash);
+    hashed.dedup_by_key(|entry| entry.hash);
+
+    let bytes = SET_BYTES + hashed.iter().map(|entry| entry.bytes).sum::<usize>();
     let hash = match &hashed[..] {
-        [(hash, ..)] => *hash,
+        [only] => only.hash,
         all => {
             let mut combined = Xxh3::new();
-            all.iter().for_each(|(hash, ..)| combined.update(&hash.to_le_bytes()));
+            for entry in all {
+                combined.update(&entry.hash.to_le_bytes());
+            }
             combined.digest128()
         }
     };
-    (hashed.into_iter().map(|(.., state)| state).collect(), hash, bytes)
+
+    let states = hashed.into_iter().map(|entry| entry.state).collect();
+    CanonicalSet { states, hash, bytes }
 }
 
 /// A hasher that also estimates a state's heap size from the data that it receives.
@@ -224,21 +253,26 @@ mod tests {
     fn heap_size_is_counted_and_oldest_states_are_evicted() {
         let state = |number: u32| vec![vec![number; 10_000]];
         let mut states = StateCache::new(state(0), 1 << 20);
+
         for number in 1..=100 {
             assert_eq!(states.intern(state(number), number - 1, 7), number);
-            assert!(
-                number > 10 || states.bytes() > number as usize * 40_000,
-                "{} at {number}",
-                states.bytes()
-            );
+            if number <= 10 {
+                let bytes = states.bytes();
+                assert!(bytes > number as usize * 40_000, "{bytes} at {number}");
+            }
         }
         assert!(states.bytes() < 5 << 18, "{}", states.bytes());
+
         let (evicted, nearest) = states.lookup(3);
+        assert_eq!(evicted, [(3, 7), (2, 7), (1, 7)]);
         assert_eq!(
-            (evicted, &*nearest),
-            (vec![(3, 7), (2, 7), (1, 7)], &state(0)),
+            *nearest,
+            state(0),
             "the state should be recomputed from the initial state"
         );
-        assert_eq!((states.intern(state(50), 3, 8), states.lookup(100).0.len()), (50, 0));
+
+        assert_eq!(states.intern(state(50), 3, 8), 50);
+        let (evicted, _) = states.lookup(100);
+        assert!(evicted.is_empty());
     }
 }

@@ -4,6 +4,7 @@
 //! One sequential pass packs the fields that the algorithms need into contiguous memory.
 
 use crate::history::columnar::{ColumnarHistory, EffectFlags, NEVER_NS};
+use std::ops::Range;
 
 /// The time of an event, encoded so that integer comparison orders all events. An invocation at time `t` is stored as
 /// `2t + 2` and a completion as `2t + 3`, so invocations sort before completions with the same timestamp.
@@ -12,8 +13,21 @@ pub(super) type EventTime = u64;
 /// The completion time of an indeterminate operation. Odd, like every completion time.
 pub(super) const NEVER: EventTime = u64::MAX;
 
+pub(super) fn invocation_time(start_ns: u64) -> EventTime {
+    2 * start_ns + 2
+}
+
+pub(super) fn completion_time(end_ns: u64) -> EventTime {
+    if end_ns == NEVER_NS { NEVER } else { 2 * end_ns + 3 }
+}
+
+/// The inverse of [`completion_time`].
+pub(super) fn completion_ns(end: EventTime) -> u64 {
+    if end == NEVER { NEVER_NS } else { (end - 3) / 2 }
+}
+
 /// An operation on one key, in the compact form that the algorithms use.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PackedOp {
     pub start: EventTime,
     pub end: EventTime,
@@ -26,10 +40,9 @@ pub(super) struct PackedOp {
 
 impl PackedOp {
     fn from_row(columns: &ColumnarHistory, row: usize) -> PackedOp {
-        let end = columns.ends[row];
         PackedOp {
-            start: 2 * columns.starts[row] + 2,
-            end: if end == NEVER_NS { NEVER } else { 2 * end + 3 },
+            start: invocation_time(columns.starts[row]),
+            end: completion_time(columns.ends[row]),
             observed: columns.observed[row],
             written: columns.written[row],
             row: row as u32,
@@ -58,16 +71,19 @@ impl PackedOp {
 
     /// Returns the value that the operation observed or excluded, where `Some(None)` is absence.
     pub(crate) fn observed_value(&self) -> Option<Option<u64>> {
-        self.effect
-            .observes()
-            .then(|| (!self.effect.observes_absent()).then_some(self.observed))
+        let value = (!self.effect.observes_absent()).then_some(self.observed);
+        self.effect.observes().then_some(value)
     }
 
     /// Returns the value that the operation wrote or appended, where `Some(None)` is absence.
     pub(crate) fn written_value(&self) -> Option<Option<u64>> {
-        self.effect
-            .writes()
-            .then(|| (!self.effect.writes_absent()).then_some(self.written))
+        let value = (!self.effect.writes_absent()).then_some(self.written);
+        self.effect.writes().then_some(value)
+    }
+
+    /// Returns `true` if the operation found the key absent and wrote nothing.
+    pub(crate) fn is_read_of_absence(&self) -> bool {
+        self.effect.observes_absent() && !self.effect.writes()
     }
 
     /// Returns `true` if the operation is an append.
@@ -81,62 +97,88 @@ impl PackedOp {
     }
 }
 
+/// A numbering of keys that preserves their order, for use as indices into a table.
+enum KeySlots {
+    /// Each key is its own slot. Keys are usually small enough for that.
+    Direct { largest: usize },
+    /// The slot of a key is its position in this list.
+    Sorted(Vec<u32>),
+}
+
+impl KeySlots {
+    fn new(keys: &[u32]) -> KeySlots {
+        let largest = keys.iter().copied().max().unwrap_or(0) as usize;
+        if largest <= 4 * keys.len() + 1024 {
+            return KeySlots::Direct { largest };
+        }
+
+        let mut keys = keys.to_vec();
+        keys.sort_unstable();
+        keys.dedup();
+        KeySlots::Sorted(keys)
+    }
+
+    fn len(&self) -> usize {
+        match self {
+            KeySlots::Direct { largest } => largest + 1,
+            KeySlots::Sorted(keys) => keys.len(),
+        }
+    }
+
+    fn slot(&self, key: u32) -> usize {
+        match self {
+            KeySlots::Direct { .. } => key as usize,
+            KeySlots::Sorted(keys) => keys
+                .binary_search(&key)
+                .expect("every key should be in the sorted list"),
+        }
+    }
+
+    fn key(&self, slot: usize) -> u32 {
+        match self {
+            KeySlots::Direct { .. } => slot as u32,
+            KeySlots::Sorted(keys) => keys[slot],
+        }
+    }
+}
+
 /// Operations grouped by key. Failed operations and indeterminate reads are omitted, since they constrain nothing.
 #[derive(Debug)]
 pub(super) struct OperationsByKey {
     operations: Vec<PackedOp>,
-    /// The range of each key's operations as `(key, start, end)`, sorted by key.
-    groups: Vec<(u32, usize, usize)>,
+    /// Each key with the range of its operations, sorted by key.
+    groups: Vec<(u32, Range<usize>)>,
 }
 
 impl OperationsByKey {
-    /// Groups the operations of `columnar` by key, preserving row order within each group.
+    /// Groups the operations of `columns` by key with a counting sort, which preserves row order within each group.
     pub(crate) fn new(columns: &ColumnarHistory) -> OperationsByKey {
         let relevant = |row: usize| {
             let effect = columns.effects[row];
             !effect.is_failed() && (effect.writes() || !effect.is_optional())
         };
-        // Keys are usually small enough to index the counts directly.
-        let largest = columns.keys.iter().copied().max().unwrap_or(0) as usize;
-        let sorted: Vec<u32> = if largest <= 4 * columns.len() + 1024 {
-            Vec::new()
-        } else {
-            let mut keys = columns.keys.clone();
-            keys.sort_unstable();
-            keys.dedup();
-            keys
-        };
-        let slot = |key: u32| match sorted.is_empty() {
-            true => key as usize,
-            false => sorted
-                .binary_search(&key)
-                .expect("every key should be in the sorted list"),
-        };
-        let slots = if sorted.is_empty() { largest + 1 } else { sorted.len() };
-        let mut next = vec![0usize; slots];
+
+        let slots = KeySlots::new(&columns.keys);
+        let mut counts = vec![0usize; slots.len()];
         for row in (0..columns.len()).filter(|row| relevant(*row)) {
-            next[slot(columns.keys[row])] += 1;
+            counts[slots.slot(columns.keys[row])] += 1;
         }
-        let (mut groups, mut total) = (Vec::new(), 0);
-        for (index, count) in next.iter_mut().enumerate() {
-            let first = total;
-            total += *count;
-            if *count > 0 {
-                groups.push((sorted.get(index).copied().unwrap_or(index as u32), first, total));
+
+        // Replace each count with the position of the key's first operation.
+        let mut positions = counts;
+        let mut groups = Vec::new();
+        let mut total = 0;
+        for (slot, entry) in positions.iter_mut().enumerate() {
+            let count = std::mem::replace(entry, total);
+            if count > 0 {
+                groups.push((slots.key(slot), total..total + count));
             }
-            *count = first;
+            total += count;
         }
-        let blank = PackedOp {
-            start: 0,
-            end: 0,
-            observed: 0,
-            written: 0,
-            row: 0,
-            effect: EffectFlags::default(),
-        };
-        let mut operations = vec![blank; total];
+
+        let mut operations = vec![PackedOp::default(); total];
         for row in (0..columns.len()).filter(|row| relevant(*row)) {
-            let position = &mut next[slot(columns.keys[row])];
+            let position = &mut positions[slots.slot(columns.keys[row])];
             operations[*position] = PackedOp::from_row(columns, row);
             *position += 1;
         }
@@ -150,7 +192,7 @@ impl OperationsByKey {
 
     /// Returns the key at `index` and its operations.
     pub(crate) fn get(&self, index: usize) -> (u32, &[PackedOp]) {
-        let (key, first, end) = self.groups[index];
-        (key, &self.operations[first..end])
+        let (key, range) = self.groups[index].clone();
+        (key, &self.operations[range])
     }
 }

@@ -9,7 +9,6 @@ use super::partition_by_key::PackedOp;
 use crate::history::columnar::{InternTable, InternedValue};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 
 /// The node of an absent key.
 pub(super) const ABSENT: usize = 0;
@@ -68,61 +67,22 @@ impl PrefixGraph {
             .collect();
         let (appends, others): (Vec<&PackedOp>, Vec<_>) = operations.iter().partition(|op| op.is_append());
         let appended: BTreeSet<u64> = appends.iter().map(|append| append.written).collect();
-        let (observed_texts, piece_texts) = (sorted_texts(interned, &observed), sorted_texts(interned, &appended));
+        let observed_texts = sorted_texts(interned, &observed);
+        let piece_texts = sorted_texts(interned, &appended);
 
-        let absent = Prefix {
-            length: 0,
-            kind: PrefixKind::Absent,
-            first: 0,
-            end: observed_texts.len(),
-        };
-        let prefix_of = |value: u64| {
-            let prefix = absent.extend(&observed_texts, interned.raw_text(value).as_bytes());
-            match interned.values.get(&value) {
-                Some(InternedValue::Text(_)) => (prefix.first < prefix.end).then_some((value, prefix)),
-                _ => Some((
-                    value,
-                    Prefix {
-                        kind: PrefixKind::Other(value),
-                        ..prefix
-                    },
-                )),
-            }
-        };
         let written = others
             .iter()
             .filter_map(|operation| operation.written_value().flatten());
-        let values: Vec<(u64, Prefix)> = observed.iter().copied().chain(written).filter_map(prefix_of).collect();
-
-        let longest_piece = piece_texts.iter().map(|piece| piece.len()).max().unwrap_or(0);
-        let mut pending: BTreeSet<Prefix> = values.iter().map(|(_, prefix)| *prefix).collect();
-        let (mut current, mut links) = (Some(absent), Vec::new());
-        let mut numbers: BTreeMap<Prefix, usize> = BTreeMap::new();
-        while let Some(prefix) = current {
-            let from = numbers.len();
-            numbers.insert(prefix, from);
-            for piece in prefix.next_pieces(&observed_texts, &piece_texts, longest_piece) {
-                let to = prefix.extend(&observed_texts, piece_texts[piece].as_bytes());
-                pending.insert(to);
-                links.push((from, piece, to));
+        let mut values = Vec::new();
+        for value in observed.iter().copied().chain(written) {
+            if let Some(prefix) = Prefix::from_value(interned, &observed_texts, value) {
+                values.push((value, prefix));
             }
-            if links.len() > memory_bytes / EDGE_BYTES {
-                return None;
-            }
-            current = pending
-                .range((Bound::Excluded(prefix), Bound::Unbounded))
-                .next()
-                .copied();
         }
-        let mut edges: Vec<Edge> = links
-            .iter()
-            .map(|&(from, piece, to)| Edge {
-                from,
-                piece,
-                to: numbers[&to],
-            })
-            .collect();
-        edges.sort_by_key(|edge| edge.to);
+
+        let roots = values.iter().map(|(_, prefix)| *prefix).collect();
+        let (numbers, edges) = explore(roots, &observed_texts, &piece_texts, memory_bytes / EDGE_BYTES)?;
+
         let piece_of = |value: u64| {
             let text = interned.raw_text(value);
             (value, piece_texts.partition_point(|piece| *piece < text))
@@ -147,6 +107,49 @@ impl PrefixGraph {
     }
 }
 
+/// Finds the prefixes of `observed` values that appending `pieces` can produce from absence or from one of `roots`.
+///
+/// Returns the node of each prefix and the edges between them, or `None` if there are more than `max_edges`.
+fn explore(
+    roots: BTreeSet<Prefix>,
+    observed: &[Cow<str>],
+    pieces: &[Cow<str>],
+    max_edges: usize,
+) -> Option<(BTreeMap<Prefix, usize>, Vec<Edge>)> {
+    let longest_piece = pieces.iter().map(|piece| piece.len()).max().unwrap_or(0);
+    let mut pending = roots;
+    pending.insert(Prefix::absent(observed));
+
+    // An append never leads to a lesser prefix, so taking the least one first visits each once.
+    let mut numbers: BTreeMap<Prefix, usize> = BTreeMap::new();
+    let mut links = Vec::new();
+    while let Some(prefix) = pending.pop_first() {
+        let from = numbers.len();
+        numbers.insert(prefix, from);
+        for piece in prefix.next_pieces(observed, pieces, longest_piece) {
+            let to = prefix.extend(observed, pieces[piece].as_bytes());
+            if to > prefix {
+                pending.insert(to);
+            }
+            links.push((from, piece, to));
+        }
+        if links.len() > max_edges {
+            return None;
+        }
+    }
+
+    let mut edges: Vec<Edge> = links
+        .iter()
+        .map(|&(from, piece, to)| Edge {
+            from,
+            piece,
+            to: numbers[&to],
+        })
+        .collect();
+    edges.sort_by_key(|edge| edge.to);
+    Some((numbers, edges))
+}
+
 fn sorted_texts<'a>(interned: &'a InternTable, values: &BTreeSet<u64>) -> Vec<Cow<'a, str>> {
     let mut texts: Vec<Cow<str>> = values.iter().map(|value| interned.raw_text(*value)).collect();
     texts.sort();
@@ -155,6 +158,27 @@ fn sorted_texts<'a>(interned: &'a InternTable, values: &BTreeSet<u64>) -> Vec<Co
 }
 
 impl Prefix {
+    fn absent(observed: &[Cow<str>]) -> Prefix {
+        Prefix {
+            length: 0,
+            kind: PrefixKind::Absent,
+            first: 0,
+            end: observed.len(),
+        }
+    }
+
+    /// Returns the prefix for `value`, or `None` for a string with which no observed value starts.
+    fn from_value(interned: &InternTable, observed: &[Cow<str>], value: u64) -> Option<Prefix> {
+        let prefix = Prefix::absent(observed).extend(observed, interned.raw_text(value).as_bytes());
+        match interned.values.get(&value) {
+            Some(InternedValue::Text(_)) => (prefix.first < prefix.end).then_some(prefix),
+            _ => Some(Prefix {
+                kind: PrefixKind::Other(value),
+                ..prefix
+            }),
+        }
+    }
+
     /// Returns the bytes of `text` that follow this prefix, up to `max_length` of them.
     fn continuation(self, text: &str, max_length: usize) -> &[u8] {
         &text.as_bytes()[self.length..text.len().min(self.length + max_length)]
@@ -191,9 +215,13 @@ impl Prefix {
 /// Returns the indices of the sorted `pieces` that are prefixes of `text`.
 fn prefixes_of(mut text: &[u8], mut pieces: &[Cow<str>]) -> Vec<usize> {
     let mut found = Vec::new();
-    // Every prefix of `text` is also a prefix of the greatest piece that does not exceed `text`.
-    while let Some((greatest, lesser)) = pieces[..pieces.partition_point(|piece| piece.as_bytes() <= text)].split_last()
-    {
+    loop {
+        // Every prefix of `text` is also a prefix of the greatest piece that does not exceed `text`.
+        let candidates = &pieces[..pieces.partition_point(|piece| piece.as_bytes() <= text)];
+        let Some((greatest, lesser)) = candidates.split_last() else {
+            return found;
+        };
+
         let shared = greatest
             .bytes()
             .zip(text)
@@ -202,7 +230,8 @@ fn prefixes_of(mut text: &[u8], mut pieces: &[Cow<str>]) -> Vec<usize> {
         if shared == greatest.len() {
             found.push(lesser.len());
         }
-        (text, pieces) = (&text[..shared], lesser);
+
+        text = &text[..shared];
+        pieces = lesser;
     }
-    found
 }

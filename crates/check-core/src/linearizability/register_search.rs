@@ -31,9 +31,78 @@ enum Update {
     Append(u64),
 }
 
+/// The sorted values of a register, which determine the numbers of its states.
+struct States {
+    values: Vec<u64>,
+}
+
+impl States {
+    fn new(operations: &[PackedOp], edges: &[Edge]) -> States {
+        let nodes = edges.iter().flat_map(|edge| [edge.from as u64, edge.to as u64]);
+        let values = operations
+            .iter()
+            .flat_map(|operation| [operation.observed, operation.written]);
+        let mut values: Vec<u64> = values.chain(nodes).chain([UNOBSERVABLE]).collect();
+        values.sort_unstable();
+        values.dedup();
+        States { values }
+    }
+
+    /// Returns the number of states, including absence.
+    fn len(&self) -> usize {
+        self.values.len() + 1
+    }
+
+    fn of_value(&self, value: Option<u64>) -> u32 {
+        let Some(value) = value else {
+            return 0;
+        };
+        let position = self
+            .values
+            .binary_search(&value)
+            .expect("every value should be in the sorted list");
+        position as u32 + 1
+    }
+
+    fn of_node(&self, node: usize) -> u32 {
+        self.of_value((node != ABSENT).then_some(node as u64))
+    }
+
+    fn transition(&self, operation: &PackedOp) -> Transition {
+        let precondition = match operation.observed_value() {
+            None => Precondition::Any,
+            Some(value) if operation.effect.is_negated() => Precondition::Not(self.of_value(value)),
+            Some(value) => Precondition::Is(self.of_value(value)),
+        };
+        let change = match operation.written_value() {
+            None => Update::Keep,
+            Some(_) if operation.is_append() => Update::Append(operation.written),
+            Some(value) => Update::Set(self.of_value(value)),
+        };
+        Transition { precondition, change }
+    }
+}
+
+/// An operation in terms of states.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Transition {
+    precondition: Precondition,
+    change: Update,
+}
+
+/// Returns a number for each of `transitions`, which is the same for equal ones.
+fn equivalence_classes(transitions: &[Transition]) -> Vec<u32> {
+    let mut distinct = transitions.to_vec();
+    distinct.sort_unstable();
+    distinct.dedup();
+
+    let class = |transition| distinct.partition_point(|other| other < transition) as u32;
+    transitions.iter().map(class).collect()
+}
+
 /// A register over interned values. State 0 represents absence.
 struct Register {
-    operations: Vec<(Precondition, Update)>,
+    operations: Vec<Transition>,
     classes: Vec<u32>,
     required: Vec<bool>,
     /// The number of remaining required operations that observe each state, and the number of remaining operations that
@@ -50,66 +119,33 @@ struct Register {
 
 impl Register {
     fn new(operations: &[PackedOp], edges: &[Edge]) -> Register {
-        let nodes = edges.iter().flat_map(|edge| [edge.from as u64, edge.to as u64]);
-        let values = operations
-            .iter()
-            .flat_map(|operation| [operation.observed, operation.written]);
-        let mut values: Vec<u64> = values.chain(nodes).chain([UNOBSERVABLE]).collect();
-        values.sort_unstable();
-        values.dedup();
-        let number = |value: Option<u64>| {
-            let position = |value| {
-                values
-                    .binary_search(&value)
-                    .expect("every value should be in the sorted list")
-            };
-            value.map_or(0, |value| position(value) as u32 + 1)
-        };
-        let to_pair = |operation: &PackedOp| {
-            let precondition = match operation.observed_value() {
-                None => Precondition::Any,
-                Some(value) if operation.effect.is_negated() => Precondition::Not(number(value)),
-                Some(value) => Precondition::Is(number(value)),
-            };
-            let change = match operation.written_value() {
-                None => Update::Keep,
-                Some(_) if operation.is_append() => Update::Append(operation.written),
-                Some(value) => Update::Set(number(value)),
-            };
-            (precondition, change)
-        };
-        let pairs: Vec<(Precondition, Update)> = operations.iter().map(to_pair).collect();
-        let mut distinct = pairs.clone();
-        distinct.sort_unstable();
-        distinct.dedup();
-        let class = |pair| {
-            distinct
-                .binary_search(pair)
-                .expect("every pair should be in the sorted list") as u32
-        };
-        let classes = pairs.iter().map(class).collect();
-        let state = |node: usize| number((node != ABSENT).then_some(node as u64));
+        let states = States::new(operations, edges);
+        let transitions: Vec<Transition> = operations.iter().map(|op| states.transition(op)).collect();
         let mut register = Register {
-            operations: pairs,
-            classes,
+            classes: equivalence_classes(&transitions),
+            operations: transitions,
             required: operations
                 .iter()
                 .map(|operation| !operation.effect.is_optional())
                 .collect(),
-            readers: vec![0; values.len() + 1],
-            writers: vec![0; values.len() + 1],
-            appended: edges
-                .iter()
-                .map(|edge| ((state(edge.from), edge.piece as u64), state(edge.to)))
-                .collect(),
-            unobservable: number(Some(UNOBSERVABLE)),
+            readers: vec![0; states.len()],
+            writers: vec![0; states.len()],
+            appended: BTreeMap::new(),
+            unobservable: states.of_value(Some(UNOBSERVABLE)),
             has_negations: operations.iter().any(|operation| operation.effect.is_negated()),
         };
-        // An append is not tied to one result, so it counts as a writer throughout the search.
-        edges
-            .iter()
-            .for_each(|edge| register.writers[state(edge.to) as usize] = 1);
-        (0..operations.len() as u32).for_each(|operation| register.update_counts(operation, true));
+
+        for edge in edges {
+            let from = states.of_node(edge.from);
+            let to = states.of_node(edge.to);
+            register.appended.insert((from, edge.piece as u64), to);
+            // An append is not tied to one result, so it counts as a writer throughout the search.
+            register.writers[to as usize] = 1;
+        }
+
+        for operation in 0..operations.len() as u32 {
+            register.update_counts(operation, |count| *count += 1);
+        }
         register
     }
 
@@ -121,10 +157,12 @@ impl Register {
         }
     }
 
-    fn update_counts(&mut self, operation: u32, increment: bool) {
-        let step = |count: &mut u32| *count = if increment { *count + 1 } else { *count - 1 };
-        let (precondition, change) = self.operations[operation as usize];
-        if let (Precondition::Is(seen), true) = (precondition, self.required[operation as usize]) {
+    /// Applies `step` to the counts of readers and writers that include `operation`.
+    fn update_counts(&mut self, operation: u32, step: impl Fn(&mut u32)) {
+        let Transition { precondition, change } = self.operations[operation as usize];
+        if let Precondition::Is(seen) = precondition
+            && self.required[operation as usize]
+        {
             step(&mut self.readers[seen as usize]);
         }
         if let Update::Set(written) = change {
@@ -139,7 +177,7 @@ impl SearchMachine for Register {
     }
 
     fn step(&mut self, state: u32, operation: u32) -> Option<u32> {
-        let (precondition, change) = self.operations[operation as usize];
+        let Transition { precondition, change } = self.operations[operation as usize];
         let fits = match precondition {
             Precondition::Any => true,
             Precondition::Is(seen) => state == seen,
@@ -149,7 +187,7 @@ impl SearchMachine for Register {
     }
 
     fn is_read(&self, operation: u32) -> bool {
-        self.operations[operation as usize].1 == Update::Keep
+        self.operations[operation as usize].change == Update::Keep
     }
 
     fn class(&self, operation: u32) -> u32 {
@@ -157,14 +195,17 @@ impl SearchMachine for Register {
     }
 
     fn may_leave(&self, state: u32, operation: u32) -> bool {
-        let (precondition, change) = self.operations[operation as usize];
-        let own = u32::from(precondition == Precondition::Is(state) && self.required[operation as usize]);
-        change == Update::Set(state) || self.readers[state as usize] == own || self.writers[state as usize] > 0
+        let Transition { precondition, change } = self.operations[operation as usize];
+        let is_reader = precondition == Precondition::Is(state) && self.required[operation as usize];
+        let readers = self.readers[state as usize];
+        let other_readers = if is_reader { readers - 1 } else { readers };
+
+        change == Update::Set(state) || other_readers == 0 || self.writers[state as usize] > 0
     }
 
     fn is_useful(&mut self, state: u32, operation: u32, enabled: &[u32]) -> bool {
-        let result = self.apply(state, self.operations[operation as usize].1);
-        let uses_result = |other: &u32| match self.operations[*other as usize] {
+        let result = self.apply(state, self.operations[operation as usize].change);
+        let uses_result = |other: Transition| match (other.precondition, other.change) {
             (Precondition::Is(seen), _) => seen == result,
             (Precondition::Not(seen), _) => seen != result,
             (Precondition::Any, Update::Append(piece)) => {
@@ -172,15 +213,18 @@ impl SearchMachine for Register {
             }
             (Precondition::Any, _) => false,
         };
-        enabled.iter().filter(|other| **other != operation).any(uses_result)
+        enabled
+            .iter()
+            .filter(|other| **other != operation)
+            .any(|other| uses_result(self.operations[*other as usize]))
     }
 
     fn on_linearize(&mut self, operation: u32) {
-        self.update_counts(operation, false);
+        self.update_counts(operation, |count| *count -= 1);
     }
 
     fn on_backtrack(&mut self, operation: u32) {
-        self.update_counts(operation, true);
+        self.update_counts(operation, |count| *count += 1);
     }
 }
 
@@ -205,6 +249,7 @@ pub(super) fn decide_with(
     let retained = relevant_indices(operations);
     let chosen: Vec<PackedOp> = retained.iter().map(|at| operations[*at as usize]).collect();
     let to_original = |order: Vec<u32>| -> Vec<u32> { order.into_iter().map(|at| retained[at as usize]).collect() };
+
     let (outcome, mut steps) = check(&chosen, budget);
     let verdict = match outcome {
         SearchOutcome::BudgetExhausted => Ok(None),
@@ -225,6 +270,7 @@ pub(super) fn decide_with(
                     SearchOutcome::BudgetExhausted => None,
                 }
             });
+
             steps += granted - remaining.steps;
             Err(conflict.map_operations(&|at| retained[at as usize]))
         }
@@ -248,6 +294,7 @@ fn relevant_indices(operations: &[PackedOp]) -> Vec<u32> {
     let mut seen: Vec<Option<u64>> = operations.iter().filter_map(PackedOp::observed_value).collect();
     seen.sort_unstable();
     seen.dedup();
+
     let useful = |operation: &PackedOp| {
         let written = operation.written_value().flatten();
         keep_all || !operation.effect.is_optional() || seen.binary_search(&written).is_ok()

@@ -3,7 +3,7 @@
 use super::SearchBudget;
 use super::exhaustive_search::{Interval, SearchMachine, SearchOutcome, search};
 use super::model_state_interner::{StateCache, StateSet};
-use super::partition_by_key::{EventTime, NEVER};
+use super::partition_by_key::{NEVER, completion_time, invocation_time};
 use crate::history::Operation;
 use crate::history::columnar::MAX_TIME_NS;
 use crate::{Certificate, CheckName, Violation};
@@ -210,6 +210,7 @@ impl ViolationEvidence {
             .map(|operation| operation.end_ns)
             .max();
         let operations = involved().map(|operation| operation.id).collect();
+
         let certificate = Certificate {
             finding: self.message.into(),
             operations,
@@ -245,6 +246,7 @@ pub fn search_linearizations<M: Model>(
             keys.entry(model.key(&invocation.op)).or_default().push(at);
         }
     }
+
     keys.into_iter()
         .map(|(key, operations)| (key, check_key(model, history, &operations, budget)))
         .collect()
@@ -260,15 +262,16 @@ fn check_key<M: Model>(
         let Invocation {
             start_ns, end_ns, ret, ..
         } = &history[*at];
-        let start: EventTime = 2 * (*start_ns).min(MAX_TIME_NS) + 2;
+        let start = invocation_time((*start_ns).min(MAX_TIME_NS));
         let end = if ret.is_some() {
-            2 * (*end_ns).clamp(*start_ns, MAX_TIME_NS) + 3
+            completion_time((*end_ns).clamp(*start_ns, MAX_TIME_NS))
         } else {
             NEVER
         };
         Interval::new(start, end, ret.is_none())
     };
     let intervals: Vec<Interval> = operations.iter().map(interval).collect();
+
     let states = StateCache::new(vec![model.initial()], budget.memory_bytes / 2);
     let mut machine = ModelMachine {
         model,
@@ -277,7 +280,9 @@ fn check_key<M: Model>(
         states,
         copied_bytes: 0,
     };
-    match search(&mut machine, &intervals, budget).0 {
+    let (outcome, _) = search(&mut machine, &intervals, budget);
+
+    match outcome {
         SearchOutcome::Linearizable(order) => {
             SearchVerdict::Linearizable(order.into_iter().map(|at| operations[at as usize]).collect())
         }
@@ -344,11 +349,15 @@ impl<M: Model> SearchMachine for ModelMachine<'_, M> {
         let current = self.states(state);
         self.copied_bytes += self.states.bytes_of(state);
         let next = self.successors(&current, operation);
-        match (next.is_empty(), current.len() == 1 && self.is_read(operation)) {
-            (true, _) => None,
-            (false, true) => Some(state),
-            (false, false) => Some(self.states.intern(next, state, operation)),
+        if next.is_empty() {
+            return None;
         }
+
+        // A read can only rule out some of several states.
+        if current.len() == 1 && self.is_read(operation) {
+            return Some(state);
+        }
+        Some(self.states.intern(next, state, operation))
     }
 
     fn is_permanently_illegal(&mut self, state: u32, operation: u32) -> bool {

@@ -93,22 +93,16 @@ mod tests {
             let values: Vec<u64> = (3..60).map(|value| value * stride).collect();
             let mut index = ValueIndex::new(values.len(), values[0], *values.last().unwrap());
             assert_eq!(matches!(index, ValueIndex::Dense { .. }), stride == 1);
-            assert!(
-                values
-                    .iter()
-                    .zip(0..)
-                    .all(|(value, number)| index.insert(*value, number).is_none())
-            );
-            assert!(
-                values
-                    .iter()
-                    .zip(0..)
-                    .all(|(value, number)| index.get(*value) == number)
-            );
-            assert_eq!(
-                (index.insert(values[5], 99), index.get(values[5] + 1000 * stride)),
-                (Some(5), NO_INDEX)
-            );
+
+            for (number, value) in (0..).zip(&values) {
+                assert_eq!(index.insert(*value, number), None);
+            }
+            for (number, value) in (0..).zip(&values) {
+                assert_eq!(index.get(*value), number);
+            }
+
+            assert_eq!(index.insert(values[5], 99), Some(5));
+            assert_eq!(index.get(values[5] + 1000 * stride), NO_INDEX);
         }
     }
 }

@@ -148,6 +148,7 @@ impl WitnessReason {
     /// Applies `map` to every operation that the proof refers to.
     pub(super) fn map_operations(self, map: &impl Fn(u32) -> u32) -> WitnessReason {
         let all = |operations: Vec<u32>| -> Vec<u32> { operations.into_iter().map(map).collect() };
+
         match self {
             WitnessReason::Impossible { operation } => WitnessReason::Impossible {
                 operation: map(operation),
@@ -208,6 +209,7 @@ impl WitnessReason {
     /// Returns the operations that are needed to follow the proof, starting with the one that breaks linearizability.
     pub fn essential_operations(&self) -> Vec<u32> {
         let ends = |lifetime: &ChainLifetime| lifetime.last_invoked.into_iter().chain(lifetime.first_completed);
+
         match self {
             WitnessReason::Impossible { operation } | WitnessReason::NeverWritten { operation } => vec![*operation],
             WitnessReason::Fork { writer, cas } => cas.iter().chain(writer).copied().collect(),
@@ -256,6 +258,7 @@ impl WitnessReason {
             }
             WitnessReason::NoLinearization { operations, .. } => operations.clone(),
         };
+
         all.sort_unstable();
         all.dedup();
         all

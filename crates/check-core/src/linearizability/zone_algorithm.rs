@@ -33,12 +33,52 @@ pub(super) struct Cluster {
     pub next: u32,
     /// Whether the write certainly took effect: it was acknowledged, or observed by an operation that took effect.
     pub took_effect: bool,
-    /// The read invoked last and its invocation time, or [`NO_INDEX`] and 0 if there are no reads.
-    latest_reader: u32,
+    reads: Extent,
+}
+
+impl Cluster {
+    /// Returns the extent of the write, followed by that of the reads.
+    fn extents(&self, operations: &[PackedOp]) -> [Extent; 2] {
+        let (start, end) = match self.writer {
+            // The initial absence completes before any operation is invoked.
+            NO_INDEX => (0, 1),
+            writer => (operations[writer as usize].start, operations[writer as usize].end),
+        };
+        [Extent::from_operation(self.writer, start, end), self.reads]
+    }
+}
+
+/// The latest invocation and the earliest completion in a set of operations.
+#[derive(Debug, Clone, Copy)]
+struct Extent {
+    last_invoked: u32,
     latest_start: EventTime,
-    /// The read that completed first and its completion time, or [`NO_INDEX`] and [`NEVER`] if there are no reads.
-    earliest_reader: u32,
+    first_completed: u32,
     earliest_end: EventTime,
+}
+
+impl Extent {
+    const EMPTY: Extent = Extent::from_operation(NO_INDEX, 0, NEVER);
+
+    const fn from_operation(index: u32, start: EventTime, end: EventTime) -> Extent {
+        Extent {
+            last_invoked: index,
+            latest_start: start,
+            first_completed: index,
+            earliest_end: end,
+        }
+    }
+
+    fn include(&mut self, other: Extent) {
+        if other.latest_start >= self.latest_start {
+            self.latest_start = other.latest_start;
+            self.last_invoked = other.last_invoked;
+        }
+        if other.earliest_end < self.earliest_end {
+            self.earliest_end = other.earliest_end;
+            self.first_completed = other.first_completed;
+        }
+    }
 }
 
 /// The time interval of a chain.
@@ -81,12 +121,12 @@ pub(super) enum ZoneResult {
 
 /// Checks the chains of one key.
 pub(super) fn decide(operations: &[PackedOp]) -> ZoneResult {
-    let Some(mut layout) = (match build_clusters(operations) {
-        Ok(layout) => layout,
+    let mut layout = match build_clusters(operations) {
+        Ok(Some(layout)) => layout,
+        Ok(None) => return ZoneResult::NotApplicable,
         Err(conflict) => return ZoneResult::Conflict(conflict),
-    }) else {
-        return ZoneResult::NotApplicable;
     };
+
     let steps = [assign_reads, link_chains, compute_zones, check_disjoint];
     for step in steps {
         if let Err(conflict) = step(operations, &mut layout) {
@@ -98,13 +138,17 @@ pub(super) fn decide(operations: &[PackedOp]) -> ZoneResult {
 
 /// Creates one cluster per write. Returns `None` if the zone algorithm does not apply.
 fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflict> {
-    let (mut min, mut max, mut writes) = (u64::MAX, 0, 0);
-    let (mut has_deletes, mut expressible) = (false, true);
+    let mut min = u64::MAX;
+    let mut max = 0;
+    let mut writes = 0;
+    let mut has_deletes = false;
+    let mut expressible = true;
     for (at, operation) in operations.iter().enumerate() {
         let effect = operation.effect;
         if effect.is_special() && !effect.writes() {
             return Err(Conflict::Impossible { operation: at as u32 });
         }
+
         expressible &= !effect.is_negated() && !effect.is_special();
         if operation.writes_value() {
             writes += 1;
@@ -117,25 +161,26 @@ fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflic
     if !expressible {
         return Ok(None);
     }
+
+    // The first cluster is the initial absence.
     let blank = Cluster {
         writer: NO_INDEX,
         previous: NO_INDEX,
         next: NO_INDEX,
         took_effect: !has_deletes,
-        latest_reader: NO_INDEX,
-        latest_start: 0,
-        earliest_reader: NO_INDEX,
-        earliest_end: NEVER,
+        reads: Extent::EMPTY,
     };
     let mut clusters = Vec::with_capacity(writes + 1);
     clusters.push(blank);
+
     let mut index = ValueIndex::new(writes, min, max);
-    for (at, operation) in operations
-        .iter()
-        .enumerate()
-        .filter(|(_, operation)| operation.writes_value())
-    {
-        if index.insert(operation.written, clusters.len() as u32).is_some() {
+    for (at, operation) in operations.iter().enumerate() {
+        if !operation.writes_value() {
+            continue;
+        }
+
+        let earlier_write = index.insert(operation.written, clusters.len() as u32);
+        if earlier_write.is_some() {
             return Ok(None);
         }
         clusters.push(Cluster {
@@ -144,6 +189,7 @@ fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflic
             ..blank
         });
     }
+
     Ok(Some(ZoneLayout {
         clusters,
         index,
@@ -158,18 +204,21 @@ impl ZoneLayout {
     /// Returns the cluster of the value that `operation` observed. Returns `None` if the operation found the key absent
     /// and the key has deletes.
     pub(crate) fn observed(&self, operation: &PackedOp) -> Option<u32> {
-        match operation.effect.observes_absent() {
-            true if self.has_deletes => None,
-            true => Some(INITIAL),
-            false => Some(self.index.get(operation.observed)),
+        if !operation.effect.observes_absent() {
+            Some(self.index.get(operation.observed))
+        } else if self.has_deletes {
+            None
+        } else {
+            Some(INITIAL)
         }
     }
 
     /// Returns the cluster of the value that `operation` wrote or, for a read, of the value that it observed.
     fn cluster_of(&self, operation: &PackedOp) -> u32 {
-        match operation.writes_value() {
-            true => self.index.get(operation.written),
-            false => self.observed(operation).unwrap_or(INITIAL),
+        if operation.writes_value() {
+            self.index.get(operation.written)
+        } else {
+            self.observed(operation).unwrap_or(INITIAL)
         }
     }
 
@@ -186,33 +235,55 @@ impl ZoneLayout {
         (instant < zone.high).then_some(zone)
     }
 
+    /// Trims the ends of an interval that extend into a forward zone, and returns its new bounds.
+    pub(crate) fn clamp(&self, low: EventTime, high: EventTime) -> (EventTime, EventTime) {
+        let low = self.forward_zone_at(low).map_or(low, |zone| zone.high);
+        let high = self.forward_zone_at(high).map_or(high, |zone| zone.low);
+        (low, high)
+    }
+
+    /// Clamps the interval of a delete or read of absence, or returns a conflict if a forward zone covers all of it.
+    pub(crate) fn clamp_operation(
+        &self,
+        operations: &[PackedOp],
+        operation: u32,
+    ) -> Result<(EventTime, EventTime), Conflict> {
+        let PackedOp { start, end, .. } = operations[operation as usize];
+        let (low, high) = self.clamp(start, end);
+        if low <= high {
+            return Ok((low, high));
+        }
+
+        let zone = self
+            .forward_zone_at(start)
+            .expect("an interval is empty only if a zone covers both of its ends");
+        let lifetime = self.bounds(operations, zone);
+        Err(Conflict::WithinLifetime { lifetime, operation })
+    }
+
     /// Returns the operations that bound `zone`, and the writes between them.
     pub(crate) fn bounds(&self, operations: &[PackedOp], zone: Zone) -> ChainLifetime {
-        let (mut first, mut last) = ((NEVER, NO_INDEX), (0, NO_INDEX));
-        for (_, cluster) in self.chain(zone.head) {
-            for (end, operation) in [
-                (end_of(operations, cluster.writer), cluster.writer),
-                (cluster.earliest_end, cluster.earliest_reader),
-            ] {
-                if end < first.0 {
-                    first = (end, operation);
-                }
+        // Of operations with equal times, this names the first in the chain.
+        let mut chain = Extent::EMPTY;
+        for part in self
+            .chain(zone.head)
+            .flat_map(|(_, cluster)| cluster.extents(operations))
+        {
+            if part.earliest_end < chain.earliest_end {
+                chain.earliest_end = part.earliest_end;
+                chain.first_completed = part.first_completed;
             }
-            for (start, operation) in [
-                (start_of(operations, cluster.writer), cluster.writer),
-                (cluster.latest_start, cluster.latest_reader),
-            ] {
-                if start > last.0 {
-                    last = (start, operation);
-                }
+            if part.latest_start > chain.latest_start {
+                chain.latest_start = part.latest_start;
+                chain.last_invoked = part.last_invoked;
             }
         }
-        let writes = self.links(operations, first.1, last.1);
+
         let operation = |at: u32| (at != NO_INDEX).then_some(at);
         ChainLifetime {
-            writes,
-            first_completed: operation(first.1),
-            last_invoked: operation(last.1),
+            writes: self.links(operations, chain.first_completed, chain.last_invoked),
+            first_completed: operation(chain.first_completed),
+            last_invoked: operation(chain.last_invoked),
         }
     }
 
@@ -223,38 +294,30 @@ impl ZoneLayout {
             NO_INDEX => INITIAL,
             operation => self.cluster_of(&operations[operation as usize]),
         };
-        let path_between = |from: u32, to: u32| {
-            let up = |at: u32| (at != NO_INDEX).then_some(at);
-            let mut path = Vec::new();
-            for at in std::iter::successors(Some(from), |at| up(self.clusters[*at as usize].previous)) {
-                path.extend(up(self.clusters[at as usize].writer));
-                if at == to {
-                    path.reverse();
-                    return Some(path);
-                }
-            }
-            None
-        };
-        let (first, second) = (cluster_of(first), cluster_of(second));
-        path_between(first, second)
-            .or_else(|| path_between(second, first))
+        let first = cluster_of(first);
+        let second = cluster_of(second);
+
+        self.writes_between(second, first)
+            .or_else(|| self.writes_between(first, second))
             .unwrap_or_default()
     }
-}
 
-fn end_of(operations: &[PackedOp], writer: u32) -> EventTime {
-    if writer == NO_INDEX {
-        1
-    } else {
-        operations[writer as usize].end
-    }
-}
-
-fn start_of(operations: &[PackedOp], writer: u32) -> EventTime {
-    if writer == NO_INDEX {
-        0
-    } else {
-        operations[writer as usize].start
+    /// Returns the writes of the clusters from `earlier` to `later`, or `None` if no chain has them in this order.
+    fn writes_between(&self, earlier: u32, later: u32) -> Option<Vec<u32>> {
+        let mut writes = Vec::new();
+        let mut at = later;
+        while at != NO_INDEX {
+            let cluster = &self.clusters[at as usize];
+            if cluster.writer != NO_INDEX {
+                writes.push(cluster.writer);
+            }
+            if at == earlier {
+                writes.reverse();
+                return Some(writes);
+            }
+            at = cluster.previous;
+        }
+        None
     }
 }
 
@@ -271,28 +334,34 @@ fn assign_reads(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), 
         if seen == NO_INDEX {
             return Err(Conflict::NeverWritten { operation: at as u32 });
         }
+
         let cluster = &mut layout.clusters[seen as usize];
         if !cluster.took_effect {
             cluster.took_effect = true;
             proven.push(seen);
         }
-        if operation.effect.writes() {
-            continue;
-        }
-        if operation.start >= cluster.latest_start {
-            (cluster.latest_start, cluster.latest_reader) = (operation.start, at as u32);
-        }
-        if operation.end < cluster.earliest_end {
-            (cluster.earliest_end, cluster.earliest_reader) = (operation.end, at as u32);
+        if !operation.effect.writes() {
+            let read = Extent::from_operation(at as u32, operation.start, operation.end);
+            cluster.reads.include(read);
         }
     }
-    // If the value written by an indeterminate cas was observed, the cas took effect. So did the write of the value
-    // that the cas expected.
+
+    mark_replaced_writes(operations, layout, proven)
+}
+
+/// Marks the writes that took effect because the indeterminate writes of the clusters `proven` did. If a cas took
+/// effect, so did the write of the value that it expected.
+fn mark_replaced_writes(
+    operations: &[PackedOp],
+    layout: &mut ZoneLayout,
+    mut proven: Vec<u32>,
+) -> Result<(), Conflict> {
     while let Some(seen) = proven.pop() {
         let writer = layout.clusters[seen as usize].writer;
         if writer == NO_INDEX {
             continue;
         }
+
         let operation = &operations[writer as usize];
         if operation.effect.observes() {
             match layout.observed(operation) {
@@ -318,6 +387,7 @@ fn link_chains(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), C
         if !took_effect || !operation.effect.observes() {
             continue;
         }
+
         let Some(source) = layout.observed(operation) else {
             layout.has_creates = true;
             continue;
@@ -325,6 +395,7 @@ fn link_chains(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), C
         if source == NO_INDEX {
             return Err(Conflict::NeverWritten { operation: writer });
         }
+
         layout.clusters[at as usize].previous = source;
         let previous_cas = std::mem::replace(&mut layout.clusters[source as usize].next, at);
         if previous_cas != NO_INDEX {
@@ -340,83 +411,75 @@ fn link_chains(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), C
     Ok(())
 }
 
-/// Walks each chain in value order (a write, its reads, the next cas, its reads, and so on) and computes its zone. No
-/// operation may complete before an earlier one in the chain is invoked.
+/// Computes the zone of each chain.
 fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
-    let (mut effective, mut walked) = (0usize, 0usize);
-    let (mut forward, mut backward) = (Vec::new(), Vec::new());
+    let mut effective = 0;
+    let mut walked = 0;
     for head in 0..layout.clusters.len() as u32 {
         let cluster = &layout.clusters[head as usize];
-        effective += usize::from(cluster.took_effect);
-        if !cluster.took_effect || cluster.previous != NO_INDEX {
+        if !cluster.took_effect {
             continue;
         }
-        // The latest invocation so far, and the earliest completion overall.
-        let (mut latest, mut latest_operation) = (0, NO_INDEX);
-        let mut earliest = NEVER;
-        let mut current = head;
-        while current != NO_INDEX {
-            walked += 1;
-            let cluster = &layout.clusters[current as usize];
-            let groups = [
-                (
-                    start_of(operations, cluster.writer),
-                    cluster.writer,
-                    end_of(operations, cluster.writer),
-                    cluster.writer,
-                ),
-                (
-                    cluster.latest_start,
-                    cluster.latest_reader,
-                    cluster.earliest_end,
-                    cluster.earliest_reader,
-                ),
-            ];
-            for (start, invoked, end, completed) in groups {
-                if end < latest {
-                    let writes = layout.links(operations, latest_operation, completed);
-                    return Err(Conflict::OutOfOrder {
-                        later: completed,
-                        earlier: latest_operation,
-                        writes,
-                    });
-                }
-                if start >= latest {
-                    (latest, latest_operation) = (start, invoked);
-                }
-                earliest = earliest.min(end);
-            }
-            current = cluster.next;
+        effective += 1;
+        if cluster.previous != NO_INDEX {
+            continue;
         }
-        match earliest < latest {
-            true => forward.push(Zone {
-                low: earliest,
-                high: latest,
-                head,
-            }),
-            false => backward.push(Zone {
-                low: latest,
-                high: earliest,
-                head,
-            }),
+
+        let (extent, length) = walk_chain(operations, layout, head)?;
+        walked += length;
+
+        let zone = Zone {
+            low: extent.earliest_end.min(extent.latest_start),
+            high: extent.earliest_end.max(extent.latest_start),
+            head,
+        };
+        if extent.earliest_end < extent.latest_start {
+            layout.forward.push(zone);
+        } else {
+            layout.backward.push(zone);
         }
     }
+
+    // A cluster that no chain reaches is part of a cycle.
     if walked < effective {
-        return Err(cycle_conflict(layout, &forward, &backward));
+        return Err(cycle_conflict(layout));
     }
-    (layout.forward, layout.backward) = (forward, backward);
     Ok(())
+}
+
+/// Walks a chain in value order (a write, its reads, the next cas, its reads, and so on), and returns its extent and
+/// its number of clusters. No operation may complete before an earlier one in the chain is invoked.
+fn walk_chain(operations: &[PackedOp], layout: &ZoneLayout, head: u32) -> Result<(Extent, usize), Conflict> {
+    let mut extent = Extent::EMPTY;
+    let mut length = 0;
+    for (_, cluster) in layout.chain(head) {
+        length += 1;
+        for part in cluster.extents(operations) {
+            if part.earliest_end < extent.latest_start {
+                return Err(Conflict::OutOfOrder {
+                    later: part.first_completed,
+                    earlier: extent.last_invoked,
+                    writes: layout.links(operations, extent.last_invoked, part.first_completed),
+                });
+            }
+            extent.include(part);
+        }
+    }
+    Ok((extent, length))
 }
 
 /// Builds the conflict for a cycle of cas operations. A cycle exists if a cluster took effect but cannot be reached
 /// from the head of any chain.
-fn cycle_conflict(layout: &ZoneLayout, forward: &[Zone], backward: &[Zone]) -> Conflict {
+fn cycle_conflict(layout: &ZoneLayout) -> Conflict {
     let mut reached = vec![false; layout.clusters.len()];
-    for zone in forward.iter().chain(backward) {
-        layout.chain(zone.head).for_each(|(at, _)| reached[at as usize] = true);
+    for zone in layout.forward.iter().chain(&layout.backward) {
+        for (at, _) in layout.chain(zone.head) {
+            reached[at as usize] = true;
+        }
     }
     let unreached = |at: &u32| layout.clusters[*at as usize].took_effect && !reached[*at as usize];
     let start = (0..layout.clusters.len() as u32).find(unreached).unwrap_or(INITIAL);
+
     let mut cas = vec![layout.clusters[start as usize].writer];
     let mut at = layout.clusters[start as usize].next;
     while at != start && at != NO_INDEX {
@@ -433,15 +496,18 @@ fn check_disjoint(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<()
         first: layout.bounds(operations, first),
         second: layout.bounds(operations, second),
     };
+
     // After sorting by low end, any overlap implies an overlap between neighbours.
     for pair in layout.forward.windows(2) {
         if pair[1].low < pair[0].high {
             return Err(overlap(layout, pair[0], pair[1]));
         }
     }
+
     for zone in &layout.backward {
-        let lifetime = layout.forward_zone_at(zone.low);
-        if let Some(lifetime) = lifetime.filter(|lifetime| zone.high < lifetime.high) {
+        if let Some(lifetime) = layout.forward_zone_at(zone.low)
+            && zone.high < lifetime.high
+        {
             return Err(overlap(layout, lifetime, *zone));
         }
     }

@@ -32,20 +32,24 @@ pub fn merged_linearization(
         let at = rows
             .binary_search_by_key(&id, |(id, _)| *id)
             .expect("a linearization should refer only to operations of its history");
-        columns.starts[rows[at].1]
+        let (_, row) = rows[at];
+        columns.starts[row]
     };
+
     let mut points = Vec::with_capacity(columns.len());
     for key in &report.keys {
         let KeyVerdict::Linearizable { order: Some(order) } = &key.verdict else {
             return None;
         };
+
         let mut at_ns = 0;
         for id in order {
             at_ns = start_ns(*id).max(at_ns);
             points.push(LinearizationPoint { id: *id, at_ns });
         }
     }
+
     // A stable sort preserves the order within each key.
-    points.sort_by_key(|points| points.at_ns);
+    points.sort_by_key(|point| point.at_ns);
     Some(points)
 }

@@ -38,6 +38,7 @@ pub fn format_time_ns(ns: u64) -> String {
 fn format_operation(columns: &ColumnarHistory, row: &OperationRow) -> String {
     let key = columns.format_key(row.key);
     let value = |value: Option<u64>| value.map_or("absent".to_owned(), |value| abbreviate(columns.format_value(value)));
+
     match row.call {
         RegisterCall::Put(initial) if row.client == INITIAL_CLIENT => format!("{key} holds {}", value(Some(initial))),
         RegisterCall::Get(_) if row.completion != CompletionType::Ok => format!("get {key}"),
@@ -63,11 +64,10 @@ fn abbreviate(value: String) -> String {
     if characters.len() <= HEAD_CHARS + "...".len() + TAIL_CHARS {
         return value;
     }
-    characters[..HEAD_CHARS]
-        .iter()
-        .chain(&['.'; 3])
-        .chain(&characters[characters.len() - TAIL_CHARS..])
-        .collect()
+
+    let head: String = characters[..HEAD_CHARS].iter().collect();
+    let tail: String = characters[characters.len() - TAIL_CHARS..].iter().collect();
+    format!("{head}...{tail}")
 }
 
 struct Explainer<'a> {
@@ -97,6 +97,7 @@ impl Explainer<'_> {
     /// Describes an operation, for example `client 3 read 17`.
     fn describe_action(&self, row: &OperationRow) -> String {
         let client = self.columns.format_client(row.client);
+
         match row.call {
             RegisterCall::Put(initial) if row.client == INITIAL_CLIENT => {
                 format!("{} initially held {}", self.key, self.format_state(Some(initial)))
@@ -134,8 +135,9 @@ impl Explainer<'_> {
         }
     }
 
-    fn describe_interval(&self, row: &OperationRow) -> String {
-        match row.completion {
+    /// Describes an operation and its interval, for example `client 3 read 17 (from 4.210 s to 4.250 s)`.
+    fn describe_with_times(&self, row: &OperationRow) -> String {
+        let interval = match row.completion {
             _ if row.client == INITIAL_CLIENT => "from the beginning".to_owned(),
             CompletionType::Ok => format!(
                 "from {} to {}",
@@ -145,7 +147,8 @@ impl Explainer<'_> {
             CompletionType::Fail | CompletionType::Info => {
                 format!("from {}, outcome unknown", format_time_ns(row.start_ns))
             }
-        }
+        };
+        format!("{} ({interval})", self.describe_action(row))
     }
 
     /// Returns the value that an operation wrote, or else the value that it observed.
@@ -167,30 +170,26 @@ impl Explainer<'_> {
 
     fn describe(&self, reason: &WitnessReason) -> String {
         let key = &self.key;
+
         match reason {
             WitnessReason::Impossible { operation } => {
-                let row = self.row(*operation);
-                format!(
-                    "{} ({}): the cas failed although it found the expected value.",
-                    self.describe_action(&row),
-                    self.describe_interval(&row)
-                )
+                let cas = self.describe_with_times(&self.row(*operation));
+                format!("{cas}: the cas failed although it found the expected value.")
             }
             WitnessReason::NeverWritten { operation } => self.describe_never_written(*operation),
             WitnessReason::Fork {
                 cas: [first, second], ..
             } => {
-                let (first, second) = (self.row(*first), self.row(*second));
+                let first = self.row(*first);
+                let second = self.row(*second);
                 let RegisterCall::Cas { expected, .. } = first.call else {
                     unreachable!("only a cas can replace a specific value")
                 };
                 format!(
-                    "{key} held {} only once, but two cas operations both replaced it: {} ({}) and {} ({}).",
+                    "{key} held {} only once, but two cas operations both replaced it: {} and {}.",
                     self.format_state(expected),
-                    self.describe_action(&first),
-                    self.describe_interval(&first),
-                    self.describe_action(&second),
-                    self.describe_interval(&second),
+                    self.describe_with_times(&first),
+                    self.describe_with_times(&second),
                 )
             }
             WitnessReason::Circular { cas } => {
@@ -230,34 +229,24 @@ impl Explainer<'_> {
             1 => "this one operation".to_owned(),
             many => format!("these {many} operations"),
         };
-        let from = since.map_or(String::new(), |since| {
-            let read = self.row(since);
-            format!(
-                ", starting when {} ({}),",
-                self.describe_action(&read),
-                self.describe_interval(&read)
-            )
-        });
+        let from = match since {
+            Some(read) => format!(", starting when {},", self.describe_with_times(&self.row(read))),
+            None => String::new(),
+        };
         let note = self.search_note(&rows);
-        match breaking_operation.map(|id| self.row(id)) {
-            Some(row) => format!(
-                "{} ({}), but no order of {number} on {}{from} explains that{note}.",
-                self.describe_action(&row),
-                self.describe_interval(&row),
-                self.key,
-            ),
-            None => {
-                let until = if until_ns == u64::MAX {
-                    String::new()
-                } else {
-                    format!(" up to {}", format_time_ns(until_ns))
-                };
-                format!(
-                    "No order of {number} on {}{until}{from} explains what they returned{note}.",
-                    self.key
-                )
-            }
+        let key = &self.key;
+
+        if let Some(id) = breaking_operation {
+            let action = self.describe_with_times(&self.row(id));
+            return format!("{action}, but no order of {number} on {key}{from} explains that{note}.");
         }
+
+        let until = if until_ns == u64::MAX {
+            String::new()
+        } else {
+            format!(" up to {}", format_time_ns(until_ns))
+        };
+        format!("No order of {number} on {key}{until}{from} explains what they returned{note}.")
     }
 
     /// Returns a note on why an exhaustive search was needed, if `rows` show the cause.
@@ -272,17 +261,33 @@ impl Explainer<'_> {
         let writes = written.len();
         written.sort();
         written.dedup();
+        if written.len() < writes {
+            return " (every order was tried because some values were written more than once)";
+        }
+
         let is_ambiguous = |row: &OperationRow| {
             matches!(
                 row.call,
                 RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { .. }
             )
         };
-        match rows.iter().any(is_ambiguous) {
-            _ if written.len() < writes => " (every order was tried because some values were written more than once)",
-            true => " (every order was tried because some responses do not identify the write they observed)",
-            false => "",
+        if rows.iter().any(is_ambiguous) {
+            " (every order was tried because some responses do not identify the write they observed)"
+        } else {
+            ""
         }
+    }
+
+    /// Returns the first operation that tried to write `value` to `key`, and failed.
+    fn failed_write(&self, key: u32, value: Option<u64>) -> Option<OperationRow> {
+        let mut on_key = self.columns.rows().filter(|row| row.key == key);
+        on_key.find(|row| match row.call {
+            RegisterCall::Put(new) | RegisterCall::Cas { new, .. } => {
+                Some(new) == value && row.completion == CompletionType::Fail
+            }
+            RegisterCall::CasMismatch { new, .. } => Some(new) == value,
+            _ => false,
+        })
     }
 
     fn describe_never_written(&self, operation: u32) -> String {
@@ -291,82 +296,55 @@ impl Explainer<'_> {
             RegisterCall::Cas { expected, .. } => expected,
             _ => self.cluster_value(&row),
         };
-        let failed = self.columns.rows().find(|other| {
-            let wrote = match other.call {
-                RegisterCall::Put(new) | RegisterCall::Cas { new, .. } => {
-                    Some(new) == value && other.completion == CompletionType::Fail
-                }
-                RegisterCall::CasMismatch { new, .. } => Some(new) == value,
-                _ => false,
-            };
-            other.key == row.key && wrote
-        });
+        let failed = self.failed_write(row.key, value);
         let is_own_value = matches!(row.call, RegisterCall::CasMismatch { new, .. } if Some(new) == value);
-        let (action, time_text, value) = (
-            self.describe_action(&row),
-            self.describe_interval(&row),
-            self.format_state(value),
-        );
+
+        let action = self.describe_with_times(&row);
+        let value = self.format_state(value);
         match failed {
-            Some(_) if is_own_value => format!(
-                "{action} ({time_text}), which is its own new value: the cas took effect, and was then executed again."
-            ),
+            Some(_) if is_own_value => {
+                format!("{action}, which is its own new value: the cas took effect, and was then executed again.")
+            }
             Some(failed) => format!(
-                "{action} ({time_text}), but the only write of {value}, by {} at {}, had failed.",
+                "{action}, but the only write of {value}, by {} at {}, had failed.",
                 self.columns.format_client(failed.client),
                 format_time_ns(failed.start_ns),
             ),
-            None => format!(
-                "{action} ({time_text}), but no client ever wrote {value} to {}.",
-                self.key
-            ),
+            None => format!("{action}, but no client ever wrote {value} to {}.", self.key),
         }
     }
 
+    /// Describes that `later` must take effect after `earlier`, but completed before `earlier` was invoked.
     fn describe_out_of_order(&self, later: &OperationRow, earlier: &OperationRow) -> String {
-        let reads_future =
-            self.cluster_value(later) == self.cluster_value(earlier) && matches!(later.call, RegisterCall::Get(_));
+        let earlier_action = self.describe_action(earlier);
+        let later_action = self.describe_action(later);
+        let invoked = format_time_ns(earlier.start_ns);
+        let completed = format_time_ns(later.end_ns);
+        let old = self.format_state(self.cluster_value(earlier));
+        let new = self.format_state(self.cluster_value(later));
+        let is_same_value = self.cluster_value(later) == self.cluster_value(earlier);
+
+        let reads_future = is_same_value && matches!(later.call, RegisterCall::Get(_));
         if reads_future {
             return format!(
-                "{} and completed at {}, but the write of {} was not invoked until {}.",
-                self.describe_action(later),
-                format_time_ns(later.end_ns),
-                self.format_state(self.cluster_value(later)),
-                format_time_ns(earlier.start_ns),
+                "{later_action} and completed at {completed}, but the write of {new} was not invoked until {invoked}."
             );
         }
-        if matches!(earlier.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. })
-            && self.cluster_value(later) != self.cluster_value(earlier)
-        {
-            let (old, new) = (
-                self.format_state(self.cluster_value(earlier)),
-                self.format_state(self.cluster_value(later)),
-            );
-            let (action, at) = (self.describe_action(earlier), format_time_ns(earlier.start_ns));
+
+        let reads_past =
+            !is_same_value && matches!(earlier.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
+        if reads_past {
+            let stale_read = format!("{earlier_action} at {invoked}, but {new} had replaced {old}");
+            let client = self.columns.format_client(later.client);
             return match later.call {
-                RegisterCall::Cas { .. } => {
-                    format!(
-                        "{action} at {at}, but {new} had replaced {old} at {} in a cas acknowledged to {}.",
-                        format_time_ns(later.end_ns),
-                        self.columns.format_client(later.client)
-                    )
-                }
-                _ => {
-                    format!(
-                        "{action} at {at}, but {new} had replaced {old}: {} had seen {new} by {}.",
-                        self.columns.format_client(later.client),
-                        format_time_ns(later.end_ns)
-                    )
-                }
+                RegisterCall::Cas { .. } => format!("{stale_read} at {completed} in a cas acknowledged to {client}."),
+                _ => format!("{stale_read}: {client} had seen {new} by {completed}."),
             };
         }
+
         format!(
-            "{} and completed at {}, but the chain of cas operations requires this to happen after {}, which was \
-             not invoked until {}.",
-            self.describe_action(later),
-            format_time_ns(later.end_ns),
-            self.describe_action(earlier),
-            format_time_ns(earlier.start_ns),
+            "{later_action} and completed at {completed}, but the chain of cas operations requires this to happen \
+             after {earlier_action}, which was not invoked until {invoked}."
         )
     }
 
@@ -377,37 +355,31 @@ impl Explainer<'_> {
                 return details;
             }
         }
-        let describe = |lifetime: &ChainLifetime| {
-            let details = self.bounds(lifetime);
-            match (details.first, details.last) {
-                (Some(first), Some(last)) if first.id == last.id => {
-                    format!("{} ({})", self.describe_action(&first), self.describe_interval(&first))
-                }
-                (Some(first), Some(last)) => {
-                    format!(
-                        "{} ({}) and {} ({})",
-                        self.describe_action(&first),
-                        self.describe_interval(&first),
-                        self.describe_action(&last),
-                        self.describe_interval(&last)
-                    )
-                }
-                (None, Some(last)) => {
-                    format!(
-                        "{} was initially absent and {} ({})",
-                        self.key,
-                        self.describe_action(&last),
-                        self.describe_interval(&last)
-                    )
-                }
-                (_, None) => format!("{} was initially absent", self.key),
-            }
-        };
+
         format!(
             "The key would have to hold two values at the same time: {}; but {}.",
-            describe(first_chain),
-            describe(second_chain)
+            self.describe_lifetime(first_chain),
+            self.describe_lifetime(second_chain)
         )
+    }
+
+    fn describe_lifetime(&self, lifetime: &ChainLifetime) -> String {
+        let bounds = self.bounds(lifetime);
+        let start = match bounds.first {
+            Some(first) if bounds.last.is_some() => self.describe_with_times(&first),
+            _ => format!("{} was initially absent", self.key),
+        };
+
+        match bounds.last {
+            Some(last) if bounds.first != bounds.last => format!("{start} and {}", self.describe_with_times(&last)),
+            _ => start,
+        }
+    }
+
+    /// Returns the write of `value` in a chain.
+    fn write_of(&self, chain: &ChainLifetime, value: Option<u64>) -> Option<OperationRow> {
+        let mut writes = chain.writes.iter().map(|id| self.row(*id));
+        writes.find(|write| self.cluster_value(write) == value)
     }
 
     /// Describes a stale read, for example `client 3 read 17 at 4.210 s, but 21 had replaced it at 3.980 s`.
@@ -415,80 +387,62 @@ impl Explainer<'_> {
     /// Applies only if the old value's write completed before the new value's write was invoked. Because the lifetimes
     /// overlap, the new value was acknowledged or observed before the stale read was invoked.
     fn describe_stale_read(&self, old: &ChainLifetime, new: &ChainLifetime) -> Option<String> {
-        let (old_bounds, new_bounds) = (self.bounds(old), self.bounds(new));
-        let read = old_bounds.last?;
-        let proof = new_bounds.first?;
-        let (old_value, new_value) = match read.call {
-            RegisterCall::Cas { expected, .. } => (expected, self.cluster_value(&proof)),
-            _ => (self.cluster_value(&read), self.cluster_value(&proof)),
+        let read = self.bounds(old).last?;
+        let proof = self.bounds(new).first?;
+        let old_value = match read.call {
+            RegisterCall::Cas { expected, .. } => expected,
+            _ => self.cluster_value(&read),
         };
-        let by_client = |row: &OperationRow| row.client != INITIAL_CLIENT;
-        let old_write = old
-            .writes
-            .iter()
-            .map(|id| self.row(*id))
-            .find(|row| self.cluster_value(row) == old_value);
-        let new_write = new
-            .writes
-            .iter()
-            .map(|id| self.row(*id))
-            .find(|row| self.cluster_value(row) == new_value);
-        let replaced = match (old_write, new_write) {
-            (Some(old), Some(new)) => old.end_ns < new.start_ns,
-            (None, Some(_)) => old_value.is_none(),
-            _ => false,
+        let new_value = self.cluster_value(&proof);
+
+        let old_write = self.write_of(old, old_value);
+        let new_write = self.write_of(new, new_value)?;
+        let replaced = match old_write {
+            Some(old_write) => old_write.end_ns < new_write.start_ns,
+            None => old_value.is_none(),
         };
         if !replaced {
             return None;
         }
-        let (action, at) = (self.describe_action(&read), format_time_ns(read.start_ns));
-        let (old_text, new_text) = (self.format_state(old_value), self.format_state(new_value));
-        let acknowledged = [old_write, new_write]
-            .into_iter()
-            .flatten()
-            .all(|row| row.completion == CompletionType::Ok && by_client(&row));
-        Some(match (&proof.call, acknowledged) {
-            (RegisterCall::Put(_) | RegisterCall::Cas { .. }, true) if old_write.is_some() => format!(
-                "{action} at {at}, but {new_text} had replaced it at {}, and both writes were acknowledged.",
-                format_time_ns(proof.end_ns),
-            ),
-            (RegisterCall::Put(_) | RegisterCall::Cas { .. }, _) if old_write.is_none() => {
-                format!(
-                    "{action} at {at}, but {new_text} had been written and acknowledged by {}.",
-                    format_time_ns(proof.end_ns)
-                )
-            }
-            (RegisterCall::Put(_) | RegisterCall::Cas { .. }, _) => {
-                format!(
-                    "{action} at {at}, but {new_text} had replaced {old_text} by {}.",
-                    format_time_ns(proof.end_ns)
-                )
-            }
-            _ => format!(
-                "{action} at {at}, but {new_text} had replaced {old_text}: {} had seen {new_text} by {}.",
-                self.columns.format_client(proof.client),
-                format_time_ns(proof.end_ns),
-            ),
-        })
+
+        let old_text = self.format_state(old_value);
+        let new_text = self.format_state(new_value);
+        let proof_time = format_time_ns(proof.end_ns);
+        let proof_is_write = matches!(proof.call, RegisterCall::Put(_) | RegisterCall::Cas { .. });
+        let is_acknowledged = |row: OperationRow| row.completion == CompletionType::Ok && row.client != INITIAL_CLIENT;
+        let replacement = if !proof_is_write {
+            let client = self.columns.format_client(proof.client);
+            format!("had replaced {old_text}: {client} had seen {new_text} by {proof_time}")
+        } else if old_write.is_none() {
+            format!("had been written and acknowledged by {proof_time}")
+        } else if old_write.is_some_and(is_acknowledged) && is_acknowledged(new_write) {
+            format!("had replaced it at {proof_time}, and both writes were acknowledged")
+        } else {
+            format!("had replaced {old_text} by {proof_time}")
+        };
+
+        let action = self.describe_action(&read);
+        let read_time = format_time_ns(read.start_ns);
+        Some(format!("{action} at {read_time}, but {new_text} {replacement}."))
     }
 
     fn describe_within_lifetime(&self, lifetime: &ChainLifetime, row: &OperationRow) -> String {
         let bounds = self.bounds(lifetime);
-        let ends = bounds.first.zip(bounds.last).map(|(first, last)| {
-            format!(
+        let ends = match (bounds.first, bounds.last) {
+            (Some(first), Some(last)) => format!(
                 "{} by {}, and {} no earlier than {}",
                 self.describe_action(&first),
                 format_time_ns(first.end_ns),
                 self.describe_action(&last),
                 format_time_ns(last.start_ns)
-            )
-        });
+            ),
+            _ => String::new(),
+        };
+
+        let action = self.describe_with_times(row);
         format!(
-            "{} ({}), but {} held a value throughout that interval: {}.",
-            self.describe_action(row),
-            self.describe_interval(row),
-            self.key,
-            ends.unwrap_or_default(),
+            "{action}, but {} held a value throughout that interval: {ends}.",
+            self.key
         )
     }
 
@@ -506,21 +460,13 @@ impl Explainer<'_> {
                 reads.join(", "),
             );
         };
-        let read = self.row(need.read);
-        let last = self.bounds(&need.after).last;
-        let before = last.map_or(String::new(), |last| {
-            format!(
-                " after {} ({})",
-                self.describe_action(&last),
-                self.describe_interval(&last)
-            )
-        });
-        format!(
-            "{} ({}), but no delete of {} can have happened{before}.",
-            self.describe_action(&read),
-            self.describe_interval(&read),
-            self.key
-        )
+
+        let read = self.describe_with_times(&self.row(need.read));
+        let after = match self.bounds(&need.after).last {
+            Some(last) => format!(" after {}", self.describe_with_times(&last)),
+            None => String::new(),
+        };
+        format!("{read}, but no delete of {} can have happened{after}.", self.key)
     }
 }
 
@@ -530,8 +476,11 @@ mod tests {
 
     #[test]
     fn time_is_formatted_with_necessary_precision() {
-        let formatted = [999_999, 1_000_000, 4_210_000_999, 4_210_001_000, NEVER_NS].map(format_time_ns);
-        assert_eq!(formatted, ["999999 ns", "0.001 s", "4.210 s", "4.210001 s", "never"]);
+        assert_eq!(format_time_ns(999_999), "999999 ns");
+        assert_eq!(format_time_ns(1_000_000), "0.001 s");
+        assert_eq!(format_time_ns(4_210_000_999), "4.210 s");
+        assert_eq!(format_time_ns(4_210_001_000), "4.210001 s");
+        assert_eq!(format_time_ns(NEVER_NS), "never");
     }
 
     #[test]
@@ -554,8 +503,9 @@ mod tests {
             end_ns: 5,
             completion,
         };
-        let formatted = [CompletionType::Ok, CompletionType::Info]
-            .map(|completion| format_operation(&ColumnarHistory::default(), &read(completion)));
-        assert_eq!(formatted, ["get k7 -> 3", "get k7"]);
+        let columns = ColumnarHistory::default();
+
+        assert_eq!(format_operation(&columns, &read(CompletionType::Ok)), "get k7 -> 3");
+        assert_eq!(format_operation(&columns, &read(CompletionType::Info)), "get k7");
     }
 }

@@ -1,12 +1,11 @@
 //! SVG timelines of operations.
 
 use super::merge_linearizations::LinearizationPoint;
-use super::text_timeline::{Timeline, TimelineDetail, TimelineRow};
+use super::text_timeline::{Bar, Timeline, TimelineDetail, TimelineRow};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::RegisterCall;
 use crate::history::text_escaping::escape_control_chars;
 use crate::linearizability::Witness;
-use std::fmt::Write;
 
 /// Dimensions, in pixels.
 const LABEL_WIDTH: usize = 250;
@@ -33,69 +32,83 @@ fn render_svg(timeline: &Timeline, title: &str) -> String {
     let width = LABEL_WIDTH + STEP_WIDTH * (*steps).max(1) + 2 * MARGIN;
     let height = ROW_HEIGHT * (lines.len() + 1) + 2 * MARGIN;
     let mut text = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
-         font-family=\"system-ui, sans-serif\" font-size=\"13\" role=\"img\">\n<title>{}</title>\n\
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" \
+         height=\"{height}\" font-family=\"system-ui, sans-serif\" font-size=\"13\" role=\"img\">\n<title>{}</title>\n\
          <rect width=\"{width}\" height=\"{height}\" fill=\"#ffffff\"/>\n",
         escape(title)
     );
-    let x_of = |step: usize| LABEL_WIDTH + MARGIN + STEP_WIDTH * step + STEP_WIDTH / 2;
-    for (at, line) in lines.iter().enumerate() {
-        let top = MARGIN + ROW_HEIGHT * at;
-        let middle = top + ROW_HEIGHT / 2 + 4;
-        let bar = match line {
-            TimelineRow::Bar(bar) => bar,
-            TimelineRow::Nemesis(name, time_text, at) => {
-                let (x, name) = (x_of(*at), escape(name));
-                let _ = writeln!(
-                    text,
-                    "<g><title>{time_text}</title><text x=\"{MARGIN}\" y=\"{middle}\" fill=\"#a50f15\">nemesis: {name}</text>\
-                     <path d=\"M{x} {top}V{}\" stroke=\"#a50f15\" stroke-dasharray=\"2 3\"/></g>",
-                    height - MARGIN - ROW_HEIGHT
-                );
-                continue;
-            }
-            TimelineRow::Gap(gap) => {
-                let _ = writeln!(
-                    text,
-                    "<text x=\"{MARGIN}\" y=\"{middle}\" fill=\"#555555\">{gap}</text>"
-                );
-                continue;
-            }
+
+    for (row, line) in lines.iter().enumerate() {
+        text += &match line {
+            TimelineRow::Bar(bar) => render_bar(bar, row, width),
+            TimelineRow::Nemesis { name, time, step } => format!(
+                "<g><title>{time}</title><text x=\"{MARGIN}\" y=\"{y}\" fill=\"#a50f15\">nemesis: {name}</text>\
+                 <path d=\"M{x} {top}V{bottom}\" stroke=\"#a50f15\" stroke-dasharray=\"2 3\"/></g>\n",
+                name = escape(name),
+                x = x_of(*step),
+                y = baseline_of(row),
+                top = top_of(row),
+                bottom = top_of(lines.len()),
+            ),
+            TimelineRow::Gap(gap) => render_note(gap, row),
         };
-        let (from, to) = (x_of(bar.from), bar.to.map_or(width - MARGIN, x_of));
-        // Writes are dark and reads are light, so they remain distinct in greyscale.
-        let reads = matches!(bar.row.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
-        let fill = if reads { "#9ecae1" } else { "#08519c" };
-        let dash = if bar.to.is_none() {
-            " stroke-dasharray=\"4 3\" fill-opacity=\"0.35\""
-        } else {
-            ""
-        };
-        let point = bar.point.map_or(String::new(), |at| {
-            format!(
-                "<circle cx=\"{}\" cy=\"{}\" r=\"5\" fill=\"#fdae6b\" stroke=\"#111111\"/>",
-                x_of(at),
-                middle - 4
-            )
-        });
-        let _ = writeln!(
-            text,
-            "<g><title>{}</title><text x=\"{MARGIN}\" y=\"{middle}\" fill=\"#111111\">{}: {}</text>\
-             <rect x=\"{from}\" y=\"{}\" width=\"{}\" height=\"{}\" rx=\"3\" fill=\"{fill}\" stroke=\"#08306b\"{dash}/>{point}</g>",
-            escape(&bar.times),
-            escape(&bar.client),
-            escape(&bar.description),
-            top + 6,
-            (to - from).max(4),
-            ROW_HEIGHT - 12,
-        );
     }
-    let _ = writeln!(
-        text,
-        "<text x=\"{MARGIN}\" y=\"{}\" fill=\"#555555\">time flows to the right, not to scale</text>\n</svg>",
-        MARGIN + ROW_HEIGHT * lines.len() + ROW_HEIGHT / 2 + 4
-    );
-    text
+
+    text += &render_note("time flows to the right, not to scale", lines.len());
+    text + "</svg>\n"
+}
+
+/// Renders an operation in the given row. If it is indeterminate, its bar is dashed and extends to the right margin.
+fn render_bar(bar: &Bar, row: usize, image_width: usize) -> String {
+    let from = x_of(bar.from);
+    let to = bar.to.map_or(image_width - MARGIN, x_of);
+
+    // Writes are dark and reads are light, so they remain distinct in greyscale.
+    let reads = matches!(bar.row.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
+    let fill = if reads { "#9ecae1" } else { "#08519c" };
+    let dash = if bar.to.is_none() {
+        " stroke-dasharray=\"4 3\" fill-opacity=\"0.35\""
+    } else {
+        ""
+    };
+    let point = match bar.point {
+        Some(step) => format!(
+            "<circle cx=\"{}\" cy=\"{}\" r=\"5\" fill=\"#fdae6b\" stroke=\"#111111\"/>",
+            x_of(step),
+            top_of(row) + ROW_HEIGHT / 2
+        ),
+        None => String::new(),
+    };
+
+    format!(
+        "<g><title>{times}</title><text x=\"{MARGIN}\" y=\"{baseline}\" fill=\"#111111\">{client}: {description}</text>\
+         <rect x=\"{from}\" y=\"{top}\" width=\"{width}\" height=\"{height}\" rx=\"3\" fill=\"{fill}\" \
+         stroke=\"#08306b\"{dash}/>{point}</g>\n",
+        times = escape(&bar.times),
+        baseline = baseline_of(row),
+        client = escape(&bar.client),
+        description = escape(&bar.description),
+        top = top_of(row) + 6,
+        width = (to - from).max(4),
+        height = ROW_HEIGHT - 12,
+    )
+}
+
+fn render_note(note: &str, row: usize) -> String {
+    let y = baseline_of(row);
+    format!("<text x=\"{MARGIN}\" y=\"{y}\" fill=\"#555555\">{note}</text>\n")
+}
+
+fn x_of(step: usize) -> usize {
+    LABEL_WIDTH + MARGIN + STEP_WIDTH * step + STEP_WIDTH / 2
+}
+
+fn top_of(row: usize) -> usize {
+    MARGIN + ROW_HEIGHT * row
+}
+
+fn baseline_of(row: usize) -> usize {
+    top_of(row) + ROW_HEIGHT / 2 + 4
 }
 
 fn escape(text: &str) -> String {

@@ -3,7 +3,7 @@
 use super::merge_linearizations::LinearizationPoint;
 use super::{format_operation, format_time_ns};
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{INITIAL_CLIENT, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{INITIAL_CLIENT, NEVER_NS, NemesisEvent, OperationRow, RegisterCall};
 use crate::linearizability::Witness;
 use crate::linearizability::violation_witness::WitnessReason;
 use std::fmt::Write;
@@ -30,9 +30,39 @@ impl TimelineDetail {
 pub(super) enum TimelineRow {
     Bar(Bar),
     /// A nemesis action: its name, its formatted time and its step on the time axis.
-    Nemesis(String, String, usize),
+    Nemesis {
+        name: String,
+        time: String,
+        step: usize,
+    },
     /// A note about omitted operations.
     Gap(String),
+}
+
+/// The text beside the drawing of a row.
+#[derive(Default)]
+struct Labels<'a> {
+    client: &'a str,
+    description: &'a str,
+    times: &'a str,
+}
+
+impl TimelineRow {
+    fn labels(&self) -> Labels<'_> {
+        match self {
+            TimelineRow::Bar(bar) => Labels {
+                client: &bar.client,
+                description: &bar.description,
+                times: &bar.times,
+            },
+            TimelineRow::Nemesis { name, time, .. } => Labels {
+                client: "nemesis",
+                description: name,
+                times: time,
+            },
+            TimelineRow::Gap(_) => Labels::default(),
+        }
+    }
 }
 
 /// The rows of a timeline and the number of steps on its time axis.
@@ -53,6 +83,104 @@ pub(super) struct Bar {
     pub point: Option<usize>,
 }
 
+impl Bar {
+    fn new(columns: &ColumnarHistory, row: OperationRow, point_ns: Option<u64>, axis: &[Tick]) -> Bar {
+        Bar {
+            client: if row.client == INITIAL_CLIENT {
+                "initially".to_owned()
+            } else {
+                columns.format_client(row.client)
+            },
+            description: format_operation(columns, &row),
+            times: match row.end_ns {
+                _ if row.client == INITIAL_CLIENT => String::new(),
+                NEVER_NS => format!("{}, unknown", format_time_ns(row.start_ns)),
+                end_ns => format!("{} to {}", format_time_ns(row.start_ns), format_time_ns(end_ns)),
+            },
+            from: Tick::start(row.start_ns).step_on(axis),
+            to: (row.end_ns != NEVER_NS).then(|| Tick::end(row.end_ns).step_on(axis)),
+            point: point_ns.map(|at_ns| Tick::start(at_ns).step_on(axis)),
+            row,
+        }
+    }
+
+    /// Draws the bar into `cells`, given the column of each step.
+    fn draw(&self, cells: &mut [char], glyphs: &Glyphs, column_of: impl Fn(usize) -> usize) {
+        let from = column_of(self.from);
+        match self.to.map(&column_of) {
+            Some(to) => {
+                cells[from..to].fill(glyphs.line);
+                cells[to] = glyphs.close;
+            }
+            None => cells[from..].fill(glyphs.indeterminate),
+        }
+        cells[from] = glyphs.open;
+
+        if let Some(step) = self.point {
+            cells[column_of(step)] = glyphs.point;
+        }
+    }
+}
+
+/// An instant on the time axis. Invocations precede completions at equal times.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Tick {
+    at_ns: u64,
+    is_completion: bool,
+}
+
+impl Tick {
+    fn start(at_ns: u64) -> Tick {
+        Tick {
+            at_ns,
+            is_completion: false,
+        }
+    }
+
+    fn end(at_ns: u64) -> Tick {
+        Tick {
+            at_ns,
+            is_completion: true,
+        }
+    }
+
+    fn step_on(self, axis: &[Tick]) -> usize {
+        axis.binary_search(&self).expect("every instant should be on the axis")
+    }
+}
+
+/// The characters with which a timeline is drawn.
+struct Glyphs {
+    open: char,
+    line: char,
+    close: char,
+    indeterminate: char,
+    point: char,
+    nemesis: char,
+    below_nemesis: char,
+}
+
+impl Glyphs {
+    const UNICODE: Glyphs = Glyphs {
+        open: '├',
+        line: '─',
+        close: '┤',
+        indeterminate: '┄',
+        point: '●',
+        nemesis: '▼',
+        below_nemesis: '┊',
+    };
+    const ASCII: Glyphs = Glyphs {
+        open: '|',
+        line: '-',
+        close: '|',
+        indeterminate: '.',
+        point: 'o',
+        nemesis: 'v',
+        below_nemesis: ':',
+    };
+}
+
 /// Returns the IDs of the witness's operations that a timeline shows, in order.
 ///
 /// The operation that breaks linearizability is always included. The rest are chosen by priority: the other essential
@@ -62,50 +190,98 @@ pub fn timeline_operation_ids(columns: &ColumnarHistory, witness: &Witness, deta
     if detail == TimelineDetail::All || all.len() <= TimelineDetail::MAX_OPERATIONS {
         return all.clone();
     }
+
+    let mut chosen: Vec<u32> = Vec::new();
+    for id in ids_by_priority(columns, witness) {
+        if chosen.len() < TimelineDetail::MAX_OPERATIONS && !chosen.contains(&id) {
+            chosen.push(id);
+        }
+    }
+    all.iter().copied().filter(|id| chosen.contains(id)).collect()
+}
+
+/// Returns the IDs of the witness's operations, the most important first. An ID may appear more than once.
+fn ids_by_priority(columns: &ColumnarHistory, witness: &Witness) -> Vec<u32> {
     let row = |id: &u32| columns.index_of(*id).map(|at| columns.row(at));
-    let mut chosen = witness.reason.essential_operations();
+    let mut rows: Vec<OperationRow> = witness.operations.iter().filter_map(row).collect();
+
+    let mut ids = Vec::new();
     if let WitnessReason::NoLinearization {
         breaking_operation: None,
         ..
     } = witness.reason
     {
         // The breaking response is unknown, but it is one of the last.
-        let last = all
-            .iter()
-            .filter(|id| row(id).is_some_and(|row| row.end_ns == witness.at_ns))
-            .copied();
-        chosen.splice(..0, last);
+        ids.extend(rows.iter().filter(|row| row.end_ns == witness.at_ns).map(|row| row.id));
     }
-    let first = chosen.first().and_then(row);
-    let seen = first.and_then(|row| match row.call {
+    ids.extend(witness.reason.essential_operations());
+
+    let breaking = ids.first().and_then(row);
+    let at_ns = breaking.map_or(witness.at_ns, |row| row.start_ns);
+    rows.sort_by_key(|row| (row.start_ns.abs_diff(at_ns), row.id));
+
+    let observed = breaking.and_then(|row| match row.call {
         RegisterCall::Get(value)
         | RegisterCall::Cas { expected: value, .. }
         | RegisterCall::CasMismatch { found: Some(value), .. } => value,
         _ => None,
     });
-    let writes_observed = |row: &OperationRow| matches!(row.call, RegisterCall::Put(value) | RegisterCall::Cas { new: value, .. } if Some(value) == seen);
-    let at_ns = first.map_or(witness.at_ns, |row| row.start_ns);
-    let mut others: Vec<OperationRow> = all.iter().filter_map(row).collect();
-    others.sort_by_key(|row| (row.start_ns.abs_diff(at_ns), row.id));
-    chosen.extend(
-        others
-            .iter()
-            .filter(|row| writes_observed(row))
+    let writes_of_observed = rows.iter().filter(|row| match row.call {
+        RegisterCall::Put(value) | RegisterCall::Cas { new: value, .. } => Some(value) == observed,
+        _ => false,
+    });
+    ids.extend(
+        writes_of_observed
             .take(TimelineDetail::MAX_PRIORITY_WRITES)
             .map(|row| row.id),
     );
-    chosen.extend(others.iter().map(|row| row.id));
-    let mut distinct: Vec<u32> = Vec::new();
-    for id in chosen {
-        if distinct.len() < TimelineDetail::MAX_OPERATIONS && !distinct.contains(&id) {
-            distinct.push(id);
-        }
-    }
-    all.iter().copied().filter(|id| distinct.contains(id)).collect()
+
+    ids.extend(rows.iter().map(|row| row.id));
+    ids
 }
 
 /// The maximum number of nemesis events in a timeline. The latest ones are kept.
 const MAX_NEMESIS_EVENTS: usize = 12;
+
+/// Returns the nemesis events to show beside the operations at `ticks`.
+fn nemesis_events_during<'a>(events: &'a [NemesisEvent], ticks: &[Tick]) -> &'a [NemesisEvent] {
+    let first_ns = ticks.iter().min().map_or(0, |tick| tick.at_ns);
+    let last_ns = ticks.iter().max().map_or(0, |tick| tick.at_ns);
+
+    // A fault that started before the first operation may still be active.
+    let start = events.partition_point(|event| event.at_ns < first_ns).saturating_sub(1);
+    let end = events.partition_point(|event| event.at_ns <= last_ns);
+    let start = start.clamp(end.saturating_sub(MAX_NEMESIS_EVENTS), end);
+    &events[start..end]
+}
+
+/// Returns a row for each of `bars`, and a gap for each run of the IDs in `all` that have no bar.
+fn rows_with_gaps(all: &[u32], bars: impl Iterator<Item = Bar>, gap_suffix: &str) -> Vec<TimelineRow> {
+    let gap = |omitted: usize| {
+        let plural = if omitted == 1 { "" } else { "s" };
+        TimelineRow::Gap(format!("... {omitted} more operation{plural}{gap_suffix}"))
+    };
+
+    let mut lines = Vec::new();
+    let mut omitted = 0;
+    let mut bars = bars.peekable();
+    for id in all {
+        let Some(bar) = bars.next_if(|bar| bar.row.id == *id) else {
+            omitted += 1;
+            continue;
+        };
+        if omitted > 0 {
+            lines.push(gap(omitted));
+            omitted = 0;
+        }
+        lines.push(TimelineRow::Bar(bar));
+    }
+
+    if omitted > 0 {
+        lines.push(gap(omitted));
+    }
+    lines
+}
 
 impl Timeline {
     /// Creates a timeline of a witness's operations, in order of invocation.
@@ -139,115 +315,59 @@ impl Timeline {
 
     /// Lays out operations on a time axis that advances one step for each distinct timestamp. The axis shows the order
     /// of the operations but not their duration.
+    ///
+    /// `shown` holds the IDs among `all` to draw, each with its linearization point if it has one.
     fn new(columns: &ColumnarHistory, all: &[u32], shown: &[(u32, Option<u64>)], gap_suffix: &str) -> Timeline {
         let row = |(id, point): &(u32, Option<u64>)| columns.index_of(*id).map(|at| (columns.row(at), *point));
         let rows: Vec<(OperationRow, Option<u64>)> = shown.iter().filter_map(row).collect();
-        // Invocations precede completions at equal times.
-        let mut instants: Vec<(u64, bool)> = rows
-            .iter()
-            .flat_map(|(row, _)| [(row.start_ns, false), (row.end_ns, true)])
-            .collect();
-        instants.retain(|(at, _)| *at != NEVER_NS);
-        instants.extend(rows.iter().filter_map(|(_, point)| point.map(|at_ns| (at_ns, false))));
-        let last_ns = instants.iter().max().map_or(0, |(at_ns, _)| *at_ns);
-        let first_ns = instants.iter().min().map_or(0, |(at_ns, _)| *at_ns);
-        // A fault that started before the first operation may still be active.
-        let until = columns.nemesis_events.partition_point(|event| event.at_ns <= last_ns);
-        let before = columns.nemesis_events.partition_point(|event| event.at_ns < first_ns);
-        let nemesis_events = &columns.nemesis_events[before
-            .saturating_sub(1)
-            .max(until.saturating_sub(MAX_NEMESIS_EVENTS))
-            .min(until)..until];
-        instants.extend(nemesis_events.iter().map(|event| (event.at_ns, false)));
-        instants.sort();
-        instants.dedup();
-        let step = |instant| {
-            instants
-                .binary_search(&instant)
-                .expect("every instant should be on the axis")
-        };
-        let bar = |(row, point): (OperationRow, Option<u64>)| Bar {
-            client: if row.client == INITIAL_CLIENT {
-                "initially".to_owned()
-            } else {
-                columns.format_client(row.client)
-            },
-            description: format_operation(columns, &row),
-            times: match row.end_ns {
-                _ if row.client == INITIAL_CLIENT => String::new(),
-                NEVER_NS => format!("{}, unknown", format_time_ns(row.start_ns)),
-                end_ns => format!("{} to {}", format_time_ns(row.start_ns), format_time_ns(end_ns)),
-            },
-            from: step((row.start_ns, false)),
-            to: (row.end_ns != NEVER_NS).then(|| step((row.end_ns, true))),
-            point: point.map(|at_ns| step((at_ns, false))),
-            row,
-        };
-        let mut lines: Vec<TimelineRow> = nemesis_events
-            .iter()
-            .map(|event| {
-                TimelineRow::Nemesis(
-                    event.name.clone(),
-                    format_time_ns(event.at_ns),
-                    step((event.at_ns, false)),
-                )
-            })
-            .collect();
-        let gap = |omitted: usize| {
-            TimelineRow::Gap(format!(
-                "... {omitted} more operation{}{gap_suffix}",
-                if omitted == 1 { "" } else { "s" }
-            ))
-        };
-        let mut omitted = 0;
-        let mut bars = rows.into_iter().map(bar).peekable();
-        for id in all {
-            match bars.next_if(|bar| bar.row.id == *id) {
-                Some(bar) => {
-                    if omitted > 0 {
-                        lines.push(gap(std::mem::take(&mut omitted)));
-                    }
-                    lines.push(TimelineRow::Bar(bar));
-                }
-                None => omitted += 1,
+
+        let mut axis = Vec::new();
+        for (row, point_ns) in &rows {
+            axis.push(Tick::start(row.start_ns));
+            if row.end_ns != NEVER_NS {
+                axis.push(Tick::end(row.end_ns));
+            }
+            if let Some(point_ns) = point_ns {
+                axis.push(Tick::start(*point_ns));
             }
         }
-        if omitted > 0 {
-            lines.push(gap(omitted));
-        }
+        let nemesis_events = nemesis_events_during(&columns.nemesis_events, &axis);
+        axis.extend(nemesis_events.iter().map(|event| Tick::start(event.at_ns)));
+        axis.sort();
+        axis.dedup();
+
+        let nemesis_rows = nemesis_events.iter().map(|event| TimelineRow::Nemesis {
+            name: event.name.clone(),
+            time: format_time_ns(event.at_ns),
+            step: Tick::start(event.at_ns).step_on(&axis),
+        });
+        let bars = rows
+            .into_iter()
+            .map(|(row, point_ns)| Bar::new(columns, row, point_ns, &axis));
         Timeline {
-            lines,
-            steps: instants.len(),
+            lines: nemesis_rows.chain(rows_with_gaps(all, bars, gap_suffix)).collect(),
+            steps: axis.len(),
         }
+    }
+
+    /// Returns the length of the longest entry in a column of labels.
+    fn label_width(&self, column: fn(Labels<'_>) -> &str) -> usize {
+        let widths = self.lines.iter().map(|line| column(line.labels()).chars().count());
+        widths.max().unwrap_or(0)
     }
 
     /// Renders the timeline for a terminal of `width` columns, in ASCII unless `unicode` is set. The output ends with a
     /// newline.
     pub(crate) fn render(&self, width: usize, unicode: bool) -> String {
-        let [open, line, close, fading, point, mark, below] = if unicode {
-            ['├', '─', '┤', '┄', '●', '▼', '┊']
-        } else {
-            ['|', '-', '|', '.', 'o', 'v', ':']
-        };
-        // The client, description and times columns are each as wide as their longest entry.
-        let labels = |line: &TimelineRow| match line {
-            TimelineRow::Bar(bar) => [bar.client.clone(), bar.description.clone(), bar.times.clone()],
-            TimelineRow::Nemesis(description, time_text, _) => {
-                ["nemesis".to_owned(), description.clone(), time_text.clone()]
-            }
-            TimelineRow::Gap(_) => Default::default(),
-        };
-        let widths = [0, 1, 2].map(|column| {
-            self.lines
-                .iter()
-                .map(|line| labels(line)[column].chars().count())
-                .max()
-                .unwrap_or(0)
-        });
-        let [client_width, description_width, _] = widths;
+        const SEPARATORS_WIDTH: usize = 3 * "  ".len();
+        let glyphs = if unicode { Glyphs::UNICODE } else { Glyphs::ASCII };
+        let client_width = self.label_width(|labels| labels.client);
+        let description_width = self.label_width(|labels| labels.description);
+        let times_width = self.label_width(|labels| labels.times);
+
         // Use at least one column per step so that the order of operations is visible.
         let axis = width
-            .saturating_sub(widths.iter().sum::<usize>() + 6)
+            .saturating_sub(client_width + description_width + times_width + SEPARATORS_WIDTH)
             .clamp(self.steps.max(2), 8 * self.steps.max(1));
         let column_of = |step: usize| {
             if self.steps <= 1 {
@@ -256,37 +376,30 @@ impl Timeline {
                 step * (axis - 1) / (self.steps - 1)
             }
         };
+
         let mut text = String::new();
-        let mut blank = vec![' '; axis];
+        let mut background = vec![' '; axis];
         for row in &self.lines {
-            let mut cells = blank.clone();
+            let mut cells = background.clone();
             match row {
                 TimelineRow::Gap(omitted) => {
                     let _ = writeln!(text, "{omitted}");
                     continue;
                 }
-                TimelineRow::Nemesis(_, _, at) => {
-                    cells[column_of(*at)] = mark;
-                    blank[column_of(*at)] = below;
+                TimelineRow::Nemesis { step, .. } => {
+                    cells[column_of(*step)] = glyphs.nemesis;
+                    background[column_of(*step)] = glyphs.below_nemesis;
                 }
-                TimelineRow::Bar(bar) => {
-                    let from = column_of(bar.from);
-                    match bar.to.map(column_of) {
-                        Some(to) => {
-                            cells[from..to].fill(line);
-                            cells[to] = close;
-                        }
-                        None => cells[from..].fill(fading),
-                    }
-                    cells[from] = open;
-                    if let Some(at) = bar.point {
-                        cells[column_of(at)] = point;
-                    }
-                }
+                TimelineRow::Bar(bar) => bar.draw(&mut cells, &glyphs, column_of),
             }
-            let [client, description, time_text] = labels(row);
-            let cells = String::from_iter(cells);
-            let line = format!("{client:client_width$}  {description:description_width$}  {cells}  {time_text}");
+
+            let Labels {
+                client,
+                description,
+                times,
+            } = row.labels();
+            let cells: String = cells.into_iter().collect();
+            let line = format!("{client:client_width$}  {description:description_width$}  {cells}  {times}");
             let _ = writeln!(text, "{}", line.trim_end());
         }
         text
