@@ -27,10 +27,15 @@ pub struct CatchUpParams {
 ///
 /// Returns `None` if the nodes do not replicate a log or the run has no sufficiently long idle period.
 pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option<Violation> {
-    let from_ns = first_idle_period(history, trace, params).filter(|_| params.required)?;
+    if !params.required {
+        return None;
+    }
+
+    let from_ns = first_idle_period(history, trace, params)?;
     let until_ns = from_ns + params.limit_ns;
     let committed = ReplicationProgress::at(trace, from_ns).committed?;
     let ReplicationProgress { applied, .. } = ReplicationProgress::at(trace, until_ns);
+
     let mut members = members_at(trace, until_ns).filter(|node| !params.excused.contains(*node));
     let node = members.find(|node| applied.get(node).is_none_or(|at| *at < committed))?;
 
@@ -61,6 +66,8 @@ pub fn first_idle_period(history: &History, trace: &Trace, params: &CatchUpParam
         .map(|operation| (operation.start_ns, operation.end_ns))
         .collect();
     operations.sort_unstable();
+
+    // The end of the trace closes the last idle period.
     let end = trace.events.last()?.t_ns;
     let mut busy_until_ns = params.last_fault_end_ns;
     for (start_ns, end_ns) in operations.into_iter().chain([(end, end)]) {
@@ -126,7 +133,7 @@ mod tests {
     use super::*;
     use crate::history::{Operation, OperationStatus};
     use schism_trace::kv::{Key, Op};
-    use schism_trace::{Event, HostSet, LogPosition};
+    use schism_trace::{HostSet, LogPosition};
 
     const PARAMS: CatchUpParams = CatchUpParams {
         last_fault_end_ns: 100,
@@ -162,17 +169,8 @@ mod tests {
         steps.extend_from_slice(extra_events);
         steps.push((400, 1, EventKind::Final { state: 1 }));
         steps.sort_by_key(|(t_ns, ..)| *t_ns);
-        let event = |(t_ns, host, kind): (u64, u16, EventKind)| Event {
-            t_ns,
-            host: HostId(host),
-            seq: 0,
-            kind,
-        };
-        let trace = Trace {
-            nodes: 3,
-            events: steps.into_iter().map(event).collect(),
-            ..Trace::default()
-        };
+        let trace = crate::test_trace(3, steps);
+
         let operation = |&start_ns: &u64| {
             let end_ns = if start_ns == NEVER_ENDS_NS {
                 u64::MAX
@@ -181,14 +179,9 @@ mod tests {
             };
             Operation::new(0, Op::Get { key: Key(1) }, start_ns..end_ns, OperationStatus::Info)
         };
-        check(
-            &History {
-                operations: request_times_ns.iter().map(operation).collect(),
-            },
-            &trace,
-            params,
-        )
-        .map(|violation| violation.certificate)
+        let operations = request_times_ns.iter().map(operation).collect();
+
+        check(&History { operations }, &trace, params).map(|violation| violation.certificate)
     }
 
     /// Returns the nodes that are behind.
@@ -222,47 +215,47 @@ mod tests {
             behind,
             "the member caught up after the limit"
         );
+
         let restarted = [(110, 2, EventKind::Restored { upto: Some(at(1)) }), (111, 3, apply(2))];
         assert_eq!(
             lagging_nodes(&restarted, &[], &PARAMS),
             Some(vec![HostId(2)]),
             "a restart may lose applied state"
         );
+
         let Certificate { finding, at_ns, .. } = certificate(&[], &[], &PARAMS).unwrap();
         let explanation = finding.to_string();
         assert!(
-            explanation.starts_with("n3 did not catch up: it had applied index 1 at")
-                && explanation.contains("although index 2"),
+            explanation.starts_with("n3 did not catch up: it had applied index 1 at"),
             "{explanation}"
         );
+        assert!(explanation.contains("although index 2"), "{explanation}");
         assert_eq!(at_ns, Some(PARAMS.last_fault_end_ns + PARAMS.limit_ns));
     }
 
     #[test]
     fn no_violation_if_member_catches_up_or_cluster_is_never_idle() {
         assert_eq!(lagging_nodes(&[(140, 3, apply(2))], &[], &PARAMS), None);
+
         let installed = EventKind::SnapshotInstalled {
             upto: Some(at(2)),
             payload: 0,
         };
         assert_eq!(lagging_nodes(&[(140, 3, installed)], &[], &PARAMS), None);
+
         let continuous: Vec<u64> = (100..400).step_by(40).collect();
         assert_eq!(
             lagging_nodes(&[], &continuous, &PARAMS),
             None,
             "the cluster is never idle for long enough"
         );
-        assert_eq!(
-            lagging_nodes(
-                &[],
-                &[],
-                &CatchUpParams {
-                    required: false,
-                    ..PARAMS
-                }
-            ),
-            None
-        );
+
+        let optional = CatchUpParams {
+            required: false,
+            ..PARAMS
+        };
+        assert_eq!(lagging_nodes(&[], &[], &optional), None);
+
         assert_eq!(
             lagging_nodes(&[], &[NEVER_ENDS_NS], &PARAMS),
             None,
@@ -280,6 +273,7 @@ mod tests {
             learners: HostSet::default(),
         };
         assert_eq!(lagging_nodes(&[(70, 1, members(2, two))], &[], &PARAMS), None);
+
         // A node may learn of the older configuration after the newer one.
         let three = two.union(HostSet::singleton(HostId(3)));
         assert_eq!(

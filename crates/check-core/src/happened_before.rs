@@ -35,20 +35,22 @@ impl<'a> HappenedBefore<'a> {
         let events = &self.trace.events;
         let first = events.partition_point(|event| event.t_ns < since_ns);
         let window = events.get(first..before).unwrap_or_default();
+
         self.scanned_events.set(self.scanned_events.get() + window.len() as u64);
         if self.scanned_events.get() > MAX_SCANNED_EVENTS {
             return true;
         }
-        let mut hosts = BTreeSet::from_iter([from]);
+
+        // The hosts and messages that the chain has reached.
+        let mut hosts = BTreeSet::from([from]);
         let mut messages: BTreeSet<MessageId> = BTreeSet::new();
         for event in window {
+            let is_node = event.host.index() <= self.trace.nodes;
             match event.kind {
                 EventKind::Send { message, .. } if hosts.contains(&event.host) => {
                     messages.insert(message);
                 }
-                EventKind::Deliver { message, .. }
-                    if event.host.index() <= self.trace.nodes && messages.contains(&message) =>
-                {
+                EventKind::Deliver { message, .. } if is_node && messages.contains(&message) => {
                     hosts.insert(event.host);
                     if event.host == to {
                         return true;
@@ -131,6 +133,7 @@ mod tests {
             }
             .has_causal_path(HostId(1), 0, HostId(3), 1)
         };
+
         assert!(!reaches(MAX_SCANNED_EVENTS - 1));
         assert!(reaches(MAX_SCANNED_EVENTS));
     }

@@ -29,16 +29,16 @@ pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
     let mut open: BTreeMap<(HostId, KeyScope), LeaderTenure> = BTreeMap::new();
     let mut tenures = Vec::new();
     let end_ns = trace.events.last().map_or(0, |event| event.t_ns);
+
     for event in &trace.events {
         let node = event.host;
         match event.kind {
             EventKind::Role { role, scope, term } => {
-                if let Some(tenure) = open.remove(&(node, scope)) {
-                    tenures.push(LeaderTenure {
-                        until_ns: event.t_ns,
-                        ..tenure
-                    });
+                if let Some(mut tenure) = open.remove(&(node, scope)) {
+                    tenure.until_ns = event.t_ns;
+                    tenures.push(tenure);
                 }
+
                 if role == Role::Leader {
                     let tenure = LeaderTenure {
                         node,
@@ -51,16 +51,15 @@ pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
                 }
             }
             EventKind::Crash => {
-                let ended: Vec<_> = open.keys().filter(|(host, _)| *host == node).copied().collect();
-                let ended = ended.iter().filter_map(|key| open.remove(key));
-                tenures.extend(ended.map(|tenure| LeaderTenure {
-                    until_ns: event.t_ns,
-                    ..tenure
-                }));
+                for (_, mut tenure) in open.extract_if(.., |_, tenure| tenure.node == node) {
+                    tenure.until_ns = event.t_ns;
+                    tenures.push(tenure);
+                }
             }
             _ => {}
         }
     }
+
     tenures.extend(open.into_values());
     tenures
 }
@@ -82,42 +81,50 @@ pub fn overlaps(trace: &Trace) -> Vec<LeaderOverlap> {
     tenure_overlaps(tenures(trace))
 }
 
+/// The start or end of a tenure.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct TenureEdge {
+    t_ns: u64,
+    scope: KeyScope,
+    node: HostId,
+    /// 1 for a start, and -1 for an end.
+    change: i32,
+}
+
+/// Returns the intervals in which two or more of `tenures` have the same scope and different nodes.
 fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<LeaderOverlap> {
-    // Each edge is (time, scope, node, +1 or -1). Count per node, because a new term may open before or after the old
-    // one closes.
-    let mut edges: Vec<(u64, KeyScope, HostId, i32)> = Vec::new();
-    for LeaderTenure {
-        node,
-        scope,
-        from_ns,
-        until_ns,
-        ..
-    } in tenures
-    {
-        edges.push((from_ns, scope, node, 1));
-        edges.push((until_ns, scope, node, -1));
+    let mut edges = Vec::new();
+    for tenure in tenures {
+        let edge = |t_ns, change| TenureEdge {
+            t_ns,
+            scope: tenure.scope,
+            node: tenure.node,
+            change,
+        };
+        edges.push(edge(tenure.from_ns, 1));
+        edges.push(edge(tenure.until_ns, -1));
     }
     edges.sort();
+
+    // Count the open tenures of each node, because a new term may open before or after the old one closes.
     let mut acting: BTreeMap<KeyScope, BTreeMap<HostId, i32>> = BTreeMap::new();
     let mut overlaps: Vec<LeaderOverlap> = Vec::new();
     let mut last_ns = 0;
-    for (t_ns, scope, node, change) in edges {
+    for edge in edges {
         let nodes = concurrent_leaders(&acting);
-        if !nodes.is_empty() && t_ns > last_ns {
-            match overlaps
-                .last_mut()
-                .filter(|last| last.until_ns == last_ns && last.nodes == nodes)
-            {
-                Some(last) => last.until_ns = t_ns,
-                None => overlaps.push(LeaderOverlap {
+        if !nodes.is_empty() && edge.t_ns > last_ns {
+            match overlaps.last_mut() {
+                Some(last) if last.until_ns == last_ns && last.nodes == nodes => last.until_ns = edge.t_ns,
+                _ => overlaps.push(LeaderOverlap {
                     from_ns: last_ns,
-                    until_ns: t_ns,
+                    until_ns: edge.t_ns,
                     nodes,
                 }),
             }
         }
-        last_ns = t_ns;
-        *acting.entry(scope).or_default().entry(node).or_default() += change;
+
+        last_ns = edge.t_ns;
+        *acting.entry(edge.scope).or_default().entry(edge.node).or_default() += edge.change;
     }
     overlaps
 }
@@ -153,6 +160,7 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
         .flat_map(|overlap| overlap.nodes.iter())
         .map(|node| (node, 0))
         .collect();
+
     let recorded = trace
         .events
         .iter()
@@ -162,6 +170,7 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
         let response = |operation: &Operation| Some((operation.acknowledger()?.node, operation.end_ns));
         acks = history.operations.iter().filter_map(response).collect();
     }
+
     for (node, t_ns) in acks {
         if overlap_at(overlaps, node, t_ns).is_some() {
             *acknowledged.entry(node).or_insert(0) += 1;
@@ -177,36 +186,37 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
 /// respond to an old write, but it cannot commit a write that was invoked after the new leader's first acknowledgement.
 pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u64 {
     // The first response and the last invocation for each overlap, node and term.
-    let mut spans: BTreeMap<(usize, HostId, u64), (u64, u64)> = BTreeMap::new();
+    let mut spans = BTreeMap::new();
     for write in history
         .operations
         .iter()
         .filter(|operation| operation.is_acknowledged_write())
     {
         let Some(by) = write.acknowledger() else { continue };
-        if let Some(overlap) = overlap_at(overlaps, by.node, write.end_ns) {
-            let (from_ns, until_ns) = spans.entry((overlap, by.node, by.term)).or_insert((u64::MAX, 0));
-            (*from_ns, *until_ns) = (write.end_ns.min(*from_ns), write.start_ns.max(*until_ns));
-        }
+        let Some(overlap) = overlap_at(overlaps, by.node, write.end_ns) else {
+            continue;
+        };
+
+        let span = spans.entry((overlap, by)).or_insert(LeaderTenure {
+            node: by.node,
+            scope: KeyScope::All,
+            term: by.term,
+            from_ns: u64::MAX,
+            until_ns: 0,
+        });
+        span.from_ns = span.from_ns.min(write.end_ns);
+        span.until_ns = span.until_ns.max(write.start_ns);
     }
-    let spans = spans.into_iter().filter(|(_, (from_ns, until_ns))| from_ns < until_ns);
-    let writing = spans.map(|((_, node, term), (from_ns, until_ns))| LeaderTenure {
-        node,
-        scope: KeyScope::All,
-        term,
-        from_ns,
-        until_ns,
-    });
+
+    let writing = spans.into_values().filter(|span| span.from_ns < span.until_ns);
     total_duration_ns(&tenure_overlaps(writing))
 }
 
 /// Returns the index of the overlap that involves `node` at `t_ns`.
 fn overlap_at(overlaps: &[LeaderOverlap], node: HostId, t_ns: u64) -> Option<usize> {
     let index = overlaps.partition_point(|overlap| overlap.until_ns <= t_ns);
-    overlaps
-        .get(index)
-        .filter(|overlap| overlap.from_ns <= t_ns && overlap.nodes.contains(node))
-        .map(|_| index)
+    let overlap = overlaps.get(index)?;
+    (overlap.from_ns <= t_ns && overlap.nodes.contains(node)).then_some(index)
 }
 
 /// Counts how often leadership of a scope moved to a different node. The first leader of a scope does not count.
@@ -221,7 +231,9 @@ pub fn count_leader_changes(trace: &Trace) -> u64 {
         } = event.kind
         {
             let previous = last.insert(scope, event.host);
-            changes += u64::from(previous.is_some_and(|previous| previous != event.host));
+            if previous.is_some_and(|previous| previous != event.host) {
+                changes += 1;
+            }
         }
     }
     changes
@@ -300,6 +312,7 @@ mod tests {
             2,
             "shard 0 moves from n1 to n2 and back; shard 1 never moves"
         );
+
         let new_term = trace(&[
             (10, 1, role(Leader, 0, 1)),
             (20, 1, role(Leader, 0, 2)),
@@ -307,12 +320,14 @@ mod tests {
         ]);
         assert_eq!(overlap_ns(&new_term), 0, "a node does not overlap with itself");
         assert_eq!(count_leader_changes(&new_term), 0);
+
         let handed_over = trace(&[
             (10, 1, role(Leader, 0, 1)),
             (20, 1, role(Follower, 0, 1)),
             (20, 2, role(Leader, 0, 2)),
         ]);
         assert_eq!(overlap_ns(&handed_over), 0);
+
         let handed_back = trace(&[
             (10, 2, role(Leader, 0, 1)),
             (20, 2, role(Follower, 0, 1)),
@@ -353,6 +368,7 @@ mod tests {
             (30, 1, role(Follower, 0, 1)),
             (35, 2, ack),
         ]);
+
         let nodes = [HostId(1), HostId(2)].into_iter().collect();
         assert_eq!(
             overlaps(&trace),
@@ -362,6 +378,7 @@ mod tests {
                 nodes
             }]
         );
+
         let acknowledged = acks_during_overlaps(&overlaps(&trace), &History::default(), &trace);
         assert_eq!(acknowledged, BTreeMap::from([(HostId(1), 1), (HostId(2), 2)]));
     }
@@ -374,16 +391,14 @@ mod tests {
                 (20, 2, role(Role::Leader, shard, 2)),
                 (99, 1, EventKind::Crash),
             ];
-            concurrent_writers_ns(
-                &overlaps(&trace(&roles)),
-                &History {
-                    operations: operations.to_vec(),
-                },
-            )
+            let operations = operations.to_vec();
+            concurrent_writers_ns(&overlaps(&trace(&roles)), &History { operations })
         };
+
         let both = [put(1, 21, 22), put(2, 29, 30), put(1, 70, 71), put(2, 80, 81)];
         assert_eq!(measure(0, &both), 40);
         assert_eq!(measure(1, &both), 0, "the nodes lead different shards");
+
         let late_response = [put(1, 21, 22), put(2, 29, 30), put(1, 25, 71), put(2, 80, 81)];
         assert_eq!(measure(0, &late_response), 0, "n1 only responds late to an old write");
         assert_eq!(
@@ -408,15 +423,18 @@ mod tests {
             (40, 1, role(Follower, 1, 1)),
             (50, 2, EventKind::Crash),
         ]);
-        let spans: Vec<_> = overlaps(&trace)
-            .iter()
-            .map(|overlap| (overlap.from_ns, overlap.until_ns, overlap.nodes.to_string()))
-            .collect();
-        let expected = [(20, 30, "n1, n2"), (30, 40, "n1, n2, n3"), (40, 50, "n2, n3")];
-        assert_eq!(
-            spans,
-            expected.map(|(from_ns, until_ns, nodes)| (from_ns, until_ns, nodes.to_owned()))
-        );
+
+        let overlap = |from_ns, until_ns, nodes: &[u16]| LeaderOverlap {
+            from_ns,
+            until_ns,
+            nodes: nodes.iter().copied().map(HostId).collect(),
+        };
+        let expected = [
+            overlap(20, 30, &[1, 2]),
+            overlap(30, 40, &[1, 2, 3]),
+            overlap(40, 50, &[2, 3]),
+        ];
+        assert_eq!(overlaps(&trace), expected);
     }
 
     #[test]
@@ -429,6 +447,7 @@ mod tests {
                 (40, 1, start),
             ])
         };
+
         assert_eq!(overlap_ns(&after(EventKind::Crash, EventKind::Start)), 0);
         assert_eq!(overlap_ns(&after(EventKind::Pause, EventKind::Resume)), 10);
     }

@@ -27,11 +27,9 @@
 
 use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Finding, Seconds, Violation};
-use schism_trace::{EventKind, HostId, RECORDS_PER_LEASE, Trace};
+use schism_trace::{Event, EventKind, HostId, RECORDS_PER_LEASE, Trace};
 use std::collections::BTreeMap;
-
-/// The holder of a lease, its term, and its expiry time in nanoseconds on the grantor's clock.
-type Grant = (HostId, u64, u64);
+use std::ops::Range;
 
 /// Returns a violation for the first lease that was granted too early, relied on for too long, or held by two nodes.
 ///
@@ -43,31 +41,50 @@ pub fn check(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
         .or_else(|| check_lock_holders(trace))
 }
 
-/// Finds the first time at which two clients of a lock service both believe that they hold the lock.
-fn check_lock_holders(trace: &Trace) -> Option<Violation> {
-    // The intervals between a client's events, during which it holds the lock, and the latest interval of each client.
-    let (mut holds, mut latest) = (Vec::<(u32, u64, u64)>::new(), BTreeMap::<u32, usize>::new());
+/// An interval between two events of a client, during which it believes that it holds the lock.
+#[derive(Clone, Copy)]
+struct LockHold {
+    client: u32,
+    from_ns: u64,
+    until_ns: u64,
+}
+
+/// Returns the holds of all clients, sorted by their start. Each event of a client supersedes its previous one.
+fn lock_holds(trace: &Trace) -> Vec<LockHold> {
+    let mut holds: Vec<LockHold> = Vec::new();
+    let mut latest_by_client = BTreeMap::new();
     for event in &trace.events {
         let EventKind::Lock { client, remaining_ns } = event.kind else {
             continue;
         };
-        if let Some(previous) = latest.insert(client, holds.len()) {
-            holds[previous].2 = holds[previous].2.min(event.t_ns);
+
+        let previous = latest_by_client.insert(client, holds.len());
+        if let Some(previous) = previous {
+            holds[previous].until_ns = holds[previous].until_ns.min(event.t_ns);
         }
-        holds.push((client, event.t_ns, event.t_ns.saturating_add(remaining_ns)));
+        holds.push(LockHold {
+            client,
+            from_ns: event.t_ns,
+            until_ns: event.t_ns.saturating_add(remaining_ns),
+        });
     }
-    holds.retain(|(_, from_ns, until_ns)| from_ns < until_ns);
+
+    holds.retain(|hold| hold.from_ns < hold.until_ns);
+    holds
+}
+
+/// Finds the first time at which two clients of a lock service both believe that they hold the lock.
+fn check_lock_holders(trace: &Trace) -> Option<Violation> {
     // The intervals are sorted by their start, so the first overlap is one of neighbours.
-    let [(first, _, first_until_ns), (second, from_ns, until_ns)] =
-        *holds.windows(2).find(|pair| pair[1].1 < pair[0].2)?
-    else {
-        return None;
-    };
-    let until_ns = until_ns.min(first_until_ns);
+    let holds = lock_holds(trace);
+    let mut neighbours = holds.iter().zip(holds.iter().skip(1));
+    let (first, second) = neighbours.find(|(first, second)| second.from_ns < first.until_ns)?;
+    let from_ns = second.from_ns;
+    let until_ns = first.until_ns.min(second.until_ns);
 
     let finding = LeaseViolation::TwoLockHolders {
-        first,
-        second,
+        first: first.client,
+        second: second.client,
         since: Seconds(from_ns),
         until: Seconds(until_ns),
     };
@@ -83,32 +100,40 @@ fn check_lock_holders(trace: &Trace) -> Option<Violation> {
     })
 }
 
-/// Finds the first time at which two nodes both believe that they hold the same lease.
-fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
+/// Returns the leader tenures, sorted by their start. Each ends early if the node believes that its lease has expired,
+/// or at the first clock fault.
+fn leased_tenures(trace: &Trace, first_clock_fault_ns: u64) -> Vec<LeaderTenure> {
     // For each node, the intervals of simulated time during which the node believed that it held a valid lease from any
     // grantor.
-    let mut claims: BTreeMap<HostId, Vec<(u64, u64)>> = BTreeMap::new();
+    let mut claims: BTreeMap<HostId, Vec<Range<u64>>> = BTreeMap::new();
     for event in &trace.events {
         if let EventKind::Leased { local_ns, until_ns, .. } = event.kind {
             let expiry_ns = event.t_ns.saturating_add(until_ns.saturating_sub(local_ns));
-            claims.entry(event.host).or_default().push((event.t_ns, expiry_ns));
+            claims.entry(event.host).or_default().push(event.t_ns..expiry_ns);
         }
     }
-    let believed_tenure = |tenure: LeaderTenure| {
+
+    let mut leased = tenures(trace);
+    leased.retain(|tenure| claims.contains_key(&tenure.node));
+    for tenure in &mut leased {
         let mut valid_until_ns = 0;
-        for (at_ns, expiry_ns) in claims.get(&tenure.node)? {
-            if *at_ns > valid_until_ns.max(tenure.from_ns) {
+        for claim in &claims[&tenure.node] {
+            let follows_gap = claim.start > valid_until_ns.max(tenure.from_ns);
+            if follows_gap {
                 break;
             }
-            valid_until_ns = valid_until_ns.max(*expiry_ns);
+            valid_until_ns = valid_until_ns.max(claim.end);
         }
-        Some(LeaderTenure {
-            until_ns: tenure.until_ns.min(valid_until_ns).min(first_clock_fault_ns),
-            ..tenure
-        })
-    };
-    let mut beliefs: Vec<LeaderTenure> = tenures(trace).into_iter().filter_map(believed_tenure).collect();
-    beliefs.sort_by_key(|belief| belief.from_ns);
+        tenure.until_ns = tenure.until_ns.min(valid_until_ns).min(first_clock_fault_ns);
+    }
+
+    leased.sort_by_key(|tenure| tenure.from_ns);
+    leased
+}
+
+/// Finds the first time at which two nodes both believe that they hold the same lease.
+fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
+    let beliefs = leased_tenures(trace, first_clock_fault_ns);
     let (first, second) = beliefs.iter().enumerate().find_map(|(at, second)| {
         let is_rival = |first: &&LeaderTenure| first.scope == second.scope && first.node != second.node;
         let rival = beliefs[..at]
@@ -117,6 +142,7 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
             .find(|first| first.until_ns.min(second.until_ns) > second.from_ns)?;
         Some((rival, second))
     })?;
+
     let until_ns = first.until_ns.min(second.until_ns);
     let finding = LeaseViolation::TwoLeaseHolders {
         first: trace.name(first.node).to_string(),
@@ -138,9 +164,17 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
     })
 }
 
+/// The most that a grantor guarantees to the holder of its lease.
+struct Guarantee {
+    holder: HostId,
+    length_ns: u64,
+    /// The latest possible expiry, in simulated time.
+    expiry_ns: u64,
+}
+
+/// Finds the first holder that relies on a lease for longer than its grantor honours it.
 fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
-    // For each grantor: the holder, the lease duration, and the latest possible expiry in simulated time.
-    let mut grants: BTreeMap<HostId, (HostId, u64, u64)> = BTreeMap::new();
+    let mut by_grantor: BTreeMap<HostId, Guarantee> = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
             EventKind::Lease {
@@ -149,36 +183,38 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
                 let length_ns = until_ns.saturating_sub(local_ns);
                 // Renewals are recorded only in steps, so allow for one unrecorded step.
                 let length_ns = length_ns.saturating_add(length_ns / RECORDS_PER_LEASE);
-                grants.insert(event.host, (to, length_ns, event.t_ns.saturating_add(length_ns)));
+                let guarantee = Guarantee {
+                    holder: to,
+                    length_ns,
+                    expiry_ns: event.t_ns.saturating_add(length_ns),
+                };
+                by_grantor.insert(event.host, guarantee);
             }
             // Ignore a lease that has already expired, for example because the node was paused.
             EventKind::Leased { by, local_ns, until_ns } if local_ns < until_ns => {
-                let Some((holder, length_ns, expiry_ns)) = grants.get(&by).filter(|(holder, ..)| *holder == event.host)
-                else {
+                let holder = event.host;
+                let Some(guarantee) = by_grantor.get(&by).filter(|guarantee| guarantee.holder == holder) else {
                     continue;
                 };
-                let remaining_ns = until_ns - local_ns;
+
+                // After a clock fault, only the lease's duration is a valid bound.
                 let honoured_ns = if event.t_ns < first_clock_fault_ns {
-                    expiry_ns.saturating_sub(event.t_ns)
+                    guarantee.expiry_ns.saturating_sub(event.t_ns)
                 } else {
-                    *length_ns
+                    guarantee.length_ns
                 };
+                let remaining_ns = until_ns - local_ns;
                 if remaining_ns <= honoured_ns {
                     continue;
                 }
+
                 let finding = LeaseViolation::Overestimated {
                     time: Seconds(event.t_ns),
-                    holder: *holder,
+                    holder,
                     excess: Seconds(remaining_ns - honoured_ns),
                     grantor: by,
                 };
-                return Some(Violation::from_event(
-                    CheckName::LeaseExclusivity,
-                    event,
-                    &[*holder, by],
-                    &[],
-                    finding,
-                ));
+                return Some(violation(event, &[holder, by], &[], finding));
             }
             _ => {}
         }
@@ -186,87 +222,132 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
     None
 }
 
+/// Finds the first grantor that grants a lease, or is willing to, while its previous one is valid.
 fn check_grantors(trace: &Trace) -> Option<Violation> {
-    let mut granted: BTreeMap<HostId, Grant> = BTreeMap::new();
-    // Maps each grantor to its previous lease until the grantor has notified the new holder. If the grantor restarts
-    // before then, the previous lease is restored.
-    let mut previous: BTreeMap<HostId, Option<Grant>> = BTreeMap::new();
+    let mut grantors: BTreeMap<HostId, Grantor> = BTreeMap::new();
     for event in &trace.events {
-        let host = event.host;
-        let (to, term, requested, local_ns, until_ns) = match event.kind {
+        match event.kind {
             EventKind::Lease {
                 to,
                 term,
                 requested,
                 local_ns,
                 until_ns,
-            } => (to, term, requested, local_ns, until_ns),
-            EventKind::Send { to, class, .. } => {
-                if class == class.reply() && granted.get(&host).is_some_and(|(holder, ..)| *holder == to) {
-                    previous.remove(&host);
-                }
-                continue;
-            }
-            EventKind::Start => {
-                if let Some(last) = previous.remove(&host) {
-                    granted.remove(&host);
-                    if let Some(last) = last {
-                        granted.insert(host, last);
-                    }
-                }
-                continue;
-            }
-            _ => continue,
-        };
-        if to == HostId::WORLD {
-            let free_ns = until_ns.max(local_ns);
-            if let Some((holder, holder_term, expiry_ns)) =
-                granted.get(&host).filter(|(.., expiry_ns)| free_ns < *expiry_ns)
-            {
-                let finding = LeaseViolation::ForgottenInRestart {
-                    grantor: host,
-                    time: Seconds(event.t_ns),
-                    remaining: Seconds(expiry_ns - free_ns),
-                    holder: *holder,
+            } => {
+                let grantor = grantors.entry(event.host).or_default();
+                let grant = Grant {
+                    holder: to,
+                    term,
+                    requested,
+                    start_ns: local_ns,
+                    expiry_ns: until_ns,
                 };
-                return Some(Violation::from_event(
-                    CheckName::LeaseExclusivity,
-                    event,
-                    &[host, *holder],
-                    &[*holder_term],
-                    finding,
-                ));
+
+                // With a lease to nobody, a starting process reports when it would first grant one.
+                let violation = if to == HostId::WORLD {
+                    grantor.check_restart(event, until_ns.max(local_ns))
+                } else {
+                    grantor.record_grant(event, grant)
+                };
+                if violation.is_some() {
+                    return violation;
+                }
             }
-            continue;
+            EventKind::Send { to, class, .. } if class == class.reply() => {
+                if let Some(grantor) = grantors.get_mut(&event.host) {
+                    grantor.record_reply(to);
+                }
+            }
+            EventKind::Start => grantors.entry(event.host).or_default().restart(),
+            _ => {}
         }
-        let is_release = !requested && until_ns <= local_ns;
-        if is_release && granted.get(&host).is_some_and(|(holder, ..)| *holder != to) {
-            continue;
-        }
-        let last = granted.insert(host, (to, term, until_ns));
-        if last.is_none_or(|(holder, ..)| holder != to) {
-            previous.entry(host).or_insert(last);
-        }
-        let is_early = |(holder, _, expiry_ns): &Grant| requested && *holder != to && local_ns < *expiry_ns;
-        let Some((holder, holder_term, expiry_ns)) = last.filter(is_early) else {
-            continue;
-        };
-        let finding = LeaseViolation::GrantedEarly {
-            grantor: host,
-            to,
-            time: Seconds(event.t_ns),
-            holder,
-            remaining: Seconds(expiry_ns - local_ns),
-        };
-        return Some(Violation::from_event(
-            CheckName::LeaseExclusivity,
-            event,
-            &[host, holder, to],
-            &[holder_term, term],
-            finding,
-        ));
     }
     None
+}
+
+/// A lease, with times on the grantor's clock.
+#[derive(Clone, Copy)]
+struct Grant {
+    holder: HostId,
+    term: u64,
+    /// Whether the holder requested the lease.
+    requested: bool,
+    start_ns: u64,
+    expiry_ns: u64,
+}
+
+/// The leases that one node has granted.
+#[derive(Default)]
+struct Grantor {
+    current: Option<Grant>,
+    /// The earlier value of `current`, until the new holder has been notified. A restart before then restores it.
+    rollback: Option<Option<Grant>>,
+}
+
+impl Grantor {
+    fn record_reply(&mut self, to: HostId) {
+        if self.current.is_some_and(|grant| grant.holder == to) {
+            self.rollback = None;
+        }
+    }
+
+    fn restart(&mut self) {
+        if let Some(earlier) = self.rollback.take() {
+            self.current = earlier;
+        }
+    }
+
+    /// Checks that the current lease expires by `free_ns`, from which the restarted grantor would grant another.
+    fn check_restart(&self, event: &Event, free_ns: u64) -> Option<Violation> {
+        let grant = self.current?;
+        if grant.expiry_ns <= free_ns {
+            return None;
+        }
+
+        let finding = LeaseViolation::ForgottenInRestart {
+            grantor: event.host,
+            time: Seconds(event.t_ns),
+            remaining: Seconds(grant.expiry_ns - free_ns),
+            holder: grant.holder,
+        };
+        Some(violation(event, &[event.host, grant.holder], &[grant.term], finding))
+    }
+
+    /// Records `grant`, and returns a violation if it was requested while another node's lease is valid.
+    fn record_grant(&mut self, event: &Event, grant: Grant) -> Option<Violation> {
+        let rival = self.current.filter(|current| current.holder != grant.holder);
+
+        // Only the holder can release a lease.
+        let is_release = !grant.requested && grant.expiry_ns <= grant.start_ns;
+        if is_release && rival.is_some() {
+            return None;
+        }
+
+        let is_new_holder = rival.is_some() || self.current.is_none();
+        if is_new_holder && self.rollback.is_none() {
+            self.rollback = Some(self.current);
+        }
+        self.current = Some(grant);
+
+        let rival = rival?;
+        if !grant.requested || rival.expiry_ns <= grant.start_ns {
+            return None;
+        }
+
+        let finding = LeaseViolation::GrantedEarly {
+            grantor: event.host,
+            to: grant.holder,
+            time: Seconds(event.t_ns),
+            holder: rival.holder,
+            remaining: Seconds(rival.expiry_ns - grant.start_ns),
+        };
+        let nodes = [event.host, rival.holder, grant.holder];
+        Some(violation(event, &nodes, &[rival.term, grant.term], finding))
+    }
+}
+
+fn violation(event: &Event, nodes: &[HostId], terms: &[u64], finding: LeaseViolation) -> Violation {
+    Violation::from_event(CheckName::LeaseExclusivity, event, nodes, terms, finding)
 }
 
 /// A violation of lease exclusivity.
@@ -323,61 +404,68 @@ impl Finding for LeaseViolation {}
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_trace::{Event, KeyScope, MessageId, MessageKind, Role};
+    use schism_trace::{KeyScope, MessageId, MessageKind, Role};
 
-    /// Checks a sequence of grants by n3, each given as `(holder, requested, start, expiry)`.
-    fn check_grants(grants: &[(u16, bool, u64, u64)]) -> Option<Certificate> {
-        let events = grants
-            .iter()
-            .enumerate()
-            .map(|(at, (to, requested, local_ns, until_ns))| {
-                let (to, term, requested, local_ns, until_ns) =
-                    (HostId(*to), at as u64, *requested, *local_ns, *until_ns);
-                let kind = EventKind::Lease {
-                    to,
-                    term,
-                    requested,
-                    local_ns,
-                    until_ns,
-                };
-                Event {
-                    t_ns: at as u64,
-                    host: HostId(3),
-                    seq: at as u32,
-                    kind,
-                }
-            });
-        check(
-            &Trace {
-                events: events.collect(),
-                ..Trace::default()
-            },
-            u64::MAX,
-        )
-        .map(|violation| violation.certificate)
+    fn requested(holder: u16, span_ns: Range<u64>) -> Grant {
+        Grant {
+            holder: HostId(holder),
+            term: 0,
+            requested: true,
+            start_ns: span_ns.start,
+            expiry_ns: span_ns.end,
+        }
+    }
+
+    fn unrequested(holder: u16, start_ns: u64, expiry_ns: u64) -> Grant {
+        Grant {
+            requested: false,
+            ..requested(holder, start_ns..expiry_ns)
+        }
+    }
+
+    /// Creates the report of a grantor that starts at `start_ns` and would grant a lease from `free_ns`.
+    fn restarted(start_ns: u64, free_ns: u64) -> Grant {
+        unrequested(0, start_ns, free_ns)
+    }
+
+    /// Checks a sequence of grants by n3. The position of each is its time and its term.
+    fn check_grants(grants: &[Grant]) -> Option<Certificate> {
+        let steps = (0..).zip(grants).map(|(at, grant)| {
+            let kind = EventKind::Lease {
+                to: grant.holder,
+                term: at,
+                requested: grant.requested,
+                local_ns: grant.start_ns,
+                until_ns: grant.expiry_ns,
+            };
+            (at, 3, kind)
+        });
+        check(&crate::test_trace(3, steps), u64::MAX).map(|violation| violation.certificate)
     }
 
     #[test]
     fn lease_must_expire_before_next_grant() {
         let overlaps = |grants: &[_]| check_grants(grants).is_some();
-        let first = [(1, true, 0, 10), (1, false, 5, 15)];
+        let first = [requested(1, 0..10), unrequested(1, 5, 15)];
         let after = |next| overlaps(&[&first[..], &[next]].concat());
-        assert!(!after((2, true, 15, 25)), "the first lease has expired");
-        assert!(after((2, true, 14, 24)));
+
+        assert!(!after(requested(2, 15..25)), "the first lease has expired");
+        assert!(after(requested(2, 14..24)));
         assert!(
-            !after((2, false, 14, 24)),
+            !after(unrequested(2, 14, 24)),
             "a node may follow a leader that has leases from other nodes"
         );
+
         assert!(
-            !overlaps(&[(1, true, 0, 10), (1, false, 5, 5), (2, true, 6, 16)]),
+            !overlaps(&[requested(1, 0..10), unrequested(1, 5, 5), requested(2, 6..16)]),
             "the holder released the lease"
         );
         assert!(
-            overlaps(&[(1, true, 0, 10), (2, false, 5, 0), (2, true, 6, 16)]),
+            overlaps(&[requested(1, 0..10), unrequested(2, 5, 0), requested(2, 6..16)]),
             "only the holder can release a lease"
         );
         assert!(
-            overlaps(&[(1, true, 0, 10), (3, true, 6, 16)]),
+            overlaps(&[requested(1, 0..10), requested(3, 6..16)]),
             "n3 grants itself a lease"
         );
     }
@@ -410,7 +498,9 @@ mod tests {
             let trace = crate::test_trace(3, (0..).zip(steps).map(|(t_ns, kind)| (t_ns, 3, *kind)));
             check(&trace, u64::MAX).is_some()
         };
-        let (first, again) = (lease(1, true, 0), lease(1, true, 13));
+
+        let first = lease(1, true, 0);
+        let again = lease(1, true, 13);
         for is_requested in [true, false] {
             let second = lease(2, is_requested, 12);
             assert!(
@@ -430,6 +520,7 @@ mod tests {
                 again
             ]));
         }
+
         assert!(
             overlaps(&[
                 first,
@@ -445,17 +536,19 @@ mod tests {
     /// n3 grants n1 a lease until time 10 and restarts at time 4.
     #[test]
     fn restarted_grantor_must_honour_earlier_lease() {
-        let starts = |free_ns| check_grants(&[(1, true, 0, 10), (0, false, 4, free_ns)]);
-        assert!(starts(10).is_none() && starts(14).is_none());
+        let starts = |free_ns| check_grants(&[requested(1, 0..10), restarted(4, free_ns)]);
+        assert!(starts(10).is_none());
+        assert!(starts(14).is_none());
         assert!(starts(9).is_some(), "this is a violation even before any request");
         assert!(starts(0).is_some());
-        assert!(check_grants(&[(0, false, 4, 0)]).is_none(), "no lease was granted");
+
+        assert!(check_grants(&[restarted(4, 0)]).is_none(), "no lease was granted");
         assert!(
-            check_grants(&[(1, true, 0, 10), (0, false, 11, 0)]).is_none(),
+            check_grants(&[requested(1, 0..10), restarted(11, 0)]).is_none(),
             "the lease has expired"
         );
         assert!(
-            check_grants(&[(1, true, 0, 10), (0, false, 4, 14), (2, true, 9, 19)]).is_some(),
+            check_grants(&[requested(1, 0..10), restarted(4, 14), requested(2, 9..19)]).is_some(),
             "the grantor must wait as long as it announced"
         );
     }
@@ -464,7 +557,7 @@ mod tests {
     #[test]
     fn holder_must_not_outlast_grant() {
         const MS: u64 = 1_000_000;
-        let is_late = |until_ms: u64, clocks_ms: u64| {
+        let is_late = |until_ms: u64, clock_fault_ms: u64| {
             let grant = EventKind::Lease {
                 to: HostId(1),
                 term: 1,
@@ -477,28 +570,18 @@ mod tests {
                 local_ns: 8100 * MS,
                 until_ns: (7000 + until_ms) * MS,
             };
-            let event = |t_ms, host, kind| Event {
-                t_ns: t_ms * MS,
-                host: HostId(host),
-                seq: 0,
-                kind,
-            };
-            let events = vec![event(1000, 3, grant), event(1100, 1, leased)];
-            check(
-                &Trace {
-                    events,
-                    ..Trace::default()
-                },
-                clocks_ms * MS,
-            )
-            .is_some()
+            let trace = crate::test_trace(3, [(1000 * MS, 3, grant), (1100 * MS, 1, leased)]);
+            check(&trace, clock_fault_ms * MS).is_some()
         };
+
         assert!(!is_late(1790, 2000));
         assert!(!is_late(1900, 2000), "n3 may have renewed the lease since");
         assert!(is_late(1901, 2000));
+
         assert!(!is_late(1901, 1050), "clocks are not compared after a clock fault");
+        assert!(!is_late(2000, 1050));
         assert!(
-            !is_late(2000, 1050) && is_late(2001, 1050),
+            is_late(2001, 1050),
             "the remaining time never exceeds the lease duration"
         );
     }
@@ -524,27 +607,15 @@ mod tests {
                 (from_ns, 2, lead(Role::Leader)),
                 (99, 3, EventKind::Start),
             ]);
-            let event = |(t_ns, host, kind)| Event {
-                t_ns,
-                host: HostId(host),
-                seq: 0,
-                kind,
-            };
-            let events = events.into_iter().map(event).collect();
-            let names = ["world", "n1", "n2", "n3"].map(str::to_owned).to_vec();
-            check_mutual_exclusion(
-                &Trace {
-                    names,
-                    events,
-                    ..Trace::default()
-                },
-                first_clock_fault_ns,
-            )
-            .map(|violation| violation.certificate)
+            let trace = crate::test_trace(3, events);
+            check_mutual_exclusion(&trace, first_clock_fault_ns).map(|violation| violation.certificate)
         };
+
         let certificate = violation(49, &[], u64::MAX).unwrap();
-        assert_eq!((certificate.since_ns, certificate.at_ns), (Some(49), Some(50)));
+        assert_eq!(certificate.since_ns, Some(49));
+        assert_eq!(certificate.at_ns, Some(50));
         assert_eq!(certificate.nodes, [HostId(1), HostId(2)]);
+
         assert_eq!(
             violation(50, &[], u64::MAX),
             None,
@@ -569,13 +640,18 @@ mod tests {
 
     #[test]
     fn certificate_reports_remaining_lease_time() {
-        let certificate =
-            check_grants(&[(1, true, 0, 9_000_000_000), (2, true, 2_500_000_000, 11_500_000_000)]).unwrap();
+        let certificate = check_grants(&[
+            requested(1, 0..9_000_000_000),
+            requested(2, 2_500_000_000..11_500_000_000),
+        ])
+        .unwrap();
+
         assert_eq!(
             certificate.to_string(),
             "n3 granted n2 a lease at 0.000 s while its lease to n1 had 6.500 s remaining on its own clock"
         );
         assert_eq!(certificate.nodes, [3, 1, 2].map(HostId));
-        assert_eq!((certificate.terms, certificate.at_ns), (vec![0, 1], Some(1)));
+        assert_eq!(certificate.terms, [0, 1]);
+        assert_eq!(certificate.at_ns, Some(1));
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! A lock need not be fair. If all writes are compare-and-sets, a rejection therefore counts once any has succeeded.
 
-use super::{AnyFinding, Certificate, CheckName, Finding, Seconds, Violation, replica_convergence};
+use super::{Certificate, CheckName, Finding, Seconds, Violation, replica_convergence};
 use crate::history::History;
 use schism_trace::kv::Op;
 use schism_trace::{HostSet, Trace};
@@ -45,104 +45,146 @@ pub struct LivenessReport {
 
 /// A client's first attempt and first acknowledgement after the last fault, for one kind of operation.
 #[derive(Debug, Clone, Copy, Default)]
-struct ClientProgress {
+struct Progress {
     first_attempt_ns: Option<u64>,
     first_ack_ns: Option<u64>,
 }
 
-/// Checks liveness; `trace` is used only for the replicas' final states.
-pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> LivenessReport {
-    let mut clients: BTreeMap<u32, [ClientProgress; 2]> = BTreeMap::new();
-    let writes = || {
-        history
-            .operations
-            .iter()
-            .filter(|operation| operation.start_ns >= params.last_fault_end_ns && operation.op.is_write())
-    };
-    let is_lock = writes().all(|write| matches!(write.op, Op::Cas { .. }));
-    let grant_ns = writes()
-        .filter(|write| is_lock && write.is_acknowledged_write())
-        .map(|write| write.end_ns)
-        .min();
-    for operation in &history.operations {
-        let clients = clients.entry(operation.client).or_default();
-        if operation.start_ns < params.last_fault_end_ns {
-            continue;
-        }
-        let is_get = matches!(operation.op, Op::Get { .. });
-        let progress = &mut clients[usize::from(is_get)];
+impl Progress {
+    /// Records an operation, and the time at which it was served, if it was.
+    fn record(&mut self, start_ns: u64, served_ns: Option<u64>) {
         let earliest = |known: Option<u64>, new: u64| Some(known.map_or(new, |known| known.min(new)));
-        progress.first_attempt_ns = earliest(progress.first_attempt_ns, operation.start_ns);
-        if is_get && operation.outcome().is_some() || operation.is_acknowledged_write() {
-            progress.first_ack_ns = earliest(progress.first_ack_ns, operation.end_ns);
-        } else if let Some(grant_ns) = grant_ns.filter(|_| operation.outcome().is_some()) {
-            progress.first_ack_ns = earliest(progress.first_ack_ns, operation.end_ns.max(grant_ns));
+        self.first_attempt_ns = earliest(self.first_attempt_ns, start_ns);
+        if let Some(served_ns) = served_ns {
+            self.first_ack_ns = earliest(self.first_ack_ns, served_ns);
         }
     }
-    let in_time = |progress: &ClientProgress| {
-        progress
-            .first_attempt_ns
-            .zip(progress.first_ack_ns)
-            .is_some_and(|(attempted, acked)| acked <= attempted + params.limit_ns)
+
+    fn is_served_within(&self, limit_ns: u64) -> bool {
+        match (self.first_attempt_ns, self.first_ack_ns) {
+            (Some(attempt_ns), Some(ack_ns)) => ack_ns <= attempt_ns + limit_ns,
+            _ => false,
+        }
+    }
+}
+
+/// The progress of one client after the last fault.
+#[derive(Debug, Clone, Copy, Default)]
+struct ClientProgress {
+    writes: Progress,
+    gets: Progress,
+}
+
+/// Checks liveness; `trace` is used only for the replicas' final states.
+pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> LivenessReport {
+    let clients = progress_by_client(history, params.last_fault_end_ns);
+    let failure = match check_clients(&clients, params) {
+        Some(finding) => Some((CheckName::Liveness, finding.into())),
+        None if params.has_permanent_fault => None,
+        None => replica_convergence::check(trace, params.excused)
+            .map(|diverged| (CheckName::Convergence, diverged.certificate.finding)),
+    };
+
+    let mut report = LivenessReport {
+        live: failure.is_none(),
+        violation: None,
+        recovered_ns: recovery_time_ns(&clients, params),
+    };
+    if params.required
+        && let Some((check, finding)) = failure
+    {
+        let certificate = Certificate {
+            finding,
+            at_ns: Some(params.last_fault_end_ns + params.limit_ns),
+            ..Certificate::default()
+        };
+        report.violation = Some(Violation { check, certificate });
+    }
+    report
+}
+
+/// Returns the progress from `since_ns` on of every client that has invoked an operation at any time.
+fn progress_by_client(history: &History, since_ns: u64) -> BTreeMap<u32, ClientProgress> {
+    let grant_ns = first_lock_grant_ns(history, since_ns);
+
+    let mut clients: BTreeMap<u32, ClientProgress> = BTreeMap::new();
+    for operation in &history.operations {
+        let client = clients.entry(operation.client).or_default();
+        if operation.start_ns < since_ns {
+            continue;
+        }
+
+        let is_get = matches!(operation.op, Op::Get { .. });
+        let served_ns = if operation.outcome().is_none() {
+            None
+        } else if is_get || operation.is_acknowledged_write() {
+            Some(operation.end_ns)
+        } else {
+            // A lock need not be fair, so a rejection counts once any client has been granted the lock.
+            grant_ns.map(|grant_ns| operation.end_ns.max(grant_ns))
+        };
+
+        let progress = if is_get { &mut client.gets } else { &mut client.writes };
+        progress.record(operation.start_ns, served_ns);
+    }
+    clients
+}
+
+/// Returns the time of the first successful write from `since_ns` on, if all of these writes are compare-and-sets.
+fn first_lock_grant_ns(history: &History, since_ns: u64) -> Option<u64> {
+    let writes = history
+        .operations
+        .iter()
+        .filter(|operation| operation.start_ns >= since_ns && operation.op.is_write());
+    let is_lock = writes.clone().all(|write| matches!(write.op, Op::Cas { .. }));
+    if !is_lock {
+        return None;
+    }
+
+    let grants = writes.filter(|write| write.is_acknowledged_write());
+    grants.map(|grant| grant.end_ns).min()
+}
+
+/// Returns a violation unless every client had a write and a get acknowledged in time.
+fn check_clients(clients: &BTreeMap<u32, ClientProgress>, params: &LivenessParams) -> Option<LivenessViolation> {
+    let is_served = |client: &ClientProgress| {
+        client.writes.is_served_within(params.limit_ns) && client.gets.is_served_within(params.limit_ns)
     };
     let unserved: Vec<u32> = clients
         .iter()
-        .filter(|(_, clients)| !clients.iter().all(in_time))
+        .filter(|(_, progress)| !is_served(progress))
         .map(|(client, _)| *client)
         .collect();
     let inactive = (params.clients as usize).saturating_sub(clients.len());
 
-    let finding = match (unserved.first(), inactive) {
-        (Some(&client), _) => Some(AnyFinding::from(LivenessViolation::UnservedClients {
+    match unserved.first() {
+        Some(&client) => Some(LivenessViolation::UnservedClients {
             count: unserved.len() + inactive,
             clients: params.clients.max(clients.len() as u32),
             client,
             params: *params,
-        })),
-        (None, 1..) => Some(
-            LivenessViolation::InactiveClients {
-                count: inactive,
-                clients: params.clients,
-            }
-            .into(),
-        ),
-        (None, 0) if params.has_permanent_fault => None,
-        (None, 0) => replica_convergence::check(trace, params.excused).map(|diverged| diverged.certificate.finding),
-    };
+        }),
+        None if inactive > 0 => Some(LivenessViolation::InactiveClients {
+            count: inactive,
+            clients: params.clients,
+        }),
+        None => None,
+    }
+}
 
-    let acks = clients.values().flatten().map(|progress| progress.first_ack_ns);
-    let last_ack = acks
-        .collect::<Option<Vec<u64>>>()
-        .and_then(|acks| acks.into_iter().max());
-    let recovered_ns = last_ack
-        .filter(|_| inactive == 0)
-        .map(|ack| ack - params.last_fault_end_ns);
-    let live = finding.is_none();
-    if !params.required {
-        return LivenessReport {
-            live,
-            violation: None,
-            recovered_ns,
-        };
+/// Computes [`LivenessReport::recovered_ns`].
+fn recovery_time_ns(clients: &BTreeMap<u32, ClientProgress>, params: &LivenessParams) -> Option<u64> {
+    if clients.is_empty() || clients.len() < params.clients as usize {
+        return None;
     }
 
-    let violation = finding.map(|finding| Violation {
-        check: if unserved.is_empty() && inactive == 0 {
-            CheckName::Convergence
-        } else {
-            CheckName::Liveness
-        },
-        certificate: Certificate {
-            finding,
-            at_ns: Some(params.last_fault_end_ns + params.limit_ns),
-            ..Certificate::default()
-        },
-    });
-    LivenessReport {
-        live,
-        violation,
-        recovered_ns,
+    let mut last_ack_ns = 0;
+    for client in clients.values() {
+        let write_ns = client.writes.first_ack_ns?;
+        let get_ns = client.gets.first_ack_ns?;
+        last_ack_ns = last_ack_ns.max(write_ns).max(get_ns);
     }
+    Some(last_ack_ns - params.last_fault_end_ns)
 }
 
 /// A failure to serve clients after the faults.
@@ -186,8 +228,9 @@ fn describe_circumstances(params: &LivenessParams) -> &'static str {
 mod tests {
     use super::*;
     use crate::history::{Operation, OperationStatus};
-    use schism_trace::kv::{Key, RequestId, Response};
-    use schism_trace::{Event, EventKind, HostId};
+    use schism_trace::EventKind;
+    use schism_trace::kv::{Key, Response};
+    use std::ops::Range;
 
     const PARAMS: LivenessParams = LivenessParams {
         last_fault_end_ns: 100,
@@ -198,63 +241,38 @@ mod tests {
         excused: HostSet::EMPTY,
     };
 
-    /// Creates a put of `client` if `write` is set, and a get otherwise.
-    fn operation(client: u32, write: bool, start_ns: u64, end_ns: u64, acked: bool) -> Operation {
-        let key = Key(1);
-        let (op, outcome) = if write {
-            (Op::Put { key, value: start_ns }, Response::Done)
-        } else {
-            (Op::Get { key }, Response::Value(None))
-        };
-        let status = if acked {
-            OperationStatus::Ok { outcome, by: None }
-        } else {
-            OperationStatus::Info
-        };
-        let request_id = RequestId {
-            session: 0,
-            sequence: 0,
-        };
+    const KEY: Key = Key(1);
+
+    fn acknowledged(client: u32, op: Op, span_ns: Range<u64>, outcome: Response) -> Operation {
+        Operation::new(client, op, span_ns, OperationStatus::Ok { outcome, by: None })
+    }
+
+    fn put(client: u32, span_ns: Range<u64>) -> Operation {
+        let value = span_ns.start;
+        acknowledged(client, Op::Put { key: KEY, value }, span_ns, Response::Done)
+    }
+
+    fn get(client: u32, span_ns: Range<u64>) -> Operation {
+        acknowledged(client, Op::Get { key: KEY }, span_ns, Response::Value(None))
+    }
+
+    fn timed_out(operation: Operation) -> Operation {
         Operation {
-            id: 0,
-            client,
-            request_id,
-            op,
-            planned_ns: start_ns,
-            start_ns,
-            end_ns,
-            status,
-            attempts: 1,
+            status: OperationStatus::Info,
+            ..operation
         }
     }
 
     fn served(client: u32) -> [Operation; 2] {
-        [
-            operation(client, true, 120, 130, true),
-            operation(client, false, 130, 140, true),
-        ]
+        [put(client, 120..130), get(client, 130..140)]
     }
 
     fn run_check(operations: &[Operation], states: [u64; 2], params: &LivenessParams) -> LivenessReport {
-        let finals = states.iter().enumerate().map(|(index, state)| Event {
-            t_ns: 500,
-            host: HostId(index as u16 + 1),
-            seq: 0,
-            kind: EventKind::Final { state: *state },
-        });
-        let trace = Trace {
-            names: Vec::new(),
-            nodes: 2,
-            events: finals.collect(),
-            ..Trace::default()
-        };
-        check(
-            &History {
-                operations: operations.to_vec(),
-            },
-            &trace,
-            params,
-        )
+        let finals = (1..)
+            .zip(states)
+            .map(|(node, state)| (500, node, EventKind::Final { state }));
+        let operations = operations.to_vec();
+        check(&History { operations }, &crate::test_trace(2, finals), params)
     }
 
     #[test]
@@ -268,17 +286,20 @@ mod tests {
                 recovered_ns: Some(40)
             }
         );
-        let retried = [&[operation(0, true, 101, 119, false)][..], &served(0), &served(1)].concat();
+
+        let retried = [&[timed_out(put(0, 101..119))][..], &served(0), &served(1)].concat();
         assert!(
             run_check(&retried, [7, 7], &PARAMS).live,
             "a failed attempt is allowed if another succeeds in time"
         );
-        let idle = [operation(0, true, 400, 410, true), operation(0, false, 410, 420, true)];
+
+        let idle = [put(0, 400..410), get(0, 410..420)];
         assert!(
             run_check(&[idle, served(1)].concat(), [7, 7], &PARAMS).live,
             "the limit runs from the client's first attempt"
         );
-        let at_limit = [operation(0, true, 100, 150, true), operation(0, false, 100, 110, true)];
+
+        let at_limit = [put(0, 100..150), get(0, 100..110)];
         assert!(
             run_check(&[at_limit, served(1)].concat(), [7, 7], &PARAMS).live,
             "both bounds are inclusive"
@@ -287,27 +308,26 @@ mod tests {
 
     #[test]
     fn client_not_served_in_time_is_a_violation() {
-        let late = [operation(0, true, 101, 119, false), operation(0, true, 140, 160, true)];
-        let late = [&late[..], &[operation(0, false, 120, 130, true)], &served(1)].concat();
+        let late = [timed_out(put(0, 101..119)), put(0, 140..160)];
+        let late = [&late[..], &[get(0, 120..130)], &served(1)].concat();
         let cases = [
-            (
-                "only one kind",
-                [&served(0)[..], &[operation(1, true, 120, 130, true)]].concat(),
-            ),
+            ("only one kind", [&served(0)[..], &[put(1, 120..130)]].concat()),
             ("late write", late),
             (
                 "unacknowledged get",
-                [&served(0)[..], &served(1)[..1], &[operation(1, false, 120, 130, false)]].concat(),
+                [&served(0)[..], &served(1)[..1], &[timed_out(get(1, 120..130))]].concat(),
             ),
             (
                 "before the fault ended",
-                [&served(0)[..], &served(1)[..1], &[operation(1, false, 99, 130, true)]].concat(),
+                [&served(0)[..], &served(1)[..1], &[get(1, 99..130)]].concat(),
             ),
             ("client without operations", served(0).to_vec()),
         ];
+
         for (name, operations) in cases {
             let report = run_check(&operations, [7, 7], &PARAMS);
-            assert!(!report.live && report.violation.is_some(), "{name}");
+            assert!(!report.live, "{name}");
+            assert!(report.violation.is_some(), "{name}");
         }
     }
 
@@ -315,15 +335,14 @@ mod tests {
     fn diverged_replicas_are_a_violation_only_if_liveness_is_required() {
         let operations = [served(0), served(1)].concat();
         assert!(run_check(&operations, [7, 8], &PARAMS).violation.is_some());
-        let report = run_check(
-            &operations,
-            [7, 8],
-            &LivenessParams {
-                required: false,
-                ..PARAMS
-            },
-        );
-        assert!(!report.live && report.violation.is_none());
+
+        let optional = LivenessParams {
+            required: false,
+            ..PARAMS
+        };
+        let report = run_check(&operations, [7, 8], &optional);
+        assert!(!report.live);
+        assert!(report.violation.is_none());
     }
 
     #[test]
@@ -334,10 +353,8 @@ mod tests {
             clients: 5,
             ..PARAMS
         };
-        let operations = [
-            operation(1, true, 4_000_000_000, 4_000_000_001, false),
-            operation(2, true, 0, 1, true),
-        ];
+        let operations = [timed_out(put(1, 4_000_000_000..4_000_000_001)), put(2, 0..1)];
+
         let Certificate { finding, at_ns, .. } = run_check(&operations, [7, 7], &params).violation.unwrap().certificate;
         let explanation = finding.to_string();
         assert_eq!(
@@ -350,17 +367,15 @@ mod tests {
 
     #[test]
     fn lock_must_be_granted_to_some_client() {
-        let acquire = |client, outcome| Operation {
-            op: Op::Cas {
-                key: Key(1),
-                expected: None,
-                new: 1,
-            },
-            status: OperationStatus::Ok { outcome, by: None },
-            ..operation(client, true, 110, 120, true)
+        let cas = Op::Cas {
+            key: KEY,
+            expected: None,
+            new: 1,
         };
+        let acquire = |client, outcome| acknowledged(client, cas, 110..120, outcome);
+
         for (outcome, is_live) in [(Response::Swapped, true), (Response::Unmatched, false)] {
-            let reads = [0, 1].map(|client| operation(client, false, 100, 105, true));
+            let reads = [0, 1].map(|client| get(client, 100..105));
             let operations = [&reads[..], &[acquire(0, outcome), acquire(1, Response::Unmatched)]].concat();
             assert_eq!(check(&History { operations }, &Trace::default(), &PARAMS).live, is_live);
         }

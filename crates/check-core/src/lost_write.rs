@@ -37,6 +37,7 @@ pub fn check(history: &History, names: OperationNames) -> Vec<Violation> {
     for operation in &history.operations {
         keys.entry(operation.key()).or_default().push(operation);
     }
+
     let mut lost: Vec<(&Operation, &Operation)> = keys
         .into_values()
         .flat_map(|operations| find_lost_writes(&operations))
@@ -53,23 +54,31 @@ pub fn check(history: &History, names: OperationNames) -> Vec<Violation> {
 /// may have lagged. That is not the node that acknowledged the write, nor one that had acknowledged a later write, nor
 /// one that *took over*: it acknowledged its first write in that period.
 pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
-    let find = |id: &u32| history.operations.iter().find(|operation| operation.id == *id);
-    let [Some(write), Some(proof)] = [0, 1].map(|index| violation.certificate.operations.get(index).and_then(find))
-    else {
-        return false;
+    let involved = |position: usize| {
+        let id = *violation.certificate.operations.get(position)?;
+        history.operations.iter().find(|operation| operation.id == id)
     };
-    let node = |operation: &Operation| operation.acknowledger().map(|by| by.node);
-    let on_key = Vec::from_iter(history.operations.iter().filter(|other| other.key() == write.key()));
+    let Some(write) = involved(0) else { return false };
+    let Some(proof) = involved(1) else { return false };
+    let on_key: Vec<&Operation> = history
+        .operations
+        .iter()
+        .filter(|other| other.key() == write.key())
+        .collect();
     let Some(families) = ValueFamilies::new(&on_key) else {
         return false;
     };
+
     let observers = on_key
         .iter()
         .filter(|other| other.start_ns >= proof.start_ns && other.observed_value().is_some());
     let (stale, newer): (Vec<&Operation>, Vec<_>) = observers.copied().partition(|other| families.misses(write, other));
-    let (later, earlier): (Vec<&Operation>, Vec<_>) = (history.operations.iter())
+    let (later, earlier): (Vec<&Operation>, Vec<_>) = history
+        .operations
+        .iter()
         .filter(|other| other.is_acknowledged_write())
         .partition(|other| other.start_ns > write.end_ns);
+
     // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
     let overwrites = later.iter().filter(|other| other.key() == write.key()).chain(&newer);
     let until_ns = overwrites
@@ -77,8 +86,11 @@ pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
         .min()
         .unwrap_or(u64::MAX)
         .max(proof.end_ns);
-    let earlier_writers = BTreeSet::from_iter(earlier.into_iter().map(node));
+
+    let node = |operation: &Operation| operation.acknowledger().map(|by| by.node);
+    let earlier_writers: BTreeSet<_> = earlier.into_iter().map(node).collect();
     stale.into_iter().filter(|read| read.start_ns <= until_ns).all(|read| {
+        // A node that had acknowledged no earlier write takes over if it acknowledges one at any time in the period.
         let limit_ns = if earlier_writers.contains(&node(read)) {
             read.start_ns
         } else {
@@ -96,6 +108,7 @@ fn find_lost_writes<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a
     let Some(families) = ValueFamilies::new(operations) else {
         return Vec::new();
     };
+
     let writes = operations
         .iter()
         .copied()

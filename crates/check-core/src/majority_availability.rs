@@ -65,62 +65,38 @@ pub fn check(history: &History, trace: &Trace, params: &ConnectedMajorityParams)
         .find_map(|kind| check_kind(history, trace, params, kind))
 }
 
-/// Checks the operations of one kind.
+/// Returns a violation for the longest excessive outage of the operations of one kind.
 fn check_kind(
     history: &History,
     trace: &Trace,
     params: &ConnectedMajorityParams,
     kind: RequestKind,
 ) -> Option<Violation> {
-    // A cas that is rejected shows nothing about writes, unless there are no others, as for a lock.
-    let has_puts = history
-        .operations
-        .iter()
-        .any(|operation| matches!(operation.op, Op::Put { .. }));
-    let is_selected = |operation: &&Operation| match kind {
-        RequestKind::Write if has_puts && operation.outcome().is_some() => operation.is_acknowledged_write(),
-        RequestKind::Write => operation.op.is_write(),
-        RequestKind::Read => !operation.op.is_write(),
-        RequestKind::Any => true,
-    };
-    let outages = params.majorities.iter().flat_map(|majority| {
-        let is_from_reachable_client = |operation: &&Operation| {
-            let client_host = params.client_hosts.get(operation.client as usize);
-            client_host.is_some_and(|client_host| majority.clients.contains(*client_host))
+    let mut excessive = Vec::new();
+    for majority in params.majorities {
+        let is_reachable = |client: u32| {
+            let host = params.client_hosts.get(client as usize);
+            host.is_some_and(|host| majority.clients.contains(*host))
         };
-        let operations = Vec::from_iter(
-            history
-                .operations
-                .iter()
-                .filter(is_selected)
-                .filter(is_from_reachable_client),
-        );
-        let outages = find_outages(&operations, majority, params.limit_ns);
-        outages.into_iter().map(move |outage| (majority, outage))
-    });
-    let is_excessive = |outage: &Outage| {
-        outage.late_failures >= MIN_LATE_FAILURES
-            || matches!(kind, RequestKind::Any) && outage.waited_ns > params.limit_ns
-    };
-    let candidates = outages
-        .filter(|(_, outage)| is_excessive(outage))
-        .filter(|(majority, outage)| {
-            received_request(trace, majority, outage.from_ns + params.limit_ns, outage.until_ns)
-        });
-    let (majority, outage) = candidates.max_by_key(|(_, outage)| outage.waited_ns)?;
-    let nodes: Vec<HostId> = majority.nodes.iter().collect();
-    let finding = UnavailableMajority {
-        nodes: majority.nodes,
-        outage,
-        kind,
-    };
-    let (since_ns, at_ns) = (Some(outage.from_ns), Some(outage.until_ns));
+        let operations: Vec<&Operation> = operations_of_kind(history, kind)
+            .filter(|operation| is_reachable(operation.client))
+            .collect();
 
+        for outage in find_outages(&operations, majority, params.limit_ns) {
+            let waited_too_long = matches!(kind, RequestKind::Any) && outage.waited_ns > params.limit_ns;
+            let is_excessive = waited_too_long || outage.late_failures >= MIN_LATE_FAILURES;
+            if is_excessive && received_request(trace, majority, outage.from_ns + params.limit_ns, outage.until_ns) {
+                excessive.push((majority.nodes, outage));
+            }
+        }
+    }
+
+    let (nodes, outage) = excessive.into_iter().max_by_key(|(_, outage)| outage.waited_ns)?;
     let certificate = Certificate {
-        finding: finding.into(),
-        nodes,
-        since_ns,
-        at_ns,
+        finding: UnavailableMajority { nodes, outage, kind }.into(),
+        nodes: nodes.iter().collect(),
+        since_ns: Some(outage.from_ns),
+        at_ns: Some(outage.until_ns),
         ..Certificate::default()
     };
     Some(Violation {
@@ -129,9 +105,24 @@ fn check_kind(
     })
 }
 
+fn operations_of_kind(history: &History, kind: RequestKind) -> impl Iterator<Item = &Operation> {
+    // A cas that is rejected shows nothing about writes, unless there are no others, as for a lock.
+    let has_puts = history
+        .operations
+        .iter()
+        .any(|operation| matches!(operation.op, Op::Put { .. }));
+
+    history.operations.iter().filter(move |operation| match kind {
+        RequestKind::Write if has_puts && operation.outcome().is_some() => operation.is_acknowledged_write(),
+        RequestKind::Write => operation.op.is_write(),
+        RequestKind::Read => !operation.op.is_write(),
+        RequestKind::Any => true,
+    })
+}
+
 /// Returns the gaps longer than `limit_ns` between consecutive acknowledgements while `majority` was connected.
 fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit_ns: u64) -> Vec<Outage> {
-    let (from_ns, until_ns) = (majority.from_ns, majority.until_ns);
+    let ConnectedMajority { from_ns, until_ns, .. } = *majority;
     let acked = operations
         .iter()
         .filter(|operation| operation.outcome().is_some())
@@ -141,30 +132,40 @@ fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit_n
         .chain([from_ns, until_ns])
         .collect();
     boundaries.sort_unstable();
-    let measure_outage = |boundaries: &[u64]| {
-        let mut outage = Outage {
-            from_ns: boundaries[0],
-            until_ns: boundaries[1],
-            ..Outage::default()
-        };
-        let mut counted_ns = outage.from_ns;
-        let overlaps_gap =
-            |operation: &&&Operation| operation.start_ns < boundaries[1] && operation.end_ns > boundaries[0];
-        for operation in operations.iter().filter(overlaps_gap) {
-            let until_ns = operation.end_ns.min(boundaries[1]);
-            outage.waited_ns += until_ns.saturating_sub(operation.start_ns.max(counted_ns));
-            counted_ns = counted_ns.max(until_ns);
-            outage.attempted += 1;
-            let is_late = operation.start_ns > outage.from_ns + limit_ns && operation.end_ns < outage.until_ns;
-            outage.late_failures += usize::from(is_late);
-        }
-        outage
-    };
+
     boundaries
         .windows(2)
-        .filter(|boundaries| boundaries[1] - boundaries[0] > limit_ns)
-        .map(measure_outage)
+        .filter(|gap| gap[1] - gap[0] > limit_ns)
+        .map(|gap| measure_outage(operations, gap[0], gap[1], limit_ns))
         .collect()
+}
+
+/// Measures how `operations`, which are sorted by start time, fared in an interval without acknowledgements.
+fn measure_outage(operations: &[&Operation], from_ns: u64, until_ns: u64, limit_ns: u64) -> Outage {
+    let mut outage = Outage {
+        from_ns,
+        until_ns,
+        ..Outage::default()
+    };
+    let mut counted_until_ns = from_ns;
+    for operation in operations {
+        let overlaps = operation.start_ns < until_ns && operation.end_ns > from_ns;
+        if !overlaps {
+            continue;
+        }
+        outage.attempted += 1;
+
+        // Time during which several clients wait counts once.
+        let wait_start_ns = operation.start_ns.max(counted_until_ns);
+        let wait_end_ns = operation.end_ns.min(until_ns);
+        outage.waited_ns += wait_end_ns.saturating_sub(wait_start_ns);
+        counted_until_ns = counted_until_ns.max(wait_end_ns);
+
+        if operation.start_ns > from_ns + limit_ns && operation.end_ns < until_ns {
+            outage.late_failures += 1;
+        }
+    }
+    outage
 }
 
 /// Returns `true` if a node of `majority` received a client request in the given interval.
@@ -225,49 +226,29 @@ fn format_nodes(nodes: HostSet) -> String {
 mod tests {
     use super::*;
     use crate::history::OperationStatus;
-    use schism_trace::kv::{Key, Op, RequestId, Response};
-    use schism_trace::{Event, MessageId};
+    use schism_trace::MessageId;
+    use schism_trace::kv::{Key, Op, Response};
 
     const CLIENTS: HostId = HostId(6);
     const UNREACHABLE_CLIENTS: HostId = HostId(7);
     const LIMIT_NS: u64 = 7_000_000_000;
+    const ACKED: OperationStatus = OperationStatus::Ok {
+        outcome: Response::Done,
+        by: None,
+    };
+    const TIMED_OUT: OperationStatus = OperationStatus::Info;
 
     /// Creates an operation of `client` with start and end times in seconds.
-    fn operation(client: u32, from_s: f64, until_s: f64, is_acked: bool) -> Operation {
-        let status = if is_acked {
-            OperationStatus::Ok {
-                outcome: Response::Done,
-                by: None,
-            }
-        } else {
-            OperationStatus::Info
-        };
-        let (start_ns, end_ns) = ((from_s * 1e9) as u64, (until_s * 1e9) as u64);
-        let (request_id, op) = (
-            RequestId {
-                session: 0,
-                sequence: 0,
-            },
-            Op::Get { key: Key(1) },
-        );
-        Operation {
-            id: 0,
-            client,
-            request_id,
-            op,
-            planned_ns: start_ns,
-            start_ns,
-            end_ns,
-            status,
-            attempts: 1,
-        }
+    fn operation(client: u32, from_s: f64, until_s: f64, status: OperationStatus) -> Operation {
+        let span_ns = (from_s * 1e9) as u64..(until_s * 1e9) as u64;
+        Operation::new(client, Op::Get { key: Key(1) }, span_ns, status)
     }
 
     /// Creates consecutive unacknowledged operations of client 0, each lasting two seconds.
     fn timed_out(from_s: u32, until_s: u32) -> Vec<Operation> {
         (from_s..until_s)
             .step_by(2)
-            .map(|s| operation(0, s.into(), f64::from(s) + 2.0, false))
+            .map(|s| operation(0, s.into(), f64::from(s) + 2.0, TIMED_OUT))
             .collect()
     }
 
@@ -284,30 +265,21 @@ mod tests {
                 message,
                 class: MessageKind::Request,
             };
-            Event {
-                t_ns: s * 1_000_000_000,
-                host: target,
-                seq: 0,
-                kind,
-            }
+            (s * 1_000_000_000, target.0, kind)
         };
-        let trace = Trace {
-            nodes: 5,
-            events: (0..40).map(request).collect(),
-            ..Trace::default()
-        };
-        let nodes = [2, 3, 4].map(HostId).into_iter().collect();
-        let (clients, from_ns, until_ns) = (HostSet::singleton(CLIENTS), 8_000_000_000, 28_000_000_000);
-        let majorities = &[ConnectedMajority {
-            nodes,
-            clients,
-            from_ns,
-            until_ns,
-        }];
+        let trace = crate::test_trace(5, (0..40).map(request));
+
         let mut history = History {
             operations: operations.to_vec(),
         };
         history.sort();
+
+        let majorities = &[ConnectedMajority {
+            nodes: [2, 3, 4].map(HostId).into_iter().collect(),
+            clients: HostSet::singleton(CLIENTS),
+            from_ns: 8_000_000_000,
+            until_ns: 28_000_000_000,
+        }];
         let params = ConnectedMajorityParams {
             majorities,
             client_hosts: &[CLIENTS, UNREACHABLE_CLIENTS],
@@ -325,10 +297,8 @@ mod tests {
              that their clients attempted"
         );
         assert_eq!(certificate.nodes, [2, 3, 4].map(HostId));
-        assert_eq!(
-            (certificate.since_ns, certificate.at_ns),
-            (Some(8_000_000_000), Some(28_000_000_000))
-        );
+        assert_eq!(certificate.since_ns, Some(8_000_000_000));
+        assert_eq!(certificate.at_ns, Some(28_000_000_000));
     }
 
     #[test]
@@ -337,17 +307,19 @@ mod tests {
             run_check(&[timed_out(8, 28), vec![operation]].concat(), HostId(3)).map(|certificate| certificate.since_ns)
         };
         assert_eq!(
-            with(operation(0, 14.5, 14.6, true)),
+            with(operation(0, 14.5, 14.6, ACKED)),
             Some(Some(14_600_000_000)),
             "13.4 s pass without another acknowledgement"
         );
-        let served = [operation(0, 14.5, 14.6, true), operation(0, 21.4, 21.5, true)];
+
+        let served = [operation(0, 14.5, 14.6, ACKED), operation(0, 21.4, 21.5, ACKED)];
         assert_eq!(
             run_check(&[timed_out(8, 28), served.to_vec()].concat(), HostId(3)),
             None
         );
+
         assert_eq!(
-            with(operation(1, 14.5, 14.6, true)),
+            with(operation(1, 14.5, 14.6, ACKED)),
             Some(Some(8_000_000_000)),
             "clients that cannot reach the majority are ignored"
         );
@@ -355,23 +327,27 @@ mod tests {
 
     #[test]
     fn reads_do_not_hide_an_outage_of_writes() {
-        let brief = |s: u32, is_acked| operation(0, f64::from(s) + 0.1, f64::from(s) + 0.2, is_acked);
-        let put = |s, is_acked| Operation {
+        let brief = |s: u32, status| operation(0, f64::from(s) + 0.1, f64::from(s) + 0.2, status);
+        let put = |s, status| Operation {
             op: Op::Put {
                 key: Key(1),
                 value: s as u64,
             },
-            ..brief(s, is_acked)
+            ..brief(s, status)
         };
-        let symptom = |write: &dyn Fn(u32) -> Operation, is_read_acked| {
-            let operations = Vec::from_iter((8..28).flat_map(|s| [write(s), brief(s, is_read_acked)]));
+        let symptom = |write: &dyn Fn(u32) -> Operation, read_status| {
+            let operations: Vec<Operation> = (8..28).flat_map(|s| [write(s), brief(s, read_status)]).collect();
             run_check(&operations, HostId(3)).map(|certificate| certificate.finding.symptom())
         };
-        assert_eq!(symptom(&|s| put(s, false), true).unwrap(), "no writes are served");
-        assert_eq!(symptom(&|s| put(s, true), false).unwrap(), "no reads are served");
-        assert_eq!(symptom(&|s| put(s, false), false).unwrap(), "no operations are served");
+
+        assert_eq!(symptom(&|s| put(s, TIMED_OUT), ACKED).unwrap(), "no writes are served");
+        assert_eq!(symptom(&|s| put(s, ACKED), TIMED_OUT).unwrap(), "no reads are served");
         assert_eq!(
-            symptom(&|s| put(s, s == 18), true),
+            symptom(&|s| put(s, TIMED_OUT), TIMED_OUT).unwrap(),
+            "no operations are served"
+        );
+        assert_eq!(
+            symptom(&|s| put(s, if s == 18 { ACKED } else { TIMED_OUT }), ACKED),
             None,
             "too few writes fail after the limit"
         );

@@ -10,11 +10,15 @@
 
 use super::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::{Key, RequestId};
-use schism_trace::{EventKind, HostId, HostSet, Trace};
+use schism_trace::{Event, EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
 
 /// A version of a key, ordered by counter and then by writer.
-type Version = (u64, RequestId);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Version {
+    counter: u64,
+    writer: RequestId,
+}
 
 /// Returns a violation for the first response whose version is not on a majority, or for the first node that reverts to
 /// an older version.
@@ -33,39 +37,18 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         else {
             continue;
         };
-        let version = (counter, writer);
-        if !returned {
+
+        let version = Version { counter, writer };
+        let finding = if returned {
+            let has_version = |node: &HostId| stored.get(&(key, *node)).is_some_and(|stored| *stored >= version);
+            let holders: HostSet = trace.node_ids().filter(has_version).collect();
+            check_majority(event, key, version, holders, trace.nodes)
+        } else {
             let previous = stored.insert((key, event.host), version);
-            if let Some((counter, writer)) = previous.filter(|previous| version < *previous) {
-                let finding = VersionViolation::Lost {
-                    node: event.host,
-                    counter,
-                    key,
-                    writer,
-                    time: Seconds(event.t_ns),
-                };
-                return Some(Violation::from_event(
-                    CheckName::VersionQuorum,
-                    event,
-                    &[event.host],
-                    &[],
-                    finding,
-                ));
-            }
-            continue;
-        }
-        let has_version = |node: &HostId| stored.get(&(key, *node)).is_some_and(|stored| *stored >= version);
-        let holders: HostSet = trace.node_ids().filter(has_version).collect();
-        if holders.len() * 2 <= trace.nodes {
-            let finding = VersionViolation::ReturnedEarly {
-                node: event.host,
-                counter,
-                key,
-                writer,
-                time: Seconds(event.t_ns),
-                holders,
-                nodes: trace.nodes,
-            };
+            previous.and_then(|previous| check_not_reverted(event, key, previous, version))
+        };
+
+        if let Some(finding) = finding {
             return Some(Violation::from_event(
                 CheckName::VersionQuorum,
                 event,
@@ -76,6 +59,42 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         }
     }
     None
+}
+
+fn check_majority(
+    event: &Event,
+    key: Key,
+    version: Version,
+    holders: HostSet,
+    nodes: usize,
+) -> Option<VersionViolation> {
+    if holders.len() * 2 > nodes {
+        return None;
+    }
+
+    Some(VersionViolation::ReturnedEarly {
+        node: event.host,
+        counter: version.counter,
+        key,
+        writer: version.writer,
+        time: Seconds(event.t_ns),
+        holders,
+        nodes,
+    })
+}
+
+fn check_not_reverted(event: &Event, key: Key, previous: Version, version: Version) -> Option<VersionViolation> {
+    if version >= previous {
+        return None;
+    }
+
+    Some(VersionViolation::Lost {
+        node: event.host,
+        counter: previous.counter,
+        key,
+        writer: previous.writer,
+        time: Seconds(event.t_ns),
+    })
 }
 
 /// A version that is not durable.
@@ -113,64 +132,59 @@ impl Finding for VersionViolation {}
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_trace::Event;
+    use Action::{Returns, Stores};
 
-    /// Checks `(node, counter, is_response)` steps on one key in a three-node cluster, and returns the violation
-    /// message.
-    fn violation_message(steps: &[(u16, u64, bool)]) -> Option<String> {
-        let events = steps.iter().enumerate().map(|(at, (node, counter, answers))| {
-            let (key, writer) = (
-                Key(1),
-                RequestId {
-                    session: 7,
-                    sequence: *counter,
-                },
-            );
+    #[derive(Clone, Copy, PartialEq)]
+    enum Action {
+        Stores,
+        Returns,
+    }
+
+    /// Checks `(node, action, counter)` steps on one key in a three-node cluster, and returns the violation message.
+    fn violation_message(steps: &[(u16, Action, u64)]) -> Option<String> {
+        let steps = (0..).zip(steps).map(|(t_ns, &(node, action, counter))| {
             let kind = EventKind::Version {
-                key,
-                counter: *counter,
-                writer,
-                returned: *answers,
+                key: Key(1),
+                counter,
+                writer: RequestId {
+                    session: 7,
+                    sequence: counter,
+                },
+                returned: action == Returns,
             };
-            Event {
-                t_ns: at as u64,
-                host: HostId(*node),
-                seq: at as u32,
-                kind,
-            }
+            (t_ns, node, kind)
         });
-        let trace = Trace {
-            nodes: 3,
-            events: events.collect(),
-            ..Trace::default()
-        };
-        check(&trace).map(|violation| violation.certificate.to_string())
+        check(&crate::test_trace(3, steps)).map(|violation| violation.certificate.to_string())
     }
 
     #[test]
     fn response_requires_a_majority() {
-        assert_eq!(violation_message(&[(1, 1, false), (2, 1, false), (3, 1, true)]), None);
         assert_eq!(
-            violation_message(&[(1, 1, false), (2, 2, false), (3, 1, true)]),
+            violation_message(&[(1, Stores, 1), (2, Stores, 1), (3, Returns, 1)]),
+            None
+        );
+        assert_eq!(
+            violation_message(&[(1, Stores, 1), (2, Stores, 2), (3, Returns, 1)]),
             None,
             "a newer version also counts"
         );
         assert_eq!(
-            violation_message(&[(1, 1, false), (2, 1, false), (2, 2, false), (3, 2, true)]).unwrap(),
-            "n3 returned version 2 of k1, written by p7#2, to a client at 0.000 s, before a majority had stored it (only n2 of the 3 nodes had)"
+            violation_message(&[(1, Stores, 1), (2, Stores, 1), (2, Stores, 2), (3, Returns, 2)]).unwrap(),
+            "n3 returned version 2 of k1, written by p7#2, to a client at 0.000 s, before a majority had stored it \
+             (only n2 of the 3 nodes had)"
         );
         assert!(
-            violation_message(&[(1, 1, false), (1, 1, false), (1, 1, true)]).is_some(),
+            violation_message(&[(1, Stores, 1), (1, Stores, 1), (1, Returns, 1)]).is_some(),
             "a node counts once"
         );
     }
 
     #[test]
     fn node_must_not_revert_to_older_version() {
-        assert!(violation_message(&[(1, 1, false), (1, 2, false), (1, 2, false)]).is_none());
-        assert!(violation_message(&[(1, 2, false), (1, 1, false)]).is_some());
+        assert!(violation_message(&[(1, Stores, 1), (1, Stores, 2), (1, Stores, 2)]).is_none());
+        assert!(violation_message(&[(1, Stores, 2), (1, Stores, 1)]).is_some());
         assert!(
-            violation_message(&[(1, 2, false), (2, 1, false)]).is_none(),
+            violation_message(&[(1, Stores, 2), (2, Stores, 1)]).is_none(),
             "another node may be behind"
         );
     }

@@ -10,41 +10,45 @@ use std::collections::BTreeMap;
 
 /// Returns a violation for the first term in which two nodes reported that they were leader, at any times.
 pub fn check(trace: &Trace) -> Option<Violation> {
-    if trace
+    let has_raft_events = trace
         .events
         .iter()
-        .any(|event| matches!(event.kind, EventKind::Vote { .. } | EventKind::ApplyEntry { .. }))
-    {
+        .any(|event| matches!(event.kind, EventKind::Vote { .. } | EventKind::ApplyEntry { .. }));
+    if has_raft_events {
         return None;
     }
+
     let mut first_claims = BTreeMap::new();
-    trace.events.iter().find_map(|event| {
+    for event in &trace.events {
         let EventKind::Role {
             role: Role::Leader,
             scope,
             term: term @ 1..,
         } = event.kind
         else {
-            return None;
+            continue;
         };
         let first = *first_claims.entry((scope, term)).or_insert(event);
-        (first.host != event.host).then(|| {
-            let finding = TwoLeaders {
-                term,
-                first_node: first.host,
-                first_time: Seconds(first.t_ns),
-                node: event.host,
-                time: Seconds(event.t_ns),
-            };
-            Violation::from_event(
-                CheckName::ElectionSafety,
-                event,
-                &[first.host, event.host],
-                &[term, term],
-                finding,
-            )
-        })
-    })
+        if first.host == event.host {
+            continue;
+        }
+
+        let finding = TwoLeaders {
+            term,
+            first_node: first.host,
+            first_time: Seconds(first.t_ns),
+            node: event.host,
+            time: Seconds(event.t_ns),
+        };
+        return Some(Violation::from_event(
+            CheckName::ElectionSafety,
+            event,
+            &[first.host, event.host],
+            &[term, term],
+            finding,
+        ));
+    }
+    None
 }
 
 /// Two nodes that claimed the same term.
@@ -104,6 +108,7 @@ mod tests {
             (1, leader(KeyScope::All, 0)),
             (2, leader(KeyScope::All, 0))
         ]));
+
         let vote = EventKind::Vote {
             term: 7,
             candidate: HostId(1),

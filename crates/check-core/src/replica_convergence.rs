@@ -19,13 +19,18 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
             states.insert(event.host, state);
         }
     }
+    if states.is_empty() {
+        return None;
+    }
+
     let mut required: Vec<HostId> = if has_stale_membership_request(trace) {
         members_at(trace, u64::MAX).collect()
     } else {
         trace.node_ids().collect()
     };
     required.retain(|node| !excused.contains(*node));
-    let first = *required.first().filter(|_| !states.is_empty())?;
+    let first = *required.first()?;
+
     let (finding, nodes) = match required.iter().copied().find(|node| !states.contains_key(node)) {
         Some(unresponsive) => (Divergence::Unreadable { node: unresponsive }, vec![unresponsive]),
         None => {
@@ -33,6 +38,7 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
             (Divergence::DifferentStates { first, diverged }, vec![first, diverged])
         }
     };
+
     let at_ns = trace.events.last().map(|event| event.t_ns);
     Some(Violation {
         check: CheckName::Convergence,
@@ -96,38 +102,30 @@ mod tests {
             joint: HostSet::EMPTY,
             learners: HostSet::EMPTY,
         };
-        let finals = [1, 2, 3].map(|node| {
-            (
-                node,
-                EventKind::Final {
-                    state: u64::from(node / 3),
-                },
-            )
-        });
-        let is_violated = |requests: [u32; 2]| {
-            let deliveries = requests.map(|number| {
-                let message = MessageId {
-                    host: HostId(4),
-                    number,
-                };
-                (
-                    1,
-                    EventKind::Deliver {
-                        from: HostId(4),
-                        message,
-                        class: MessageKind::Members,
-                    },
-                )
-            });
-            let steps = deliveries.into_iter().chain([(1, members)]).chain(finals);
-            check(
-                &crate::test_trace(3, steps.map(|(host, kind)| (1, host, kind))),
-                HostSet::EMPTY,
-            )
-            .is_some()
+        let request = |number| EventKind::Deliver {
+            from: HostId(4),
+            message: MessageId {
+                host: HostId(4),
+                number,
+            },
+            class: MessageKind::Members,
         };
+
+        let is_violated = |[first, second]: [u32; 2]| {
+            let steps = [
+                (1, 1, request(first)),
+                (1, 1, request(second)),
+                (1, 1, members),
+                (1, 1, EventKind::Final { state: 0 }),
+                (1, 2, EventKind::Final { state: 0 }),
+                (1, 3, EventKind::Final { state: 1 }),
+            ];
+            check(&crate::test_trace(3, steps), HostSet::EMPTY).is_some()
+        };
+
         assert!(is_violated([1, 2]), "the removal was not caused by a stale request");
-        assert!(!is_violated([2, 1]) && !is_violated([1, 1]));
+        assert!(!is_violated([2, 1]));
+        assert!(!is_violated([1, 1]));
     }
 
     /// Returns the nodes named in the violation.
@@ -150,11 +148,12 @@ mod tests {
             "a missing state is a violation"
         );
         assert_eq!(reported_nodes(&[]), None, "the system does not expose its state");
+
         let Certificate { finding, at_ns, .. } = certificate(&[(1, 7), (2, 7), (3, 8)]).unwrap();
-        let explanation = finding.to_string();
         assert_eq!(
-            (explanation.as_str(), at_ns),
-            ("n1 and n3 hold different states at the end of the run", Some(1))
+            finding.to_string(),
+            "n1 and n3 hold different states at the end of the run"
         );
+        assert_eq!(at_ns, Some(1));
     }
 }

@@ -38,7 +38,17 @@ const MAX_PAIRS: usize = 2_000_000;
 /// The longest time between two writes of a node that reports no role, for it to count as leader in between.
 const MAX_WRITE_GAP_NS: u64 = 2_000_000_000;
 
-/// The acknowledgement of a write.
+/// The point in a trace at which a node acknowledged a request.
+#[derive(Debug, Clone, Copy)]
+struct AckEvent {
+    node: HostId,
+    term: u64,
+    t_ns: u64,
+    /// Index of the `Acknowledge` event in the trace.
+    event: usize,
+}
+
+/// The acknowledgement of a write by a leader.
 #[derive(Debug, Clone, Copy)]
 struct Ack<'a> {
     operation: &'a Operation,
@@ -61,6 +71,7 @@ pub fn check(
     if suspects.is_empty() {
         return Vec::new();
     }
+
     let log = ApplyLog::new(trace, suspects);
     let has_roles = trace
         .events
@@ -71,6 +82,7 @@ pub fn check(
     } else {
         writing_periods(history, trace)
     };
+
     let certificate = |suspect: &NonLinearizableKey| {
         let acks = collect_acks(history, trace, suspect, &tenures, &log);
         find_conflicting_pair(&acks, &log, has_roles).map(|(a, b)| build_violation(a, b, trace, names))
@@ -85,6 +97,7 @@ fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
         .iter()
         .filter(|event| event.kind == EventKind::Crash)
         .collect();
+
     let mut periods: Vec<LeaderTenure> = Vec::new();
     for write in history
         .operations
@@ -92,29 +105,23 @@ fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
         .filter(|operation| operation.is_acknowledged_write())
     {
         let Some(by) = write.acknowledger() else { continue };
-        let is_continued = |period: &&mut LeaderTenure| {
+        let is_continued = |period: &LeaderTenure| {
             let gap = period.until_ns..write.end_ns;
             write.end_ns < period.until_ns + MAX_WRITE_GAP_NS
                 && !crashes
                     .iter()
                     .any(|crash| crash.host == by.node && gap.contains(&crash.t_ns))
         };
-        match periods
-            .iter_mut()
-            .rfind(|period| period.node == by.node)
-            .filter(is_continued)
-        {
-            Some(period) => period.until_ns = period.until_ns.max(write.end_ns),
-            None => {
-                let (node, term, from_ns, until_ns) = (by.node, by.term, write.end_ns, write.end_ns);
-                periods.push(LeaderTenure {
-                    node,
-                    scope: KeyScope::All,
-                    term,
-                    from_ns,
-                    until_ns,
-                });
-            }
+
+        match periods.iter_mut().rfind(|period| period.node == by.node) {
+            Some(period) if is_continued(period) => period.until_ns = period.until_ns.max(write.end_ns),
+            _ => periods.push(LeaderTenure {
+                node: by.node,
+                scope: KeyScope::All,
+                term: by.term,
+                from_ns: write.end_ns,
+                until_ns: write.end_ns,
+            }),
         }
     }
     periods
@@ -122,14 +129,20 @@ fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
 
 /// Returns the acknowledgement that a client's response implies, as an entry of [`ApplyLog::acknowledged`]. Returns
 /// `None` if the trace does not confirm that the node responded, because a client may follow redirects unnoticed.
-fn implied_ack(operation: &Operation, trace: &Trace) -> Option<(HostId, usize, u64, u64)> {
+fn implied_ack(operation: &Operation, trace: &Trace) -> Option<AckEvent> {
     let by = operation.acknowledger()?;
-    let [first, end] =
-        [operation.start_ns, operation.end_ns + 1].map(|ns| trace.events.partition_point(|event| event.t_ns < ns));
+    let first = trace.events.partition_point(|event| event.t_ns < operation.start_ns);
+    let end = trace.events.partition_point(|event| event.t_ns <= operation.end_ns);
+
     let has_responded = trace.events[first..end].iter().any(|event| {
         event.host == by.node && matches!(event.kind, EventKind::Send { to, .. } if to.index() > trace.nodes)
     });
-    has_responded.then_some((by.node, end, by.term, operation.end_ns))
+    has_responded.then_some(AckEvent {
+        node: by.node,
+        term: by.term,
+        t_ns: operation.end_ns,
+        event: end,
+    })
 }
 
 /// Counts the distinct operations in the split-brain certificates among `violations`.
@@ -148,7 +161,7 @@ pub fn count_conflicting_acks(violations: &[Violation]) -> u64 {
 struct ApplyLog<'a> {
     /// The fallback for runs without `Apply` events.
     causality: Option<HappenedBefore<'a>>,
-    acknowledged: BTreeMap<RequestId, Vec<(HostId, usize, u64, u64)>>,
+    acknowledged: BTreeMap<RequestId, Vec<AckEvent>>,
     applied: BTreeMap<(RequestId, HostId), usize>,
 }
 
@@ -165,6 +178,7 @@ impl<'a> ApplyLog<'a> {
             acknowledged: BTreeMap::new(),
             applied: BTreeMap::new(),
         };
+
         // The log index at which each command took effect. A snapshot at or after that index contains the command.
         let mut effects = BTreeMap::<RequestId, u64>::new();
         for (index, event) in trace.events.iter().enumerate() {
@@ -176,7 +190,12 @@ impl<'a> ApplyLog<'a> {
                 }
                 EventKind::Acknowledge { request_id, key, term } if keys.contains(&key) => {
                     let acks = log.acknowledged.entry(request_id).or_default();
-                    acks.push((event.host, index, term, event.t_ns));
+                    acks.push(AckEvent {
+                        node: event.host,
+                        term,
+                        t_ns: event.t_ns,
+                        event: index,
+                    });
                 }
                 EventKind::Apply { request_id, key, entry } if keys.contains(&key) => {
                     log.applied.entry((request_id, event.host)).or_insert(index);
@@ -188,6 +207,17 @@ impl<'a> ApplyLog<'a> {
             }
         }
         log
+    }
+
+    /// Returns the recorded acknowledgements of `operation` or, if nodes record none, the one that its response implies.
+    fn acks_of(&self, operation: &Operation, trace: &Trace) -> Vec<AckEvent> {
+        if self.acknowledged.is_empty() {
+            return implied_ack(operation, trace).into_iter().collect();
+        }
+        self.acknowledged
+            .get(&operation.request_id)
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// Returns `true` if the node that sent `ack` had already applied the write of `other` at that time. For
@@ -202,6 +232,7 @@ impl<'a> ApplyLog<'a> {
     }
 }
 
+/// Returns the acknowledgements of the writes to the suspect key in trace order, once for each tenure that covers them.
 fn collect_acks<'a>(
     history: &'a History,
     trace: &Trace,
@@ -215,36 +246,29 @@ fn collect_acks<'a>(
         .operations
         .iter()
         .filter(|operation| operation.key() == suspect.key);
+
     for operation in writes.filter(|operation| operation.is_acknowledged_write()) {
         let by = operation.acknowledger().map(|by| by.node);
-        let implied = log
-            .acknowledged
-            .is_empty()
-            .then(|| implied_ack(operation, trace))
-            .flatten();
-        for (node, event, term, t_ns) in log
-            .acknowledged
-            .get(&operation.request_id)
-            .into_iter()
-            .flatten()
-            .chain(&implied)
-        {
-            if by.is_some_and(|by| by != *node) {
+        for ack in log.acks_of(operation, trace) {
+            if by.is_some_and(|by| by != ack.node) {
                 continue;
             }
-            let covers =
-                |tenure: &&LeaderTenure| tenure.node == *node && tenure.from_ns <= *t_ns && *t_ns <= tenure.until_ns;
+
+            let covers = |tenure: &&LeaderTenure| {
+                tenure.node == ack.node && (tenure.from_ns..=tenure.until_ns).contains(&ack.t_ns)
+            };
             acks.extend(tenures.iter().filter(covers).map(|tenure| Ack {
                 operation,
-                node: *node,
-                term: *term,
-                t_ns: *t_ns,
-                event: *event,
+                node: ack.node,
+                term: ack.term,
+                t_ns: ack.t_ns,
+                event: ack.event,
                 tenure: *tenure,
                 is_in_witness: witness.contains(&operation.id),
             }));
         }
     }
+
     acks.sort_by_key(|ack| ack.event);
     acks
 }
@@ -252,63 +276,60 @@ fn collect_acks<'a>(
 /// Returns the first conflicting pair, preferring pairs with more operations in the witness.
 fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog, has_roles: bool) -> Option<(Ack<'a>, Ack<'a>)> {
     let conflict = |a: &Ack, b: &Ack| {
-        a.node != b.node
-            && a.operation.id != b.operation.id
-            && (has_roles || a.operation.end_ns < b.operation.start_ns)
-            && a.tenure.scope == b.tenure.scope
+        let are_distinct = a.node != b.node && a.operation.id != b.operation.id;
+        let tenures_overlap = a.tenure.scope == b.tenure.scope
             && a.tenure.from_ns < b.tenure.until_ns
-            && b.tenure.from_ns < a.tenure.until_ns
-            && !log.was_aware_of(a, b)
-            && !log.was_aware_of(b, a)
+            && b.tenure.from_ns < a.tenure.until_ns;
+        // Leaderless systems legitimately accept concurrent writes at different nodes.
+        let is_excused = !has_roles && b.operation.start_ns <= a.operation.end_ns;
+
+        are_distinct && tenures_overlap && !is_excused && !log.was_aware_of(a, b) && !log.was_aware_of(b, a)
     };
-    [2, 1, 0].into_iter().find_map(|in_witness| {
+    let count_in_witness = |a: &Ack, b: &Ack| [a, b].iter().filter(|ack| ack.is_in_witness).count();
+
+    for in_witness in [2, 1, 0] {
         let pairs = acks.iter().enumerate().flat_map(|(index, b)| {
             // Try the nearest earlier acknowledgement first, since conflicts are close in time.
             acks[..index].iter().rev().map(move |a| (a, b))
         });
-        let mut pairs =
-            pairs.filter(|(a, b)| usize::from(a.is_in_witness) + usize::from(b.is_in_witness) == in_witness);
-        pairs
-            .by_ref()
-            .take(MAX_PAIRS)
-            .find(|(a, b)| conflict(a, b))
-            .map(|(a, b)| (*a, *b))
-    })
+        let candidates = pairs.filter(|(a, b)| count_in_witness(a, b) == in_witness);
+        for (a, b) in candidates.take(MAX_PAIRS) {
+            if conflict(a, b) {
+                return Some((*a, *b));
+            }
+        }
+    }
+    None
 }
 
 /// Returns the request and the response that belong to `ack`, if they were recorded.
 fn request_and_response(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
-    let host = |event: &&schism_trace::Event| event.host == ack.node;
-    let reply = trace.events[ack.event..]
-        .iter()
-        .filter(host)
-        .find_map(|event| match event.kind {
-            EventKind::Send {
-                message,
-                class: MessageKind::RequestReply,
-                cause,
-                ..
-            } => Some((cause, message)),
-            _ => None,
-        });
-    match reply {
-        Some((cause, reply)) => cause.into_iter().chain([reply]).collect(),
-        None => {
-            let request = trace.events[..ack.event]
-                .iter()
-                .rev()
-                .filter(host)
-                .find_map(|event| match event.kind {
-                    EventKind::Deliver {
-                        message,
-                        class: MessageKind::Request,
-                        ..
-                    } => Some(message),
-                    _ => None,
-                });
-            request.into_iter().collect()
+    let (before, after) = trace.events.split_at(ack.event);
+
+    for event in after.iter().filter(|event| event.host == ack.node) {
+        if let EventKind::Send {
+            message,
+            class: MessageKind::RequestReply,
+            cause,
+            ..
+        } = event.kind
+        {
+            return cause.into_iter().chain([message]).collect();
         }
     }
+
+    // Without a response, name the last request that the node received.
+    for event in before.iter().rev().filter(|event| event.host == ack.node) {
+        if let EventKind::Deliver {
+            message,
+            class: MessageKind::Request,
+            ..
+        } = event.kind
+        {
+            return vec![message];
+        }
+    }
+    Vec::new()
 }
 
 fn build_violation(a: Ack, b: Ack, trace: &Trace, names: OperationNames) -> Violation {
@@ -329,6 +350,7 @@ fn build_violation(a: Ack, b: Ack, trace: &Trace, names: OperationNames) -> Viol
         since: Seconds(from_ns),
         until: Seconds(until_ns),
     };
+
     let certificate = Certificate {
         finding: finding.into(),
         operations: vec![a.operation.id, b.operation.id],
@@ -486,27 +508,24 @@ mod tests {
             host: HostId(1),
             number: 8,
         };
+        let send = EventKind::Send {
+            to: HostId(9),
+            message: reply,
+            class: MessageKind::RequestReply,
+            cause: Some(request),
+            payload: 0,
+        };
         let mut steps = fork();
-        let class = MessageKind::RequestReply;
-        steps.insert(
-            4,
-            (
-                1,
-                EventKind::Send {
-                    to: HostId(9),
-                    message: reply,
-                    class,
-                    cause: Some(request),
-                    payload: 0,
-                },
-            ),
-        );
+        steps.insert(4, (1, send));
+
         let found = certificates(&[put(1, 1), put(2, 2)], &steps);
+
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].operations, [1, 2]);
         assert_eq!(found[0].nodes, [HostId(1), HostId(2)]);
         assert_eq!(found[0].messages, [request, reply]);
-        assert_eq!((&found[0].terms[..], found[0].at_ns), (&[0, 0][..], Some(6_000_000)));
+        assert_eq!(found[0].terms, [0, 0]);
+        assert_eq!(found[0].at_ns, Some(6_000_000));
         assert_eq!(
             found[0].to_string(),
             "n1 (term 0) acknowledged client 1's put k3=1 at 0.003 s and n2 (term 0) acknowledged client 2's put \
@@ -522,18 +541,14 @@ mod tests {
             host: HostId(9),
             number: 4,
         };
+        let deliver = EventKind::Deliver {
+            from: HostId(9),
+            message: request,
+            class: MessageKind::Request,
+        };
         let mut steps = fork();
-        steps.insert(
-            2,
-            (
-                1,
-                EventKind::Deliver {
-                    from: HostId(9),
-                    message: request,
-                    class: MessageKind::Request,
-                },
-            ),
-        );
+        steps.insert(2, (1, deliver));
+
         assert_eq!(certificates(&[put(1, 1), put(2, 2)], &steps)[0].messages, [request]);
     }
 
@@ -558,7 +573,9 @@ mod tests {
             ];
             certificates_at(&[put(1, 1), put(2, 2)], &steps).len()
         };
-        assert_eq!([4, 5].map(handed_over), [0, 1]);
+
+        assert_eq!(handed_over(4), 0);
+        assert_eq!(handed_over(5), 1);
     }
 
     /// Returns the same violation twice, to test that its operations are counted once.
@@ -575,6 +592,7 @@ mod tests {
     fn stale_read_alone_is_not_split_brain() {
         let get = operation(2, 2, Op::Get { key: KEY }, Response::Value(None));
         assert!(certificates(&[put(1, 1), get], &fork()).is_empty());
+
         let missed = operation(
             2,
             2,
@@ -593,6 +611,7 @@ mod tests {
         let mut steps = fork();
         steps.insert(4, (2, apply(1)));
         assert!(certificates(&[put(1, 1), put(2, 2)], &steps).is_empty());
+
         let mut late = fork();
         late.push((2, apply(1)));
         assert_eq!(
@@ -604,46 +623,31 @@ mod tests {
 
     #[test]
     fn causal_path_is_not_a_conflict_without_apply_events() {
-        let without_applies = || {
-            fork()
-                .into_iter()
-                .filter(|(_, kind)| !matches!(kind, EventKind::Apply { .. }))
-                .collect::<Vec<_>>()
+        let mut steps = fork();
+        steps.retain(|(_, kind)| !matches!(kind, EventKind::Apply { .. }));
+        assert_eq!(certificates(&[put(1, 1), put(2, 2)], &steps).len(), 1);
+
+        let message = MessageId {
+            host: HostId(1),
+            number: 1,
         };
-        assert_eq!(certificates(&[put(1, 1), put(2, 2)], &without_applies()).len(), 1);
-        let (message, class) = (
-            MessageId {
-                host: HostId(1),
-                number: 1,
-            },
-            MessageKind::Other,
-        );
-        let mut with_message = without_applies();
-        with_message.insert(
-            3,
-            (
-                1,
-                EventKind::Send {
-                    to: HostId(2),
-                    message,
-                    class,
-                    cause: None,
-                    payload: 0,
-                },
-            ),
-        );
-        with_message.insert(
-            4,
-            (
-                2,
-                EventKind::Deliver {
-                    from: HostId(1),
-                    message,
-                    class,
-                },
-            ),
-        );
-        assert!(certificates(&[put(1, 1), put(2, 2)], &with_message).is_empty());
+        let class = MessageKind::Other;
+        let send = EventKind::Send {
+            to: HostId(2),
+            message,
+            class,
+            cause: None,
+            payload: 0,
+        };
+        let deliver = EventKind::Deliver {
+            from: HostId(1),
+            message,
+            class,
+        };
+        steps.insert(3, (1, send));
+        steps.insert(4, (2, deliver));
+
+        assert!(certificates(&[put(1, 1), put(2, 2)], &steps).is_empty());
     }
 
     #[test]
@@ -653,33 +657,29 @@ mod tests {
             leader: HostId(1),
             index,
         };
-        let certified = |upto| {
+        let apply_at_index_7 = EventKind::Apply {
+            request_id: request_id(1),
+            key: KEY,
+            entry: Some(at(7)),
+        };
+        let violations_with_snapshot = |upto| {
+            let install = EventKind::SnapshotInstalled {
+                upto: Some(at(upto)),
+                payload: 0,
+            };
+
             let mut steps = fork();
             let applied = steps
                 .iter()
                 .position(|step| *step == (1, apply(1)))
                 .expect("n1 should apply its own operation");
-            steps[applied] = (
-                1,
-                EventKind::Apply {
-                    request_id: request_id(1),
-                    key: KEY,
-                    entry: Some(at(7)),
-                },
-            );
-            steps.insert(
-                applied + 1,
-                (
-                    2,
-                    EventKind::SnapshotInstalled {
-                        upto: Some(at(upto)),
-                        payload: 0,
-                    },
-                ),
-            );
+            steps[applied] = (1, apply_at_index_7);
+            steps.insert(applied + 1, (2, install));
             certificates(&[put(1, 1), put(2, 2)], &steps).len()
         };
-        assert_eq!((certified(7), certified(6)), (0, 1));
+
+        assert_eq!(violations_with_snapshot(7), 0);
+        assert_eq!(violations_with_snapshot(6), 1);
     }
 
     #[test]
@@ -689,6 +689,7 @@ mod tests {
         handed_over.insert(3, (1, follower(0)));
         handed_over.insert(4, second);
         assert!(certificates(&[put(1, 1), put(2, 2)], &handed_over).is_empty());
+
         let at_one_instant = [
             (0, 2, leader(0, 1)),
             (5, 1, leader(0, 0)),
@@ -702,9 +703,11 @@ mod tests {
             certificates_at(&[put(1, 1), put(2, 2)], &at_one_instant).is_empty(),
             "one tenure ends as the other starts"
         );
+
         let mut other_shard = fork();
         other_shard[1] = (2, leader(1, 1));
         assert!(certificates(&[put(1, 1), put(2, 2)], &other_shard).is_empty());
+
         let mut without_ack = fork();
         without_ack.remove(5);
         assert!(
@@ -720,10 +723,13 @@ mod tests {
             2..2,
             [(1, apply(7)), (1, acknowledge(7)), (2, apply(8)), (2, acknowledge(8))],
         );
+
         let both = certificates(&[put(7, 1), put(8, 2), put(1, 1), put(2, 2)], &steps);
         assert_eq!(both[0].operations, [1, 2]);
+
         let one = certificates(&[put(7, 1), put(8, 2), put(1, 1)], &steps);
         assert!(one[0].operations.contains(&1));
+
         let none = certificates(&[put(7, 1), put(8, 2)], &steps);
         assert_eq!(none[0].operations, [7, 8]);
     }

@@ -10,10 +10,6 @@ use schism_trace::rng;
 
 const KEY: Key = Key(7);
 
-fn operation(id: u32, op: Op, span: (u64, u64), status: OperationStatus) -> Operation {
-    Operation::new(id, op, span.0..span.1, status)
-}
-
 fn ok(outcome: Response) -> OperationStatus {
     OperationStatus::Ok {
         outcome,
@@ -54,13 +50,12 @@ fn unknown((op, _): (Op, OperationStatus)) -> (Op, OperationStatus) {
 /// Returns the ID of each lost write, paired with the ID of the operation that proves the loss. Each operation is given
 /// as `(start, end, (op, status))`, and IDs are assigned from 0.
 fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
-    let operation = |(id, (start, end, (op, status))): (usize, &(u64, u64, (Op, OperationStatus)))| {
-        operation(id as u32, *op, (*start, *end), *status)
-    };
-    let mut history = History {
-        operations: operations.iter().enumerate().map(operation).collect(),
-    };
+    let mut history = History::default();
+    for (id, &(start, end, (op, status))) in (0..).zip(operations) {
+        history.operations.push(Operation::new(id, op, start..end, status));
+    }
     history.sort();
+
     let pair = |violation: Violation| [violation.certificate.operations[0], violation.certificate.operations[1]];
     check(&history, OperationNames::PutGet).into_iter().map(pair).collect()
 }
@@ -71,6 +66,7 @@ fn put_is_lost_if_an_older_value_is_read_later() {
         losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]),
         [[1, 2]]
     );
+
     // The put of 1 is indeterminate, so only the first read shows that 1 was written before 2.
     assert_eq!(
         losses(&[
@@ -102,6 +98,7 @@ fn stale_read_is_not_a_lost_write() {
         (6, 7, get(Some(2))),
     ];
     assert!(losses(&stale).is_empty());
+
     let stale_then_descendant = [
         (0, 1, put(1)),
         (2, 3, put(2)),
@@ -120,6 +117,7 @@ fn unobserved_branch_of_a_cas_fork_is_lost() {
         (10, 11, get(Some(3))),
     ];
     assert_eq!(losses(&fork), [[1, 3]]);
+
     let chain = [
         (0, 1, put(1)),
         (2, 9, cas(Some(1), 2)),
@@ -151,6 +149,7 @@ fn observed_delete_is_not_lost_unless_another_delete_explains_the_read() {
         (6, 7, get(None)),
     ];
     assert!(losses(&stale).is_empty());
+
     let by_another = |seen_at| {
         losses(&[
             (0, 1, put(1)),
@@ -179,6 +178,7 @@ fn lineage_detects_loss_among_concurrent_writes() {
         (10, 11, get(Some(3))),
     ];
     assert_eq!(losses(&fork), [[1, 3]]);
+
     let backwards = [
         (0, 9, cas(Some(3), 4)),
         (0, 9, cas(Some(2), 3)),
@@ -187,8 +187,10 @@ fn lineage_detects_loss_among_concurrent_writes() {
         (10, 11, get(Some(4))),
     ];
     assert!(losses(&backwards).is_empty());
+
     let later = [&backwards[..], &[(12, 13, put(5)), (14, 15, get(Some(4)))]].concat();
     assert_eq!(losses(&later), [[5, 6]]);
+
     let cycle = [(0, 1, cas(Some(2), 1)), (0, 1, cas(Some(1), 2)), (2, 3, get(None))];
     assert!(losses(&cycle).is_empty(), "nothing can be concluded from a cycle");
 }
@@ -241,17 +243,17 @@ fn cas_from_absence_proves_earlier_write_lost() {
 /// the operations `later` follow, each at a node.
 fn lag_explains(first_writer: u16, later: &[(u16, (Op, OperationStatus))]) -> bool {
     let start = [(first_writer, put(17)), (1, put(21)), (2, get(Some(17)))];
-    let operations = (0..)
-        .zip(start.iter().chain(later))
-        .map(|(id, &(node, (op, mut status)))| {
-            if let OperationStatus::Ok { by: Some(by), .. } = &mut status {
-                by.node = HostId(node);
-            }
-            operation(id, op, (2 * u64::from(id), 2 * u64::from(id) + 1), status)
-        });
-    let history = History {
-        operations: operations.collect(),
-    };
+    let mut history = History::default();
+    for (id, &(node, (op, mut status))) in (0..).zip(start.iter().chain(later)) {
+        if let OperationStatus::Ok { by: Some(by), .. } = &mut status {
+            by.node = HostId(node);
+        }
+        let start_ns = 2 * u64::from(id);
+        history
+            .operations
+            .push(Operation::new(id, op, start_ns..start_ns + 1, status));
+    }
+
     may_be_stale_read(&check(&history, OperationNames::PutGet)[0], &history)
 }
 
@@ -268,6 +270,7 @@ fn lagging_replica_is_told_from_a_lost_write() {
         "n2 accepts writes again once it has caught up"
     );
     assert!(lag_explains(1, &[]), "n2 lags until the end");
+
     assert!(
         !lag_explains(1, &[(2, other_key)]),
         "n2 has taken over, and the key keeps its old value"
@@ -289,19 +292,23 @@ fn lagging_replica_is_told_from_a_lost_write() {
 
 #[test]
 fn certificate_names_clients_times_and_nodes() {
+    let operation = |id, span_ns, (op, status)| Operation::new(id, op, span_ns, status);
     let history = History {
         operations: vec![
-            operation(0, put(17).0, (0, 1_000_000_000), put(17).1),
-            operation(1, put(21).0, (4_000_000_000, 4_210_000_000), put(21).1),
-            operation(2, get(None).0, (9_800_000_000, 9_900_000_000), get(Some(17)).1),
+            operation(0, 0..1_000_000_000, put(17)),
+            operation(1, 4_000_000_000..4_210_000_000, put(21)),
+            operation(2, 9_800_000_000..9_900_000_000, get(Some(17))),
         ],
     };
+
     let certificate = &check(&history, OperationNames::PutGet)[0].certificate;
     assert_eq!(certificate.nodes, [HostId(1), HostId(1)]);
-    assert_eq!((certificate.terms.len(), certificate.at_ns), (2, Some(9_900_000_000)));
+    assert_eq!(certificate.terms.len(), 2);
+    assert_eq!(certificate.at_ns, Some(9_900_000_000));
     assert_eq!(
         certificate.to_string(),
-        "client 1's put k7=21, acknowledged by n1 at 4.210 s, was lost: client 2 read 17 at n1 at 9.900 s although nothing overwrote it"
+        "client 1's put k7=21, acknowledged by n1 at 4.210 s, was lost: client 2 read 17 at n1 at 9.900 s although \
+         nothing overwrote it"
     );
 }
 
@@ -310,10 +317,11 @@ fn random_history(seed: u64) -> History {
     let mut random = rng::stream(seed, "lost-write");
     let mut below = |bound: u64| random.next_u64() % bound;
     let count = 3 + below(4);
+
     let mut operations = Vec::new();
     for id in 0..count {
         let start = below(12);
-        let span = (start, start + below(5));
+        let end = start + below(5);
         let some_value = |value: u64| (value > 0).then_some(value);
         let (op, status) = match below(9) {
             0 | 1 => put(id + 1),
@@ -321,18 +329,17 @@ fn random_history(seed: u64) -> History {
             4 => delete(),
             5 => {
                 let (op, _) = cas(Some(99), 98);
-                (
-                    op,
-                    ok(Response::Mismatch {
-                        found: some_value(below(count + 1)),
-                    }),
-                )
+                let found = some_value(below(count + 1));
+                (op, ok(Response::Mismatch { found }))
             }
             _ => get(some_value(below(count + 1))),
         };
-        let status = if below(8) == 0 { OperationStatus::Info } else { status };
-        operations.push(operation(id as u32, op, span, status));
+
+        let is_unknown = below(8) == 0;
+        let status = if is_unknown { OperationStatus::Info } else { status };
+        operations.push(Operation::new(id as u32, op, start..end, status));
     }
+
     let mut history = History { operations };
     history.sort();
     history
@@ -341,19 +348,20 @@ fn random_history(seed: u64) -> History {
 /// Soundness: a history with a reported lost write is never linearizable.
 #[test]
 fn linearizable_history_has_no_lost_writes() {
-    let (mut linearizable_histories, mut with_lost_write) = (0, 0);
+    let mut linearizable_histories = 0;
+    let mut with_lost_write = 0;
     for seed in 0..200_000 {
         let history = random_history(seed);
         let lost = check(&history, OperationNames::PutGet);
-        let legal = brute_force(&ColumnarHistory::from(&history));
-        assert!(
-            !legal || lost.is_empty(),
-            "seed {seed}: {lost:?}\n{:#?}",
-            history.operations
-        );
-        linearizable_histories += u32::from(legal);
-        with_lost_write += u32::from(!lost.is_empty());
+
+        if brute_force(&ColumnarHistory::from(&history)) {
+            assert!(lost.is_empty(), "seed {seed}: {lost:?}\n{:#?}", history.operations);
+            linearizable_histories += 1;
+        } else if !lost.is_empty() {
+            with_lost_write += 1;
+        }
     }
+
     assert!(
         linearizable_histories > 10_000,
         "only {linearizable_histories} histories were linearizable"

@@ -31,7 +31,7 @@ pub(crate) struct ValueFamilies<'a> {
     by_value: BTreeMap<Value, usize>,
     /// The operations that observed absence, in order of invocation.
     absent: Vec<&'a Operation>,
-    /// The deletes that may have taken effect, as sorted `(start, effective_end_ns)` pairs.
+    /// The sorted starts of the deletes that may have taken effect, each with the latest `effective_end_ns` so far.
     deletes: Vec<(u64, u64)>,
     /// One pair for each observed node, sorted by the first element, which is the node's `lineage_end`. The second
     /// element is the latest invocation time of any operation that observed this node or an earlier one in the list.
@@ -50,6 +50,17 @@ fn effective_end_ns(operation: &Operation) -> u64 {
     }
 }
 
+/// Sorts `pairs`, and replaces the second element of each with the maximum so far.
+fn sort_with_running_maximum(pairs: &mut [(u64, u64)]) {
+    pairs.sort();
+
+    let mut maximum = 0;
+    for (_, value) in pairs {
+        maximum = maximum.max(*value);
+        *value = maximum;
+    }
+}
+
 impl<'a> ValueFamilies<'a> {
     /// Builds the families from one key's operations, which must be sorted by invocation.
     ///
@@ -64,18 +75,26 @@ impl<'a> ValueFamilies<'a> {
             family_seen: BTreeMap::new(),
             from_absence: Vec::new(),
         };
-        families.collect(operations)?;
+
+        families.collect_writes(operations)?;
+        families.collect_observers(operations);
         families.link()?;
         families.index();
         Some(families)
     }
 
-    fn collect(&mut self, operations: &[&'a Operation]) -> Option<()> {
+    /// Records the writes that may have taken effect. Returns `None` if two of them write the same value.
+    fn collect_writes(&mut self, operations: &[&'a Operation]) -> Option<()> {
         for &operation in operations {
             let may_write = operation.is_acknowledged_write() || operation.status == OperationStatus::Info;
-            if let (true, Some(value)) = (may_write, operation.op.written_value()) {
+            if !may_write {
+                continue;
+            }
+
+            if let Some(value) = operation.op.written_value() {
                 let index = self.nodes.len();
-                if self.by_value.insert(value, index).is_some() {
+                let earlier = self.by_value.insert(value, index);
+                if earlier.is_some() {
                     return None;
                 }
                 self.nodes.push(ValueNode {
@@ -87,10 +106,15 @@ impl<'a> ValueFamilies<'a> {
                     last_seen: 0,
                 });
             }
-            if may_write && matches!(operation.op, Op::Delete { .. }) {
+
+            if matches!(operation.op, Op::Delete { .. }) {
                 self.deletes.push((operation.start_ns, effective_end_ns(operation)));
             }
         }
+        Some(())
+    }
+
+    fn collect_observers(&mut self, operations: &[&'a Operation]) {
         for &operation in operations {
             match operation.observed_value() {
                 None => {}
@@ -105,7 +129,6 @@ impl<'a> ValueFamilies<'a> {
                 }
             }
         }
-        Some(())
     }
 
     /// Links every cas to its parent and propagates lineage data. Returns `None` if there is a cycle.
@@ -114,28 +137,24 @@ impl<'a> ValueFamilies<'a> {
         let mut order = Vec::with_capacity(self.nodes.len());
         for index in 0..self.nodes.len() {
             let expected = match self.nodes[index].writer.op {
-                Op::Cas {
-                    expected: Some(expected),
-                    ..
-                } => expected,
-                _ => {
-                    order.push(index);
-                    continue;
-                }
+                Op::Cas { expected, .. } => expected,
+                _ => None,
             };
-            match self.by_value.get(&expected) {
+            match expected.and_then(|value| self.by_value.get(&value)) {
                 Some(&parent) => {
                     self.nodes[index].parent = Some(parent);
                     children[parent].push(index);
                 }
-                // The expected value was never written. Treat the cas as a root, which only shortens its lineage.
+                // A cas whose expected value was never written is a root too, which only shortens its lineage.
                 None => order.push(index),
             }
         }
+
+        // Visit parents before their children. No root leads to the nodes of a cycle.
         let mut next = 0;
         while let Some(&index) = order.get(next) {
             next += 1;
-            let (root, lineage_end) = (self.nodes[index].root, self.nodes[index].lineage_end);
+            let ValueNode { root, lineage_end, .. } = self.nodes[index];
             for &child in &children[index] {
                 self.nodes[child].root = root;
                 self.nodes[child].lineage_end = self.nodes[child].lineage_end.min(lineage_end);
@@ -145,6 +164,7 @@ impl<'a> ValueFamilies<'a> {
         if order.len() < self.nodes.len() {
             return None;
         }
+
         for &index in order.iter().rev() {
             if let Some(parent) = self.nodes[index].parent {
                 self.nodes[parent].last_seen = self.nodes[parent].last_seen.max(self.nodes[index].last_seen);
@@ -160,59 +180,51 @@ impl<'a> ValueFamilies<'a> {
             let seen = self.family_seen.entry(node.root).or_default();
             *seen = (*seen).max(last.start_ns);
         }
+
         let from_absence = |root: &usize| matches!(self.nodes[*root].writer.op, Op::Cas { expected: None, .. });
         self.from_absence = self.family_seen.keys().copied().filter(from_absence).collect();
-        self.by_lineage_end.sort();
-        let mut latest = 0;
-        for (_, start) in &mut self.by_lineage_end {
-            latest = latest.max(*start);
-            *start = latest;
-        }
-        self.deletes.sort();
-        // Replace each end with the running maximum of the ends.
-        let mut latest = 0;
-        for (_, end) in &mut self.deletes {
-            latest = latest.max(*end);
-            *end = latest;
-        }
+
+        sort_with_running_maximum(&mut self.by_lineage_end);
+        sort_with_running_maximum(&mut self.deletes);
     }
 
     /// Returns `true` if a delete can take effect between an operation invoked at `after` and one that completes at
     /// `before`.
     fn delete_fits(&self, after: u64, before: u64) -> bool {
         let candidates = self.deletes.partition_point(|(start, _)| *start <= before);
-        candidates > 0 && self.deletes[candidates - 1].1 >= after
+        self.deletes[..candidates]
+            .last()
+            .is_some_and(|(_, latest_end)| *latest_end >= after)
+    }
+
+    /// Returns the node of the value that `write` wrote, or `None` for a delete.
+    fn node_of(&self, write: &Operation) -> Option<usize> {
+        let value = write.op.written_value()?;
+        self.by_value.get(&value).copied()
     }
 
     /// Returns the earliest operation that proves that the acknowledged `write` was lost.
     pub(crate) fn proof_of_loss(&self, write: &Operation) -> Option<&'a Operation> {
-        let own = write
-            .op
-            .written_value()
-            .and_then(|value| self.by_value.get(&value))
-            .copied();
-        let visible_until = write.end_ns.max(match own {
+        let own = self.node_of(write);
+        let last_seen = match own {
             Some(own) => self.nodes[own].last_seen,
             None => self.absence_seen_after(write),
-        });
+        };
+        let visible_until = write.end_ns.max(last_seen);
         if !self.may_be_lost(write, own, visible_until) {
             return None;
         }
-        let value_observers = self.nodes.iter().enumerate().flat_map(|(index, node)| {
-            let after = node
-                .observers
-                .partition_point(|observer| observer.start_ns <= visible_until);
-            node.observers[after..]
-                .iter()
-                .take(1)
-                .map(move |observer| (index, *observer))
+
+        let incompatible_nodes = (0..self.nodes.len()).filter(|index| self.proves(write, own, *index));
+        let value_observers = incompatible_nodes.filter_map(|index| {
+            let observers = &self.nodes[index].observers;
+            let first_later = observers.partition_point(|observer| observer.start_ns <= visible_until);
+            observers.get(first_later).copied()
         });
-        let value_observers = value_observers
-            .filter(|(index, _)| self.proves(write, own, *index))
-            .map(|(_, observer)| observer);
         let absence_observers = self.absences_after(visible_until).iter().copied();
         let absence_observers =
             absence_observers.filter(|observer| own.is_some() && !self.delete_fits(write.start_ns, observer.end_ns));
+
         value_observers
             .chain(absence_observers)
             .min_by_key(|observer| (observer.start_ns, observer.id))
@@ -221,11 +233,7 @@ impl<'a> ValueFamilies<'a> {
     /// Returns `true` if `observer` found a state that cannot follow `write`. Assumes that it was invoked after `write`
     /// was last visible.
     pub(crate) fn misses(&self, write: &Operation, observer: &Operation) -> bool {
-        let own = write
-            .op
-            .written_value()
-            .and_then(|value| self.by_value.get(&value))
-            .copied();
+        let own = self.node_of(write);
         match observer.observed_value().flatten() {
             Some(value) => self
                 .by_value
@@ -240,23 +248,18 @@ impl<'a> ValueFamilies<'a> {
         let older = self
             .by_lineage_end
             .partition_point(|(lineage_end, _)| *lineage_end < write.start_ns);
-        if older > 0 && self.by_lineage_end[older - 1].1 > visible_until {
+        let is_older_value_seen = self.by_lineage_end[..older]
+            .last()
+            .is_some_and(|(_, last_seen)| *last_seen > visible_until);
+        if is_older_value_seen {
             return true;
         }
-        if let Some(own) = own {
-            let root = self.nodes[own].root;
-            if root != own && self.family_seen.get(&root).is_some_and(|seen| *seen > visible_until) {
-                return true;
-            }
-            if !self.absences_after(visible_until).is_empty() {
-                return true;
-            }
-        }
-        own.is_some()
-            && self
-                .from_absence
-                .iter()
-                .any(|root| self.family_seen[root] > visible_until)
+
+        let Some(own) = own else { return false };
+        let root = self.nodes[own].root;
+        let is_seen_later = |root: &usize| self.family_seen.get(root).is_some_and(|seen| *seen > visible_until);
+        let may_have_forked = root != own && is_seen_later(&root);
+        may_have_forked || !self.absences_after(visible_until).is_empty() || self.from_absence.iter().any(is_seen_later)
     }
 
     /// Returns `true` if observing node `seen` proves that `write` was lost. Assumes that the observing operation was
@@ -266,12 +269,14 @@ impl<'a> ValueFamilies<'a> {
         if node.lineage_end < write.start_ns {
             return true;
         }
+
         let Some(own) = own else { return false };
         if self.nodes[own].root == node.root {
             // The root belongs to every lineage of its family, so it is not lost. Any other write in the family is on a
             // different branch from `seen`, so it is lost.
             return own != node.root;
         }
+
         let root = &self.nodes[node.root].writer;
         matches!(root.op, Op::Cas { expected: None, .. }) && !self.delete_fits(write.start_ns, node.lineage_end)
     }
