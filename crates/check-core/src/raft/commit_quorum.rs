@@ -18,7 +18,7 @@
 
 mod quorum_overlap;
 
-use super::replicas::ReplicaState;
+use super::replicas::{ReplicaState, SavedVote};
 use super::{ClusterState, LeaderId, Property, current_term_commit, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
@@ -35,6 +35,12 @@ struct Configuration {
     applied: Option<HostSet>,
     /// The nodes that have appended the entry, durably or not, and have not lost it since.
     appended: HostSet,
+}
+
+/// The nodes that hold an entry, and a set of voters in which they are not a majority.
+struct MissingQuorum {
+    holders: HostSet,
+    voters: HostSet,
 }
 
 /// Checker for the commit quorum invariant.
@@ -83,28 +89,23 @@ impl CommitQuorum {
         })
     }
 
-    /// Returns the nodes that hold the entry at `at`, and an active configuration of `host` in which they are not a
-    /// majority, if there is one.
-    fn missing_quorum(&self, host: HostId, at: LogPosition, cluster: &ClusterState) -> Option<(HostSet, HostSet)> {
+    /// Returns the quorum that the entry at `at` lacks in the active configuration of `host`, if it lacks one.
+    fn missing_quorum(&self, host: HostId, at: LogPosition, cluster: &ClusterState) -> Option<MissingQuorum> {
         let (_, Configuration { voters, .. }) = self.active_configuration(host, cluster)?;
         let holders = self.nodes_where(cluster, |replica| replica.holds(at));
-        Some((holders, find_without_majority(voters, holders)?))
+        let voters = find_without_majority(voters, holders)?;
+        Some(MissingQuorum { holders, voters })
     }
 
     /// If `host` is a leader, returns the last entry of its term that a quorum holds.
     fn last_committable(&self, host: HostId, cluster: &ClusterState) -> Option<LogPosition> {
         let node = cluster.node(host);
-        let (leader, _) = node
-            .vote
-            .filter(|(leader, is_elected)| *is_elected && leader.node == host)?;
+        let leader = node.elected_leader().filter(|leader| leader.node == host)?;
         self.active_configuration(host, cluster)?;
+
         let own = node.log.iter().rev().take_while(|(_, entry)| entry.leader == leader);
-        own.map(|(&index, _)| LogPosition {
-            term: leader.term,
-            leader: host,
-            index,
-        })
-        .find(|at| self.missing_quorum(host, *at, cluster).is_none())
+        own.map(|(&index, _)| leader.position(index))
+            .find(|at| self.missing_quorum(host, *at, cluster).is_none())
     }
 
     fn record_configuration(&mut self, host: HostId, at: LogPosition, voters: Vec<HostSet>) {
@@ -116,22 +117,28 @@ impl CommitQuorum {
         } else {
             (None, host_set)
         };
-        let known = self.configurations.entry(at.index).or_default();
-        match known.iter_mut().find(|known| known.leader == at.into()) {
-            Some(known) => {
-                known.voters.extend(Vec::from_iter(
-                    voters.into_iter().filter(|set| !known.voters.contains(set)),
-                ));
-                known.applied = known.applied.zip(applied).map(|(nodes, node)| nodes.union(node));
-                known.appended = known.appended.union(appended);
-            }
-            None => known.push(Configuration {
+
+        let candidates = self.configurations.entry(at.index).or_default();
+        let Some(known) = candidates.iter_mut().find(|known| known.leader == at.into()) else {
+            candidates.push(Configuration {
                 leader: at.into(),
                 voters,
                 applied,
                 appended,
-            }),
+            });
+            return;
+        };
+
+        for set in voters {
+            if !known.voters.contains(&set) {
+                known.voters.push(set);
+            }
         }
+        known.applied = match known.applied {
+            Some(nodes) if is_applied => Some(nodes.union(host_set)),
+            _ => None,
+        };
+        known.appended = known.appended.union(appended);
     }
 
     /// Removes `host` from the `appended` set of each configuration in the given index range. Durable copies of those
@@ -150,93 +157,86 @@ impl CommitQuorum {
             known.applied = known.applied.map(|nodes| nodes.difference(HostSet::singleton(host)));
         }
     }
+
+    /// Records a vote, and checks the election if the node saved the vote as its winner.
+    fn observe_vote(&mut self, event: &Event, vote: SavedVote, before: &ClusterState) -> Option<Violation> {
+        if let Some(at) = self.last_committable(event.host, before) {
+            self.committable.insert(event.host, at);
+        }
+        self.unknown_votes = self.unknown_votes.difference(HostSet::singleton(event.host));
+
+        if !vote.committed || vote.leader.node != event.host {
+            return None;
+        }
+        self.check_election(event, vote.leader, before)
+            .or_else(|| self.check_winner_is_voter(event, vote.leader, before))
+    }
+
+    /// Checks that a node that is the first to commit up to `upto` may do so.
+    fn check_commit(&self, event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+        if before.last_committed().is_some_and(|known| known.index >= upto.index) {
+            return None;
+        }
+
+        if let Some(MissingQuorum { holders, voters }) = self.missing_quorum(event.host, upto, before) {
+            let finding = MinorityCommit {
+                node: event.host,
+                index: upto.index,
+                time: Seconds(event.t_ns),
+                holders,
+                voters,
+            };
+            return Some(violation(
+                CheckName::CommitQuorum,
+                event,
+                &[event.host],
+                &[upto.term],
+                finding,
+            ));
+        }
+
+        // A former leader may record a commit of its own term only in a later term.
+        let earlier = self.committable.get(&event.host);
+        let is_late = earlier.is_some_and(|last| last.term == upto.term && last.index >= upto.index);
+        if is_late {
+            return None;
+        }
+        current_term_commit::check(event, upto, before)
+    }
 }
 
 impl Property for CommitQuorum {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        self.hosts = self.hosts.union(HostSet::singleton(event.host));
+        self.hosts.insert(event.host);
+
         match event.kind {
             EventKind::Members { at, voters, joint, .. } => {
-                let voters = Vec::from_iter([voters, joint].into_iter().filter(|set| !set.is_empty()));
+                let voters: Vec<HostSet> = [voters, joint].into_iter().filter(|set| !set.is_empty()).collect();
                 let violation = self.check_configuration_change(event, at, &voters, before);
                 self.record_configuration(event.host, at, voters);
-                violation
-            }
-            EventKind::ApplyEntry { at, .. } => {
-                self.applied.insert(event.host, at);
-                None
-            }
-            EventKind::Restored { upto } => {
-                self.restore(event.host, upto);
-                None
-            }
-            EventKind::FoundLog { last } => {
-                self.unknown_votes = self.unknown_votes.union(HostSet::singleton(event.host));
-                self.forget(event.host, last.map_or(0, |last| last.index + 1)..);
-                None
-            }
-            EventKind::Wipe => {
-                self.wiped.push((event.host, before.node(event.host).clone()));
-                None
-            }
-            EventKind::Truncate { from } => {
-                self.forget(event.host, from..);
-                None
-            }
-            EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
-                self.forget(event.host, ..=upto.index);
-                None
+                return violation;
             }
             EventKind::Vote {
                 term,
                 candidate,
                 committed,
-            } => {
-                self.committable
-                    .extend(self.last_committable(event.host, before).map(|at| (event.host, at)));
-                self.unknown_votes = self.unknown_votes.difference(HostSet::singleton(event.host));
-                if !committed || candidate != event.host {
-                    return None;
-                }
-                let winner = LeaderId { term, node: candidate };
-                self.check_election(event, winner, before)
-                    .or_else(|| self.check_winner_is_voter(event, winner, before))
+            } => return self.observe_vote(event, SavedVote::new(term, candidate, committed), before),
+            EventKind::Commit { upto } => return self.check_commit(event, upto, before),
+            EventKind::ApplyEntry { at, .. } => {
+                self.applied.insert(event.host, at);
             }
-            EventKind::Commit { upto } => {
-                if before
-                    .committed
-                    .last_key_value()
-                    .is_some_and(|(known, _)| *known >= upto.index)
-                {
-                    return None;
-                }
-                let Some((holders, lacking)) = self.missing_quorum(event.host, upto, before) else {
-                    let earlier = self.committable.get(&event.host);
-                    let is_late = earlier.is_some_and(|last| last.term == upto.term && last.index >= upto.index);
-                    return if is_late {
-                        None
-                    } else {
-                        current_term_commit::check(event, upto, before)
-                    };
-                };
-
-                let finding = MinorityCommit {
-                    node: event.host,
-                    index: upto.index,
-                    time: Seconds(event.t_ns),
-                    holders,
-                    voters: lacking,
-                };
-                Some(violation(
-                    CheckName::CommitQuorum,
-                    event,
-                    &[event.host],
-                    &[upto.term],
-                    finding,
-                ))
+            EventKind::Restored { upto } => self.restore(event.host, upto),
+            EventKind::FoundLog { last } => {
+                self.unknown_votes.insert(event.host);
+                let first_lost = last.map_or(0, |last| last.index + 1);
+                self.forget(event.host, first_lost..);
             }
-            _ => None,
+            EventKind::Wipe => self.wiped.push((event.host, before.node(event.host).clone())),
+            EventKind::Truncate { from } => self.forget(event.host, from..),
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } => self.forget(event.host, ..=upto.index),
+            _ => {}
         }
+        None
     }
 }
 
@@ -282,21 +282,21 @@ mod tests {
     #[test]
     fn commit_may_be_recorded_in_a_later_term_if_the_quorum_preceded_it() {
         let violated_by = |[first, second]: [(u16, EventKind); 2]| {
-            let elected = |term| [(3, vote(term, 1, false)), (1, vote(term, 1, true))];
-            let (initial, entry) = ((1, members(0, &[1, 2, 3], &[])), (1, append(at(1, 1, 1), 1)));
-            let commit = (1, EventKind::Commit { upto: at(1, 1, 1) });
-            violated(
-                &[
-                    &[initial][..],
-                    &elected(1),
-                    &[entry, first, second],
-                    &elected(3),
-                    &[commit],
-                ]
-                .concat(),
-            )
+            violated(&[
+                (1, members(0, &[1, 2, 3], &[])),
+                (3, vote(1, 1)),
+                (1, committed_vote(1, 1)),
+                (1, append(at(1, 1, 1), 1)),
+                first,
+                second,
+                (3, vote(3, 1)),
+                (1, committed_vote(3, 1)),
+                (1, EventKind::Commit { upto: at(1, 1, 1) }),
+            ])
         };
-        let (replicated, deposed) = ((2, append(at(1, 1, 1), 1)), (1, vote(2, 3, false)));
+        let replicated = (2, append(at(1, 1, 1), 1));
+        let deposed = (1, vote(2, 3));
+
         assert_eq!(violated_by([replicated, deposed]), []);
         assert_eq!(violated_by([deposed, replicated]), [CheckName::CommitQuorum]);
     }
@@ -308,18 +308,15 @@ mod tests {
             let steps = [
                 (1, members(0, &[1, 2], &[])),
                 (1, members(1, &[1], &[])),
-                (
-                    1,
-                    EventKind::FoundLog {
-                        last: Some(at(1, 1, recovered)),
-                    },
-                ),
+                (1, found_log(at(1, 1, recovered))),
                 (1, append(next, 2)),
                 (1, EventKind::Commit { upto: next }),
             ];
             violated(&steps).contains(&CheckName::CommitQuorum)
         };
-        assert_eq!([0, 1].map(is_violated), [true, false]);
+
+        assert!(is_violated(0));
+        assert!(!is_violated(1));
     }
 
     #[test]
@@ -366,6 +363,7 @@ mod tests {
             ]
         };
         let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
+
         let log = [
             &[initial(1)][..],
             &initial_appends(1),
@@ -378,42 +376,26 @@ mod tests {
             [],
             "n2 has applied the configuration, but n1 has not"
         );
+
         let after = [&log[..], &applied(2), &[commit(1)], &applied(1)].concat();
         assert_eq!(
             violated(&[&after[..], &[commit(2)]].concat()),
             [CheckName::CommitQuorum]
         );
-        let restarted = [
-            (1, EventKind::Crash),
-            (1, EventKind::Start),
-            (1, EventKind::Restored { upto: None }),
-        ];
-        let found = [
-            (
-                1,
-                EventKind::FoundLog {
-                    last: Some(at(1, 1, 2)),
-                },
-            ),
-            commit(2),
-        ];
+
+        let commit_after_restart = |applied| {
+            let restart = [
+                (1, EventKind::Crash),
+                (1, EventKind::Start),
+                (1, EventKind::Restored { upto: applied }),
+                (1, found_log(at(1, 1, 2))),
+                commit(2),
+            ];
+            violated(&[&after[..], &restart].concat())
+        };
+        assert_eq!(commit_after_restart(None), [], "n1 must apply the configuration again");
         assert_eq!(
-            violated(&[&after[..], &restarted, &found].concat()),
-            [],
-            "n1 must apply the configuration again"
-        );
-        let restored = [
-            restarted[0],
-            restarted[1],
-            (
-                1,
-                EventKind::Restored {
-                    upto: Some(at(1, 1, 1)),
-                },
-            ),
-        ];
-        assert_eq!(
-            violated(&[&after[..], &restored, &found].concat()),
+            commit_after_restart(Some(at(1, 1, 1))),
             [CheckName::CommitQuorum],
             "the restored state includes the configuration"
         );
@@ -430,7 +412,8 @@ mod tests {
                 learners: HostSet::EMPTY,
             }
         };
-        let (lost, surviving) = (at(1, 1, 2), at(2, 3, 2));
+        let lost = at(1, 1, 2);
+        let surviving = at(2, 3, 2);
         let both = [
             (1, append(lost, 1)),
             (1, configured(lost, &[4, 5])),
@@ -438,12 +421,14 @@ mod tests {
             (3, configured(surviving, &[2, 3])),
         ];
         let commit = |index| (3, EventKind::Commit { upto: at(2, 3, index) });
+
         assert_eq!(
             violated(&[&both[..], &[commit(2)]].concat()),
             [CheckName::CommitQuorum],
             "n3 uses its local configuration, and n2 lacks the entry"
         );
-        // n2 installs a snapshot that covers the configuration, then appends an entry of its own term.
+
+        // A node installs a snapshot that covers the configuration, then commits an entry of the next term.
         let last = at(2, 3, 3);
         let taken = [
             (2, append(surviving, 2)),
@@ -451,41 +436,23 @@ mod tests {
             (2, append(last, 3)),
             commit(3),
         ];
-        let snapshot = (
-            2,
-            EventKind::SnapshotInstalled {
-                upto: Some(last),
-                payload: 0,
-            },
-        );
         let next = at(3, 2, 4);
-        let after = [
-            snapshot,
-            (2, append(next, 4)),
-            (3, append(next, 4)),
-            (2, EventKind::Commit { upto: next }),
-        ];
+        let commit_after_snapshot = |node| {
+            let after = [
+                (node, snapshot_installed(last)),
+                (2, append(next, 4)),
+                (3, append(next, 4)),
+                (node, EventKind::Commit { upto: next }),
+            ];
+            violated(&[&both[..], &taken, &after].concat())
+        };
         assert_eq!(
-            violated(&[&both[..], &taken, &after].concat()),
+            commit_after_snapshot(2),
             [],
             "n2 uses the committed configuration, which excludes n4 and n5"
         );
-        let snapshot = (
-            1,
-            EventKind::SnapshotInstalled {
-                upto: Some(last),
-                payload: 0,
-            },
-        );
-        let after = [
-            snapshot,
-            (2, append(next, 4)),
-            (3, append(next, 4)),
-            (1, EventKind::Commit { upto: next }),
-        ];
-        let steps_with_snapshot = [&both[..], &taken, &after].concat();
         assert_eq!(
-            violated(&steps_with_snapshot),
+            commit_after_snapshot(1),
             [],
             "the snapshot replaced the configuration that n1 had appended"
         );
@@ -502,12 +469,14 @@ mod tests {
         let changed = (1, members(2, &[1, 2, 3, 4, 5], &[]));
         let commit = [(1, EventKind::Commit { upto: at(1, 1, 1) })];
         let is_sound = |between: &[_]| violated(&[&initial[..], between, &commit].concat()).is_empty();
+
         assert!(is_sound(&[]));
         assert!(!is_sound(&[changed]), "two of five is not a majority");
         assert!(
             is_sound(&[changed, (1, EventKind::Truncate { from: 2 })]),
             "the configuration was truncated"
         );
+
         let restart = [
             (1, EventKind::Crash),
             (1, EventKind::Start),
@@ -525,12 +494,7 @@ mod tests {
             [
                 (2, EventKind::Crash),
                 (2, EventKind::Start),
-                (
-                    2,
-                    EventKind::FoundLog {
-                        last: Some(at(1, 1, last)),
-                    },
-                ),
+                (2, found_log(at(1, 1, last))),
             ]
         };
         let initial_appends = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, members(1, &[1, 2, 3], &[]))];
@@ -538,9 +502,11 @@ mod tests {
             (1, append(at(1, 1, 2), 2)),
             (1, EventKind::Commit { upto: at(1, 1, 2) }),
         ];
+
         let steps = |last| [&initial_appends(1)[..], &initial_appends(2), &start(last), &commit].concat();
         assert_eq!(violated(&steps(2)), []);
         assert_eq!(violated(&steps(1)), [CheckName::CommitQuorum]);
+
         let truncated = [
             &initial_appends(1)[..],
             &initial_appends(2),
@@ -560,6 +526,7 @@ mod tests {
             violated(&[&initial[..], &[commit(1)]].concat()),
             [CheckName::CommitQuorum]
         );
+
         let elsewhere = [
             (2, append(at(1, 1, 1), 1)),
             (2, append(at(1, 1, 2), 2)),
@@ -570,13 +537,8 @@ mod tests {
             [],
             "n1 does not know about n4 and n5"
         );
-        let snapshot = (
-            1,
-            EventKind::SnapshotInstalled {
-                upto: Some(at(1, 1, 3)),
-                payload: 0,
-            },
-        );
+
+        let snapshot = (1, snapshot_installed(at(1, 1, 3)));
         let after = [
             snapshot,
             (1, append(at(1, 1, 4), 4)),

@@ -41,29 +41,58 @@ struct Truncation {
     violation: Violation,
 }
 
+impl CommittedImmutable {
+    /// Returns the violation of the node's earlier truncation, if `event` shows that no snapshot covers it.
+    fn check_pending_truncation(&mut self, event: &Event) -> Option<Violation> {
+        let truncation = self.uncovered.remove(&event.host)?;
+        match event.kind {
+            EventKind::Purge { upto } | EventKind::SnapshotInstalled { upto: Some(upto), .. }
+                if upto.index >= truncation.last =>
+            {
+                None
+            }
+            EventKind::Append { .. } => Some(truncation.violation),
+            // After a conflict, the installation may end in a crash, or take time.
+            EventKind::Crash if truncation.had_conflict => None,
+            _ if truncation.had_conflict => {
+                self.uncovered.insert(event.host, truncation);
+                None
+            }
+            _ => Some(truncation.violation),
+        }
+    }
+
+    /// Returns a violation if the node truncates entries that it knows to be committed. If only other nodes know that,
+    /// the violation is kept until the node's next events show whether a snapshot covers the entries.
+    fn observe_truncation(&mut self, event: &Event, from: u64, before: &ClusterState) -> Option<Violation> {
+        let (last, violation) = check_removal(event, before, from, LogAction::Truncate)?;
+        if before.node(event.host).commit.is_some_and(|commit| from <= commit) {
+            return Some(violation);
+        }
+
+        let had_conflict = may_conflict_with_committed(before, event.host, last + 1);
+        let truncation = Truncation {
+            last,
+            had_conflict,
+            violation,
+        };
+        self.uncovered.insert(event.host, truncation);
+        None
+    }
+}
+
 impl Property for CommittedImmutable {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        if let Some(truncation) = self.uncovered.remove(&event.host) {
-            match event.kind {
-                EventKind::Purge { upto } | EventKind::SnapshotInstalled { upto: Some(upto), .. }
-                    if upto.index >= truncation.last => {}
-                EventKind::Crash if truncation.had_conflict => {}
-                kind if truncation.had_conflict && !matches!(kind, EventKind::Append { .. }) => {
-                    self.uncovered.insert(event.host, truncation);
-                }
-                _ => return Some(truncation.violation),
-            }
+        if let Some(violation) = self.check_pending_truncation(event) {
+            return Some(violation);
         }
+
         match event.kind {
-            EventKind::Commit { upto } => {
-                before
-                    .newly_committed(event.host, upto)
-                    .find_map(|(index, leader, payload)| {
-                        check_same_entry(event, before, index, leader, payload, LogAction::Commit)
-                    })
-            }
+            EventKind::Commit { upto } => before
+                .newly_committed(event.host, upto)
+                .find_map(|(at, payload)| check_same_entry(event, before, at, payload, LogAction::Commit)),
             EventKind::ApplyEntry { at, payload, .. } => {
-                check_same_entry(event, before, at.index, at.into(), Some(payload), LogAction::Apply)
+                check_same_entry(event, before, at, Some(payload), LogAction::Apply)
             }
             EventKind::SnapshotBuilt { upto: Some(upto), .. } => {
                 check_snapshot_end(event, before, upto, LogAction::BuildSnapshot)
@@ -72,29 +101,14 @@ impl Property for CommittedImmutable {
                 check_snapshot_end(event, before, upto, LogAction::InstallSnapshot)
             }
             EventKind::Purge { upto } => check_snapshot_end(event, before, upto, LogAction::Purge),
-            EventKind::Truncate { from } => {
-                let (last, violation) = check_removal(event, before, from, LogAction::Truncate)?;
-                if before.node(event.host).commit.is_some_and(|commit| from <= commit) {
-                    return Some(violation);
-                }
-                let had_conflict = may_conflict_with_committed(before, event.host, last + 1);
-                self.uncovered.insert(
-                    event.host,
-                    Truncation {
-                        last,
-                        had_conflict,
-                        violation,
-                    },
-                );
-                None
-            }
+            EventKind::Truncate { from } => self.observe_truncation(event, from, before),
             EventKind::Append { at, payload, .. } => {
                 let held = before.node(event.host).log.get(&at.index)?;
-                let replaced = held.leader != LeaderId::from(at) || held.payload != payload;
-                replaced
-                    .then(|| check_removal(event, before, at.index, LogAction::Overwrite))
-                    .flatten()
-                    .map(|(_, violation)| violation)
+                if held.leader == LeaderId::from(at) && held.payload == payload {
+                    return None;
+                }
+                let (_, violation) = check_removal(event, before, at.index, LogAction::Overwrite)?;
+                Some(violation)
             }
             _ => None,
         }
@@ -110,32 +124,34 @@ fn may_conflict_with_committed(cluster: &ClusterState, host: HostId, from: u64) 
 }
 
 fn check_snapshot_end(event: &Event, before: &ClusterState, upto: LogPosition, action: LogAction) -> Option<Violation> {
-    check_same_entry(event, before, upto.index, upto.into(), None, action)
+    check_same_entry(event, before, upto, None, action)
 }
 
-/// Returns a violation if a different entry is known to be committed at `index`.
+/// Returns a violation if an entry other than the one at `at` is known to be committed at its index.
 fn check_same_entry(
     event: &Event,
     before: &ClusterState,
-    index: u64,
-    leader: LeaderId,
+    at: LogPosition,
     payload: Option<u64>,
     action: LogAction,
 ) -> Option<Violation> {
-    let known = before.committed.get(&index)?;
-    let same_payload = payload.zip(known.payload).is_none_or(|(ours, theirs)| ours == theirs);
-    if known.leader == leader && same_payload {
+    let known = before.committed.get(&at.index)?;
+    let leader = LeaderId::from(at);
+    let may_have_same_payload = payload.is_none() || known.payload.is_none() || payload == known.payload;
+    if known.leader == leader && may_have_same_payload {
         return None;
     }
+
     let finding = CommittedEntryChange::Replaced {
         node: event.host,
         action,
-        index,
+        index: at.index,
         leader,
         time: Seconds(event.t_ns),
         known: *known,
     };
-    let (nodes, terms) = ([event.host, known.reported_by], [leader.term, known.leader.term]);
+    let nodes = [event.host, known.reported_by];
+    let terms = [leader.term, known.leader.term];
     Some(violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding))
 }
 
@@ -145,14 +161,16 @@ fn check_removal(event: &Event, before: &ClusterState, from: u64, action: LogAct
     let node = before.node(event.host);
     let mut removed = node.log.range(from..).filter_map(|(index, held)| {
         let known = before.committed.get(index)?;
-        let is_behind = node
-            .vote
-            .zip(known.committed_under)
-            .is_some_and(|((leader, _), committed_under)| leader < committed_under);
+        // A node whose vote is lower than the committing leader cannot have been part of the quorum.
+        let is_behind = match (node.vote, known.committed_under) {
+            (Some(vote), Some(committed_under)) => vote.leader < committed_under,
+            _ => false,
+        };
         (known.leader == held.leader && !is_behind).then_some((*index, known))
     });
     let (index, known) = removed.next()?;
     let last = removed.next_back().map_or(index, |(last, _)| last);
+
     let finding = CommittedEntryChange::Removed {
         time: Seconds(event.t_ns),
         node: event.host,
@@ -160,11 +178,10 @@ fn check_removal(event: &Event, before: &ClusterState, from: u64, action: LogAct
         index,
         known: *known,
     };
-    let (nodes, terms) = ([event.host, known.reported_by], [known.leader.term]);
-    Some((
-        last,
-        violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding),
-    ))
+    let nodes = [event.host, known.reported_by];
+    let terms = [known.leader.term];
+    let violation = violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding);
+    Some((last, violation))
 }
 
 /// An action that contradicts an entry which is known to be committed.
@@ -248,15 +265,10 @@ mod tests {
         steps.extend([(3, append(at(0, 3, 1), 9)), (3, EventKind::Truncate { from: 1 })]);
         steps.extend([
             (2, EventKind::Commit { upto: at(1, 1, 1) }),
-            (
-                2,
-                EventKind::SnapshotBuilt {
-                    upto: Some(at(1, 1, 1)),
-                    payload: None,
-                },
-            ),
+            (2, snapshot_built(at(1, 1, 1))),
         ]);
         steps.push((2, EventKind::Purge { upto: at(1, 1, 1) }));
+
         assert_eq!(violated(&steps), []);
     }
 
@@ -272,6 +284,7 @@ mod tests {
             let steps = [two_entries_first_committed(), last].concat();
             assert_eq!(violated(&steps), [CheckName::CommittedImmutable], "{steps:?}");
         }
+
         assert!(
             is_violated(&[two_entries_first_committed(), vec![(1, append(at(1, 1, 1), 5))]].concat()),
             "different payload"
@@ -284,34 +297,25 @@ mod tests {
     fn earlier_leader_may_overwrite_entry_outside_commit_quorum() {
         let truncates = |term, candidate| {
             let entry = append(at(1, 1, 1), 1);
-            let committed = [
+            is_violated(&[
                 (2, entry),
                 (3, entry),
-                (2, vote(3, 2, true)),
+                (2, committed_vote(3, 2)),
                 (2, EventKind::Commit { upto: at(1, 1, 1) }),
-            ];
-            is_violated(
-                &[
-                    &committed[..],
-                    &[
-                        (3, vote(term, candidate, true)),
-                        (3, EventKind::Truncate { from: 1 }),
-                        (3, EventKind::Crash),
-                    ],
-                ]
-                .concat(),
-            )
+                (3, committed_vote(term, candidate)),
+                (3, EventKind::Truncate { from: 1 }),
+                (3, EventKind::Crash),
+            ])
         };
+
         assert!(!truncates(2, 4));
-        assert!(truncates(3, 2) && truncates(4, 4));
+        assert!(truncates(3, 2));
+        assert!(truncates(4, 4));
     }
 
     #[test]
     fn snapshot_may_replace_entries_not_locally_known_as_committed() {
-        let snapshot = |index| EventKind::SnapshotInstalled {
-            upto: Some(at(1, 1, index)),
-            payload: 0,
-        };
+        let snapshot = |index| snapshot_installed(at(1, 1, index));
         let steps = |node, index| {
             let replaced = vec![
                 (node, EventKind::Truncate { from: 1 }),
@@ -320,6 +324,7 @@ mod tests {
             ];
             [two_entries_first_committed(), replaced].concat()
         };
+
         assert_eq!(violated(&steps(2, 1)), []);
         assert!(is_violated(&steps(2, 0)), "the snapshot does not cover the entry");
         assert!(is_violated(&steps(1, 1)), "n1 knew of the commit");
@@ -334,20 +339,16 @@ mod tests {
                 (3, apply(at(1, 1, 1), 1)),
                 (3, apply(second_committed, 2)),
                 (2, EventKind::Truncate { from: 1 }),
-                (2, vote(3, 3, true)),
+                (2, committed_vote(3, 3)),
                 (2, next),
                 (2, append(at(3, 3, 3), 3)),
             ];
             is_violated(&steps)
         };
-        let (conflicting, matching) = (at(2, 3, 2), at(1, 1, 2));
-        assert!(!is_violated_by(
-            conflicting,
-            EventKind::SnapshotInstalled {
-                upto: Some(conflicting),
-                payload: 0
-            }
-        ));
+        let conflicting = at(2, 3, 2);
+        let matching = at(1, 1, 2);
+
+        assert!(!is_violated_by(conflicting, snapshot_installed(conflicting)));
         assert!(!is_violated_by(conflicting, EventKind::Crash));
         assert!(
             is_violated_by(conflicting, append(at(1, 1, 1), 1)),
@@ -366,14 +367,8 @@ mod tests {
             apply(at(2, 3, 1), 1),
             apply(at(1, 1, 1), 5),
             EventKind::Purge { upto: at(2, 3, 1) },
-            EventKind::SnapshotBuilt {
-                upto: Some(at(2, 3, 1)),
-                payload: None,
-            },
-            EventKind::SnapshotInstalled {
-                upto: Some(at(2, 3, 1)),
-                payload: 0,
-            },
+            snapshot_built(at(2, 3, 1)),
+            snapshot_installed(at(2, 3, 1)),
         ] {
             let mut steps = two_entries_first_committed();
             steps.push((3, step));

@@ -12,11 +12,13 @@ pub(super) const CURRENT_TERM_RULE: &str = "a leader commits entries of earlier 
 
 /// Checks the rule for `event`, at which a node is the first to commit up to `upto`.
 pub(super) fn check(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
-    let (leader, is_elected) = before.node(event.host).vote?;
+    let leader = before.node(event.host).elected_leader()?;
     // Paxos records its entries without a term.
-    if !is_elected || leader.node != event.host || !(1..leader.term).contains(&upto.term) {
+    let is_of_earlier_term = (1..leader.term).contains(&upto.term);
+    if leader.node != event.host || !is_of_earlier_term {
         return None;
     }
+
     let finding = EarlierTermCommit {
         leader,
         index: upto.index,
@@ -55,15 +57,14 @@ mod tests {
         let violated_by = |commits: &[(u16, EventKind)]| {
             let log = [
                 (1, append(at(1, 2, 1), 10)),
-                (1, vote(3, 1, true)),
+                (1, committed_vote(3, 1)),
                 (1, append(at(3, 1, 2), 20)),
             ];
             violated(&[&log, commits].concat())
         };
-        let (old, own) = (
-            EventKind::Commit { upto: at(1, 2, 1) },
-            EventKind::Commit { upto: at(3, 1, 2) },
-        );
+        let old = EventKind::Commit { upto: at(1, 2, 1) };
+        let own = EventKind::Commit { upto: at(3, 1, 2) };
+
         assert_eq!(violated_by(&[(1, old)]), [CheckName::CommitQuorum]);
         assert_eq!(violated_by(&[(1, own)]), []);
         assert_eq!(

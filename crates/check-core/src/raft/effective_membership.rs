@@ -116,20 +116,14 @@ mod tests {
     /// n1 removes n3 at index 2, and n2 replaces that entry in term 2. Returns whether n3 may then use the given
     /// configuration with a log that ends at `last`.
     fn may_use(last: LogPosition, index: u64, voters: &[u16]) -> bool {
+        let voters = voters.iter().copied().map(n).collect();
         let steps = [
             (1, members(1, &[1, 2, 3], &[])),
             (1, append(at(1, 1, 1), 1)),
             (2, append(at(1, 1, 1), 1)),
             (1, members(2, &[1, 2], &[])),
             (1, append(at(1, 1, 2), 2)),
-            (
-                3,
-                EventKind::EffectiveMembers {
-                    last,
-                    index,
-                    voters: voters.iter().copied().map(n).collect(),
-                },
-            ),
+            (3, EventKind::EffectiveMembers { last, index, voters }),
             (2, append(at(2, 2, 2), 3)),
         ];
         !violated(&steps).contains(&CheckName::Membership)

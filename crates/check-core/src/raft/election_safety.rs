@@ -13,6 +13,7 @@
 //! Two cases are legal: a node that restarts with a committed vote for itself resumes as leader without an election,
 //! and a delayed candidate may win after a higher one.
 
+use super::replicas::SavedVote;
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, Role};
@@ -40,10 +41,26 @@ pub(crate) struct ElectionSafety {
 }
 
 impl ElectionSafety {
-    fn record_grant(&mut self, event: &Event, leader: LeaderId) {
-        if leader.node == event.host && (!self.campaigned.insert(leader) || self.won.contains(&leader)) {
-            self.campaigned_again.entry(leader).or_insert(event.t_ns);
+    fn record_vote(&mut self, event: &Event, vote: SavedVote) {
+        if vote.committed {
+            // A follower commits its vote only after the leader has, so any committed vote shows that the leader won.
+            self.won.insert(vote.leader);
+        } else {
+            self.record_grant(event, vote.leader);
         }
+
+        let elections = self.participation.entry(event.host).or_default();
+        elections.entry(vote.leader).or_insert(event.t_ns);
+    }
+
+    fn record_grant(&mut self, event: &Event, leader: LeaderId) {
+        if leader.node == event.host {
+            let is_first_campaign = self.campaigned.insert(leader);
+            if !is_first_campaign || self.won.contains(&leader) {
+                self.campaigned_again.entry(leader).or_insert(event.t_ns);
+            }
+        }
+
         if let Some(elections) = self.participation.get(&event.host) {
             let above = elections.range(leader..).filter(|(higher, _)| **higher != leader);
             self.regressions.extend(above.map(|(higher, at_ns)| VoteRegression {
@@ -55,13 +72,49 @@ impl ElectionSafety {
             }));
         }
     }
+
+    /// Checks that a node that wins with `vote` has campaigned only once with that leader ID.
+    fn check_single_campaign(&self, event: &Event, vote: SavedVote) -> Option<Violation> {
+        let LeaderId { term, node: candidate } = vote.leader;
+        if !vote.committed || candidate != event.host {
+            return None;
+        }
+        let again_ns = self.campaigned_again.get(&vote.leader)?;
+
+        let finding = ElectionViolation::ReusedLeaderId {
+            candidate,
+            term,
+            time: Seconds(event.t_ns),
+            campaign_time: Seconds(*again_ns),
+        };
+        Some(violation(
+            CheckName::ElectionSafety,
+            event,
+            &[candidate],
+            &[term],
+            finding,
+        ))
+    }
+
+    /// Checks that no node has voted for a winner after it took part in the election of a higher one.
+    fn check_election_order(&self, event: &Event) -> Option<Violation> {
+        let regression = *self
+            .regressions
+            .iter()
+            .find(|regression| self.won.contains(&regression.higher) && self.won.contains(&regression.granted))?;
+
+        let finding = ElectionViolation::ElectedOutOfOrder { regression };
+        let nodes = [regression.higher.node, regression.granted.node];
+        let terms = [regression.higher.term, regression.granted.term];
+        Some(violation(CheckName::ElectionSafety, event, &nodes, &terms, finding))
+    }
 }
 
-/// Checks the third rule for `event`, at which a node starts to act as the leader of `term`.
+/// Checks that a node that starts to act as the leader of `term` has not accepted another leader of this or a later term.
 fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<Violation> {
     let node = before.node(event.host);
-    let (accepted, is_elected) = node.vote?;
-    if !is_elected || accepted.node == event.host || accepted.term < term || node.log.is_empty() {
+    let accepted = node.elected_leader()?;
+    if accepted.node == event.host || accepted.term < term || node.log.is_empty() {
         return None;
     }
 
@@ -81,71 +134,30 @@ fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<
 
 impl Property for ElectionSafety {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        if let EventKind::Role {
-            role: Role::Leader,
-            term: term @ 1..,
-            ..
-        } = event.kind
-        {
-            return check_leader_role(event, term, before);
-        }
-        if event.kind == EventKind::Wipe {
-            // A node with a new disk cannot know in which terms it has campaigned in vain.
-            self.campaigned.retain(|leader| leader.node != event.host);
-        }
-
-        let EventKind::Vote {
-            term,
-            candidate,
-            committed,
-        } = event.kind
-        else {
-            return None;
-        };
-        let leader = LeaderId { term, node: candidate };
-        if !committed {
-            self.record_grant(event, leader);
-        }
-        self.participation
-            .entry(event.host)
-            .or_default()
-            .entry(leader)
-            .or_insert(event.t_ns);
-        if committed {
-            // A follower commits its vote only after the leader has, so any committed vote shows that the leader won.
-            self.won.insert(leader);
-        }
-        if committed
-            && candidate == event.host
-            && let Some(again_ns) = self.campaigned_again.get(&leader)
-        {
-            let finding = ElectionViolation::ReusedLeaderId {
-                candidate,
+        match event.kind {
+            EventKind::Role {
+                role: Role::Leader,
+                term: term @ 1..,
+                ..
+            } => check_leader_role(event, term, before),
+            EventKind::Wipe => {
+                // A node with a new disk cannot know in which terms it has campaigned in vain.
+                self.campaigned.retain(|leader| leader.node != event.host);
+                None
+            }
+            EventKind::Vote {
                 term,
-                time: Seconds(event.t_ns),
-                campaign_time: Seconds(*again_ns),
-            };
-            return Some(violation(
-                CheckName::ElectionSafety,
-                event,
-                &[candidate],
-                &[term],
-                finding,
-            ));
+                candidate,
+                committed,
+            } => {
+                let vote = SavedVote::new(term, candidate, committed);
+                self.record_vote(event, vote);
+
+                self.check_single_campaign(event, vote)
+                    .or_else(|| self.check_election_order(event))
+            }
+            _ => None,
         }
-        if self.regressions.is_empty() {
-            return None;
-        }
-        let both_won = |r: &&VoteRegression| self.won.contains(&r.higher) && self.won.contains(&r.granted);
-        let regression = self.regressions.iter().find(both_won)?;
-        let finding = ElectionViolation::ElectedOutOfOrder {
-            regression: *regression,
-        };
-        let (nodes, terms) = (
-            [regression.higher.node, regression.granted.node],
-            [regression.higher.term, regression.granted.term],
-        );
-        Some(violation(CheckName::ElectionSafety, event, &nodes, &terms, finding))
     }
 }
 
@@ -200,8 +212,9 @@ mod tests {
                 scope: schism_trace::KeyScope::All,
                 term,
             };
-            violated(&[(1, append(at(1, 1, 1), 1)), (1, vote(2, 2, true)), (1, role)])
+            violated(&[(1, append(at(1, 1, 1), 1)), (1, committed_vote(2, 2)), (1, role)])
         };
+
         assert_eq!(violated_in(2), [CheckName::ElectionSafety]);
         assert_eq!(violated_in(3), []);
     }
@@ -209,13 +222,13 @@ mod tests {
     #[test]
     fn two_leaders_of_one_term_in_increasing_order_are_legal() {
         let steps = [
-            (1, vote(1, 1, false)),
-            (2, vote(1, 1, false)),
-            (1, vote(1, 1, true)),
-            (3, vote(1, 3, false)),
-            (2, vote(1, 3, false)),
-            (3, vote(1, 3, true)),
-            (1, vote(1, 3, true)),
+            (1, vote(1, 1)),
+            (2, vote(1, 1)),
+            (1, committed_vote(1, 1)),
+            (3, vote(1, 3)),
+            (2, vote(1, 3)),
+            (3, committed_vote(1, 3)),
+            (1, committed_vote(1, 3)),
         ];
         assert!(!violates_election_safety(&steps));
     }
@@ -223,12 +236,12 @@ mod tests {
     #[test]
     fn a_delayed_candidate_may_win_after_a_higher_one() {
         let steps = [
-            (1, vote(1, 1, false)),
-            (2, vote(1, 1, false)),
-            (3, vote(2, 3, false)),
-            (2, vote(2, 3, false)),
-            (3, vote(2, 3, true)),
-            (1, vote(1, 1, true)), // the votes were delayed in flight
+            (1, vote(1, 1)),
+            (2, vote(1, 1)),
+            (3, vote(2, 3)),
+            (2, vote(2, 3)),
+            (3, committed_vote(2, 3)),
+            (1, committed_vote(1, 1)), // the votes were delayed in flight
         ];
         assert!(!violates_election_safety(&steps));
     }
@@ -236,13 +249,13 @@ mod tests {
     #[test]
     fn a_restarted_leader_resumes_and_a_failed_candidate_tries_a_higher_term() {
         let steps = [
-            (1, vote(1, 1, false)),
-            (1, vote(2, 1, false)),
-            (2, vote(2, 1, false)),
-            (1, vote(2, 1, true)),
+            (1, vote(1, 1)),
+            (1, vote(2, 1)),
+            (2, vote(2, 1)),
+            (1, committed_vote(2, 1)),
             (1, EventKind::Crash),
             (1, EventKind::Start),
-            (1, vote(2, 1, true)),
+            (1, committed_vote(2, 1)),
         ];
         assert!(!violates_election_safety(&steps));
     }
@@ -250,15 +263,16 @@ mod tests {
     #[test]
     fn voter_that_forgets_its_vote_is_detected() {
         let steps = [
-            (1, vote(1, 1, false)),
-            (3, vote(1, 3, false)),
-            (2, vote(1, 3, false)),
-            (3, vote(1, 3, true)),
+            (1, vote(1, 1)),
+            (3, vote(1, 3)),
+            (2, vote(1, 3)),
+            (3, committed_vote(1, 3)),
             (2, EventKind::Crash),
             (2, EventKind::Start),
-            (2, vote(1, 1, false)), // lower than its vote before the restart
-            (1, vote(1, 1, true)),
+            (2, vote(1, 1)), // lower than its vote before the restart
+            (1, committed_vote(1, 1)),
         ];
+
         assert!(violates_election_safety(&steps));
         assert!(
             !violates_election_safety(&steps[..7]),
@@ -271,30 +285,33 @@ mod tests {
     #[test]
     fn follower_that_forgets_its_leader_is_detected() {
         let steps = [
-            (3, vote(1, 3, false)),
-            (2, vote(1, 3, false)),
-            (5, vote(1, 3, false)),
-            (3, vote(1, 3, true)),
-            (1, vote(1, 3, true)),
+            (3, vote(1, 3)),
+            (2, vote(1, 3)),
+            (5, vote(1, 3)),
+            (3, committed_vote(1, 3)),
+            (1, committed_vote(1, 3)),
             (1, EventKind::Crash),
             (1, EventKind::Start),
-            (1, vote(1, 1, false)),
-            (4, vote(1, 1, false)),
-            (1, vote(1, 1, true)),
+            (1, vote(1, 1)),
+            (4, vote(1, 1)),
+            (1, committed_vote(1, 1)),
         ];
         assert!(violates_election_safety(&steps));
+
         let not_followed = [&steps[..4], &steps[5..]].concat();
         assert!(!violates_election_safety(&not_followed), "n1 never followed n3");
     }
 
     #[test]
     fn winning_twice_with_one_leader_id_is_detected() {
-        let once = [(1, vote(1, 1, false)), (2, vote(1, 1, false)), (1, vote(1, 1, true))];
+        let once = [(1, vote(1, 1)), (2, vote(1, 1)), (1, committed_vote(1, 1))];
         let mut twice = once.to_vec();
         twice.extend([(1, EventKind::Crash), (1, EventKind::Start)]);
         twice.extend(once);
+
         assert!(!violates_election_safety(&once));
         assert!(violates_election_safety(&twice));
+
         let [campaign, _, victory] = once;
         assert!(
             violates_election_safety(&[campaign, campaign, victory]),

@@ -28,23 +28,25 @@ impl Property for ExactlyOnce {
         else {
             return None;
         };
+
         let index = at.index;
-        let (first, by) = *self.effects.entry(request_id).or_insert((index, event.host));
-        if first == index {
+        let (first_index, first_node) = *self.effects.entry(request_id).or_insert((index, event.host));
+        if first_index == index {
             return None;
         }
+
         let finding = RepeatedCommand {
             request_id,
             index,
             node: event.host,
             time: Seconds(event.t_ns),
-            first_index: first,
-            first_node: by,
+            first_index,
+            first_node,
         };
         Some(violation(
             CheckName::ExactlyOnce,
             event,
-            &[event.host, by],
+            &[event.host, first_node],
             &[],
             finding,
         ))
@@ -75,23 +77,19 @@ mod tests {
     use schism_trace::kv::Key;
 
     fn effect(node: u16, index: u64, sequence: u64) -> [(u16, EventKind); 2] {
-        let (request_id, at) = (RequestId { session: 1, sequence }, at(1, 1, index));
+        let request_id = RequestId { session: 1, sequence };
+        let at = at(1, 1, index);
         let applied = EventKind::ApplyEntry {
             at,
             payload: index,
             command: Some(request_id),
         };
-        [
-            (node, applied),
-            (
-                node,
-                EventKind::Apply {
-                    request_id,
-                    key: Key(0),
-                    entry: Some(at),
-                },
-            ),
-        ]
+        let effect = EventKind::Apply {
+            request_id,
+            key: Key(0),
+            entry: Some(at),
+        };
+        [(node, applied), (node, effect)]
     }
 
     fn is_violated(steps: &[&[(u16, EventKind)]]) -> bool {
@@ -101,12 +99,14 @@ mod tests {
     #[test]
     fn command_takes_effect_through_one_entry_on_all_nodes() {
         assert!(!is_violated(&[&effect(1, 1, 1), &effect(2, 1, 1), &effect(1, 2, 2)]));
+
         let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
         assert!(
             !is_violated(&[&effect(1, 1, 1), &restart, &effect(1, 1, 1)]),
             "the effect was not persisted"
         );
         assert!(is_violated(&[&effect(1, 1, 1), &effect(1, 2, 1)]), "twice on one node");
+
         let retry = [(2, apply(at(1, 1, 1), 1))];
         assert!(
             is_violated(&[&effect(1, 1, 1), &retry, &effect(2, 2, 1)]),

@@ -30,32 +30,43 @@ impl Property for LeaderCompleteness {
         else {
             return None;
         };
-        let leader = LeaderId { term, node: candidate };
-        if candidate != event.host || !self.won.insert(leader) {
+        if candidate != event.host {
             return None;
         }
-        let winner = before.node(event.host);
-        // Entries covered by the snapshot cannot be compared.
-        let from = winner.covered.map_or(0, |covered| covered.index + 1);
-        let missing = before.committed.range(from..).find(|(index, entry)| {
-            entry
-                .committed_under
-                .is_some_and(|committed_under| committed_under < leader)
-                && winner
-                    .log
-                    .get(index)
-                    .map_or(!winner.may_hold(**index), |held| held.leader != entry.leader)
-        });
-        let (index, entry) = missing?;
+
+        let leader = LeaderId { term, node: candidate };
+        let is_new_leader = self.won.insert(leader);
+        if !is_new_leader {
+            return None;
+        }
+        let (index, entry) = find_missing_entry(leader, before)?;
+
         let finding = IncompleteLeader {
             leader,
             time: Seconds(event.t_ns),
             index: *index,
             known: *entry,
         };
-        let (nodes, terms) = ([candidate, entry.leader.node], [term, entry.leader.term]);
+        let nodes = [candidate, entry.leader.node];
+        let terms = [term, entry.leader.term];
         Some(violation(CheckName::LeaderCompleteness, event, &nodes, &terms, finding))
     }
+}
+
+/// Returns the first entry that was committed under a lower leader ID and that `leader` lacks, with its index.
+fn find_missing_entry(leader: LeaderId, cluster: &ClusterState) -> Option<(&u64, &CommittedEntry)> {
+    let winner = cluster.node(leader.node);
+    let lacks = |index: u64, entry: &CommittedEntry| match winner.log.get(&index) {
+        Some(held) => held.leader != entry.leader,
+        None => !winner.may_hold(index),
+    };
+
+    // Entries covered by the snapshot cannot be compared.
+    let from = winner.covered.map_or(0, |covered| covered.index + 1);
+    cluster.committed.range(from..).find(|(index, entry)| {
+        let is_earlier = entry.committed_under.is_some_and(|committer| committer < leader);
+        is_earlier && lacks(**index, entry)
+    })
 }
 
 /// A leader that was elected without a committed entry.
@@ -85,11 +96,11 @@ mod tests {
     /// Returns events in which n1 leads term 1 and commits index 1 on itself and n2.
     fn committed_in_term_1() -> Vec<(u16, EventKind)> {
         vec![
-            (1, vote(1, 1, false)),
-            (2, vote(1, 1, false)),
-            (1, vote(1, 1, true)),
+            (1, vote(1, 1)),
+            (2, vote(1, 1)),
+            (1, committed_vote(1, 1)),
             (1, append(at(1, 1, 1), 7)),
-            (2, vote(1, 1, true)),
+            (2, committed_vote(1, 1)),
             (2, append(at(1, 1, 1), 7)),
             (1, EventKind::Commit { upto: at(1, 1, 1) }),
         ]
@@ -98,7 +109,7 @@ mod tests {
     #[test]
     fn leader_missing_committed_entry_is_detected() {
         let mut steps = committed_in_term_1();
-        steps.extend([(3, vote(2, 3, false)), (4, vote(2, 3, false)), (3, vote(2, 3, true))]);
+        steps.extend([(3, vote(2, 3)), (4, vote(2, 3)), (3, committed_vote(2, 3))]);
         assert_eq!(violated(&steps), [CheckName::LeaderCompleteness]);
     }
 
@@ -106,50 +117,46 @@ mod tests {
     fn leader_with_conflicting_entry_is_detected() {
         let mut steps = vec![(3, append(at(0, 3, 1), 9))];
         steps.extend(committed_in_term_1());
-        steps.extend([(3, vote(2, 3, false)), (3, vote(2, 3, true))]);
+        steps.extend([(3, vote(2, 3)), (3, committed_vote(2, 3))]);
         assert_eq!(violated(&steps), [CheckName::LeaderCompleteness]);
     }
 
     #[test]
     fn leader_with_entry_in_log_or_snapshot_passes() {
         let mut steps = committed_in_term_1();
-        steps.extend([(2, vote(2, 2, false)), (2, vote(2, 2, true))]);
-        steps.push((
-            3,
-            EventKind::SnapshotInstalled {
-                upto: Some(at(1, 1, 1)),
-                payload: 0,
-            },
-        ));
-        steps.extend([(3, vote(3, 3, false)), (3, vote(3, 3, true))]);
-        steps.push((4, vote(3, 3, true))); // a follower need not hold the entry
+        steps.extend([(2, vote(2, 2)), (2, committed_vote(2, 2))]);
+        steps.push((3, snapshot_installed(at(1, 1, 1))));
+        steps.extend([(3, vote(3, 3)), (3, committed_vote(3, 3))]);
+        steps.push((4, committed_vote(3, 3))); // a follower need not hold the entry
+
         assert_eq!(violated(&steps), []);
     }
 
     #[test]
     fn entries_committed_under_same_leader_are_exempt() {
         let learned = [
-            (2, vote(1, 1, true)),
+            (2, committed_vote(1, 1)),
             (2, append(at(1, 1, 1), 7)),
             (2, EventKind::Commit { upto: at(1, 1, 1) }),
         ];
-        assert_eq!(violated(&[&learned[..], &[(1, vote(1, 1, true))]].concat()), []);
+        assert_eq!(violated(&[&learned[..], &[(1, committed_vote(1, 1))]].concat()), []);
     }
 
     #[test]
     fn delayed_lower_candidate_need_not_hold_later_commits() {
-        let mut steps = vec![(3, vote(0, 3, false)), (4, vote(0, 3, false))];
+        let mut steps = vec![(3, vote(0, 3)), (4, vote(0, 3))];
         steps.extend(committed_in_term_1());
-        steps.push((3, vote(0, 3, true)));
+        steps.push((3, committed_vote(0, 3)));
         assert_eq!(violated(&steps), []);
     }
 
     #[test]
     fn commit_is_attributed_to_lowest_reported_leader() {
         let commit = EventKind::Commit { upto: at(1, 1, 1) };
-        let late = [(1, append(at(1, 1, 1), 7)), (1, vote(2, 2, false)), (1, commit)];
-        let early = [(3, append(at(1, 1, 1), 7)), (3, vote(1, 1, true)), (3, commit)];
-        let won = [(2, vote(2, 2, true))];
+        let late = [(1, append(at(1, 1, 1), 7)), (1, vote(2, 2)), (1, commit)];
+        let early = [(3, append(at(1, 1, 1), 7)), (3, committed_vote(1, 1)), (3, commit)];
+        let won = [(2, committed_vote(2, 2))];
+
         assert_eq!(violated(&[&late[..], &won].concat()), []);
         assert_eq!(
             violated(&[&late[..], &early, &won].concat()),

@@ -7,7 +7,7 @@
 //! The recovered log must not be shorter than the recorded log, end in a different entry at the same index, or end in
 //! an entry from an older leader. A process must also make the recovered log durable before it continues.
 
-use super::replicas::format_entry;
+use super::replicas::{ReplicaState, format_entry};
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
@@ -22,11 +22,7 @@ pub(crate) struct LogDurability {
 
 impl Property for LogDurability {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        let durable = before
-            .node(event.host)
-            .log
-            .last_key_value()
-            .map(|(index, entry)| (*index, entry.leader));
+        let node = before.node(event.host);
         match event.kind {
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
                 self.installed.insert(event.host, upto.index);
@@ -36,10 +32,9 @@ impl Property for LogDurability {
                 self.installed.remove(&event.host);
                 None
             }
-            EventKind::FoundLog { last } => check_log_end(event, last, durable?, Recovery::Actual),
-            EventKind::SurvivingLog { last, .. } => durable
-                .and_then(|durable| check_log_end(event, last, durable, Recovery::Hypothetical))
-                .or_else(|| check_recovered_log_is_durable(event, last, before.node(event.host).recovered_index?)),
+            EventKind::FoundLog { last } => check_log_end(event, last, node, Recovery::Actual),
+            EventKind::SurvivingLog { last, .. } => check_log_end(event, last, node, Recovery::Hypothetical)
+                .or_else(|| check_recovered_log_is_durable(event, last, node.recovered_index?)),
             EventKind::SurvivingState { purged, applied, .. } => self.check_persisted_state(event, purged, applied),
             _ => None,
         }
@@ -50,11 +45,14 @@ impl LogDurability {
     /// Checks that the persisted state machine covers all purged entries and the last installed snapshot.
     fn check_persisted_state(&self, event: &Event, purged: u64, applied: u64) -> Option<Violation> {
         let installed = self.installed.get(&event.host).copied().unwrap_or(0);
-        let (index, action) = match (purged > applied, installed > applied) {
-            (true, _) => (purged, Compaction::Purge),
-            (_, true) => (installed, Compaction::InstallSnapshot),
-            _ => return None,
+        let (index, action) = if purged > applied {
+            (purged, Compaction::Purge)
+        } else if installed > applied {
+            (installed, Compaction::InstallSnapshot)
+        } else {
+            return None;
         };
+
         let finding = DurabilityViolation::StateNotDurable {
             node: event.host,
             time: Seconds(event.t_ns),
@@ -86,12 +84,16 @@ fn check_recovered_log_is_durable(event: &Event, surviving: Option<LogPosition>,
 fn check_log_end(
     event: &Event,
     recovered: Option<LogPosition>,
-    (index, leader): (u64, LeaderId),
+    node: &ReplicaState,
     action: Recovery,
 ) -> Option<Violation> {
+    let (&index, last_durable) = node.log.last_key_value()?;
+    let leader = last_durable.leader;
     let is_intact = recovered.is_some_and(|recovered| {
         let by = LeaderId::from(recovered);
-        recovered.index > index && by >= leader || recovered.index == index && by == leader
+        let is_same = recovered.index == index && by == leader;
+        let is_longer = recovered.index > index && by >= leader;
+        is_same || is_longer
     });
     if is_intact {
         return None;
@@ -208,25 +210,16 @@ mod tests {
             ];
             [&log[..], &[(1, EventKind::Start), (1, last)]].concat()
         };
+
         for index in [1, 2] {
-            assert_eq!(
-                violated(&truncated(EventKind::FoundLog {
-                    last: Some(at(1, 1, index))
-                })),
-                []
-            );
+            assert_eq!(violated(&truncated(found_log(at(1, 1, index)))), []);
         }
         assert_eq!(
             violated(&truncated(EventKind::FoundLog { last: None })),
             [CheckName::LogDurability]
         );
-        let built = (
-            1,
-            EventKind::SnapshotBuilt {
-                upto: Some(at(1, 1, 1)),
-                payload: None,
-            },
-        );
+
+        let built = (1, snapshot_built(at(1, 1, 1)));
         let steps = [
             (1, append(at(1, 1, 1), 1)),
             built,
@@ -238,45 +231,34 @@ mod tests {
         );
     }
 
+    /// Returns the step at which n1's log would survive a power loss up to `index`.
+    fn surviving_log(index: u64) -> (u16, EventKind) {
+        let event = EventKind::SurvivingLog {
+            term: 0,
+            candidate: n(0),
+            last: Some(at(1, 1, index)),
+        };
+        (1, event)
+    }
+
     #[test]
     fn entry_that_would_not_survive_power_loss_is_a_violation() {
-        let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
-        let surviving_log = |last| {
-            [
-                &log[..],
-                &[(
-                    1,
-                    EventKind::SurvivingLog {
-                        term: 0,
-                        candidate: n(0),
-                        last,
-                    },
-                )],
-            ]
-            .concat()
+        let violated_with = |last| {
+            violated(&[
+                (1, append(at(1, 1, 1), 1)),
+                (1, append(at(1, 1, 2), 2)),
+                surviving_log(last),
+            ])
         };
-        assert_eq!(violated(&surviving_log(Some(at(1, 1, 2)))), []);
-        assert_eq!(violated(&surviving_log(Some(at(1, 1, 1)))), [CheckName::LogDurability]);
+
+        assert_eq!(violated_with(2), []);
+        assert_eq!(violated_with(1), [CheckName::LogDurability]);
     }
 
     #[test]
     fn recovered_log_must_be_durable() {
-        let found = (
-            1,
-            EventKind::FoundLog {
-                last: Some(at(1, 1, 2)),
-            },
-        );
-        let surviving_log = |index| {
-            (
-                1,
-                EventKind::SurvivingLog {
-                    term: 0,
-                    candidate: n(0),
-                    last: Some(at(1, 1, index)),
-                },
-            )
-        };
+        let found = (1, found_log(at(1, 1, 2)));
+
         assert_eq!(violated(&[found, surviving_log(2)]), []);
         assert_eq!(violated(&[found, surviving_log(1)]), [CheckName::LogDurability]);
         assert_eq!(
@@ -287,29 +269,19 @@ mod tests {
 
     #[test]
     fn persisted_state_covers_purged_entries_and_installed_snapshots() {
-        let state = |purged, applied| {
-            (
-                1,
-                EventKind::SurvivingState {
-                    purged,
-                    applied,
-                    state: 0,
-                },
-            )
+        let state = |purged, applied| EventKind::SurvivingState {
+            purged,
+            applied,
+            state: 0,
         };
-        assert_eq!(violated(&[state(3, 3)]), []);
-        assert_eq!(violated(&[state(3, 2)]), [CheckName::LogDurability]);
-        let installed = (
-            1,
-            EventKind::SnapshotInstalled {
-                upto: Some(at(1, 1, 5)),
-                payload: 0,
-            },
-        );
-        assert_eq!(violated(&[installed, state(0, 5)]), []);
-        assert_eq!(violated(&[installed, state(0, 4)]), [CheckName::LogDurability]);
+        assert_eq!(violated(&[(1, state(3, 3))]), []);
+        assert_eq!(violated(&[(1, state(3, 2))]), [CheckName::LogDurability]);
+
+        let installed = (1, snapshot_installed(at(1, 1, 5)));
+        assert_eq!(violated(&[installed, (1, state(0, 5))]), []);
+        assert_eq!(violated(&[installed, (1, state(0, 4))]), [CheckName::LogDurability]);
         assert_eq!(
-            violated(&[installed, (2, state(0, 4).1)]),
+            violated(&[installed, (2, state(0, 4))]),
             [],
             "the state belongs to another node"
         );
@@ -319,10 +291,13 @@ mod tests {
     fn overwrite_discards_suffix_but_identical_append_does_not() {
         let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
         let found = |last| (1, EventKind::FoundLog { last: Some(last) });
+
         let over = [&log[..], &[(1, append(at(2, 2, 1), 3)), found(at(2, 2, 1))]].concat();
         assert_eq!(violated(&over), []);
+
         let again = [&log[..], &[log[0], found(at(1, 1, 1))]].concat();
         assert_eq!(violated(&again), [CheckName::LogDurability]);
+
         let twice = [&log[..], &[found(at(1, 1, 2)), found(at(1, 1, 1))]].concat();
         assert_eq!(
             violated(&twice),

@@ -29,18 +29,31 @@ pub(crate) struct LogMatching {
 
 impl Property for LogMatching {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        let (at, payload) = match event.kind {
-            EventKind::Append { at, payload, .. } => (at, payload),
+        match event.kind {
+            EventKind::Append { at, payload, .. } => self.observe_append(event, at, payload, before),
             EventKind::SnapshotInstalled { upto: Some(upto), .. } | EventKind::Purge { upto } => {
-                return check_remaining_entries(event, upto, before);
+                check_remaining_entries(event, upto, before)
             }
-            _ => return None,
-        };
+            _ => None,
+        }
+    }
+}
+
+impl LogMatching {
+    /// Checks that an entry has the same payload and predecessor as the first one seen with its index and leader.
+    fn observe_append(
+        &mut self,
+        event: &Event,
+        at: LogPosition,
+        payload: u64,
+        before: &ClusterState,
+    ) -> Option<Violation> {
         let leader = LeaderId::from(at);
         let previous = at
             .index
             .checked_sub(1)
             .and_then(|index| before.node(event.host).leader_at(index));
+
         let seen = self.seen.entry(at.index).or_default();
         let Some(first) = seen.iter_mut().find(|seen| seen.leader == leader) else {
             seen.push(SeenEntry {
@@ -51,6 +64,7 @@ impl Property for LogMatching {
             });
             return None;
         };
+
         let nodes = [first.by, event.host];
         if first.payload != payload {
             let finding = LogMismatch::Payload {
@@ -62,40 +76,35 @@ impl Property for LogMatching {
             };
             return Some(violation(CheckName::LogMatching, event, &nodes, &[at.term], finding));
         }
-        match (first.previous, previous) {
-            (Some(theirs), Some(ours)) if theirs != ours => {
-                let finding = LogMismatch::Predecessor {
-                    first_node: first.by,
-                    node: event.host,
-                    index: at.index,
-                    leader,
-                    theirs,
-                    ours,
-                };
-                Some(violation(
-                    CheckName::LogMatching,
-                    event,
-                    &nodes,
-                    &[theirs.term, ours.term],
-                    finding,
-                ))
-            }
-            (None, Some(_)) => {
-                first.previous = previous;
-                None
-            }
-            _ => None,
+
+        // The first node whose preceding entry is known sets the expectation for the others.
+        let ours = previous?;
+        let theirs = *first.previous.get_or_insert(ours);
+        if theirs == ours {
+            return None;
         }
+
+        let finding = LogMismatch::Predecessor {
+            first_node: first.by,
+            node: event.host,
+            index: at.index,
+            leader,
+            theirs,
+            ours,
+        };
+        let terms = [theirs.term, ours.term];
+        Some(violation(CheckName::LogMatching, event, &nodes, &terms, finding))
     }
 }
 
 /// Checks that the entries which remain after a snapshot follow its last entry (Raft paper, section 7).
 fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
     let log = &before.node(event.host).log;
-    let own = log
-        .get(&upto.index)
-        .filter(|own| own.leader != upto.into() && log.contains_key(&(upto.index + 1)))?
-        .leader;
+    let own = log.get(&upto.index)?.leader;
+    let has_later_entries = log.contains_key(&(upto.index + 1));
+    if own == LeaderId::from(upto) || !has_later_entries {
+        return None;
+    }
 
     let node = event.host;
     let finding = LogMismatch::Snapshot {
@@ -161,10 +170,10 @@ mod tests {
     fn entries_may_remain_only_after_a_snapshot_that_they_follow() {
         let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
         let is_allowed = |upto| violated(&[log[0], log[1], (1, EventKind::Purge { upto })]).is_empty();
-        assert_eq!(
-            [at(1, 1, 1), at(2, 2, 1), at(2, 2, 2)].map(is_allowed),
-            [true, false, true]
-        );
+
+        assert!(is_allowed(at(1, 1, 1)));
+        assert!(!is_allowed(at(2, 2, 1)));
+        assert!(is_allowed(at(2, 2, 2)));
     }
 
     #[test]
@@ -174,13 +183,7 @@ mod tests {
             (2, append(at(2, 2, 1), 2)),
             (1, EventKind::Truncate { from: 1 }),
             (1, append(at(2, 2, 1), 2)),
-            (
-                3,
-                EventKind::SnapshotInstalled {
-                    upto: Some(at(2, 2, 1)),
-                    payload: 0,
-                },
-            ),
+            (3, snapshot_installed(at(2, 2, 1))),
             (1, append(at(2, 2, 2), 3)),
             (3, append(at(2, 2, 2), 3)),
         ];
@@ -211,13 +214,7 @@ mod tests {
         let steps = [
             (1, append(at(1, 1, 1), 1)),
             (1, append(at(3, 3, 2), 5)),
-            (
-                2,
-                EventKind::SnapshotInstalled {
-                    upto: Some(at(2, 2, 1)),
-                    payload: 0,
-                },
-            ),
+            (2, snapshot_installed(at(2, 2, 1))),
             (2, append(at(3, 3, 2), 5)),
         ];
         assert_eq!(violated(&steps), [CheckName::LogMatching]);
@@ -230,12 +227,14 @@ mod tests {
         let unknown = (3, append(at(3, 3, 2), 5));
         let first_node = [unknown, (1, append(at(1, 1, 1), 1)), (1, append(at(3, 3, 2), 5))];
         assert_eq!(violated(&first_node), []);
+
         let conflicting = [
             &first_node[..],
             &[(2, append(at(2, 2, 1), 2)), (2, append(at(3, 3, 2), 5))],
         ]
         .concat();
         assert_eq!(violated(&conflicting), [CheckName::LogMatching]);
+
         let unknown_last = [&first_node[1..], &[unknown]].concat();
         assert_eq!(violated(&unknown_last), []);
     }

@@ -57,9 +57,11 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         Box::new(snapshot_agreement::SnapshotAgreement::default()),
         Box::new(storage_contract::StorageContract),
     ];
+
     let mut cluster = ClusterState::default();
     let mut violations = Vec::new();
     for event in trace.events.iter().filter(|event| is_raft_event(&event.kind)) {
+        // A property is dropped after its first violation.
         properties.retain_mut(|property| match property.observe(event, &cluster) {
             Some(violation) => {
                 violations.push(violation);
@@ -69,12 +71,14 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         });
         cluster.apply(event);
     }
-    if violations
+
+    let has_membership_violation = violations
         .iter()
-        .all(|violation| violation.check != CheckName::Membership)
-    {
-        violations.extend(effective_membership::check(trace));
+        .any(|violation| violation.check == CheckName::Membership);
+    if !has_membership_violation && let Some(violation) = effective_membership::check(trace) {
+        violations.push(violation);
     }
+
     violations.sort_by_key(|violation: &Violation| violation.check);
     violations
 }
@@ -140,13 +144,40 @@ mod testing {
         }
     }
 
-    /// Creates an event for a saved vote.
-    pub(crate) fn vote(term: u64, candidate: u16, committed: bool) -> EventKind {
+    /// Creates an event for a saved vote for a candidate.
+    pub(crate) fn vote(term: u64, candidate: u16) -> EventKind {
         EventKind::Vote {
             term,
             candidate: n(candidate),
-            committed,
+            committed: false,
         }
+    }
+
+    /// Creates an event for a saved vote for a leader that the node knows to be elected.
+    pub(crate) fn committed_vote(term: u64, leader: u16) -> EventKind {
+        EventKind::Vote {
+            term,
+            candidate: n(leader),
+            committed: true,
+        }
+    }
+
+    /// Creates an event for an installed snapshot that ends at `upto`.
+    pub(crate) fn snapshot_installed(upto: LogPosition) -> EventKind {
+        let upto = Some(upto);
+        EventKind::SnapshotInstalled { upto, payload: 0 }
+    }
+
+    /// Creates an event for a built snapshot that ends at `upto`, and whose content is not offered for comparison.
+    pub(crate) fn snapshot_built(upto: LogPosition) -> EventKind {
+        let upto = Some(upto);
+        EventKind::SnapshotBuilt { upto, payload: None }
+    }
+
+    /// Creates an event for a recovered log that ends at `last`.
+    pub(crate) fn found_log(last: LogPosition) -> EventKind {
+        let last = Some(last);
+        EventKind::FoundLog { last }
     }
 
     /// Creates an event for an appended entry.
@@ -206,14 +237,9 @@ mod tests {
     #[test]
     fn trace_without_raft_events_has_no_violations() {
         assert!(check(&Trace::default()).is_empty());
-        assert!(
-            check(&trace(&[
-                (1, EventKind::Start),
-                (1, EventKind::Crash),
-                (1, EventKind::Start)
-            ]))
-            .is_empty()
-        );
+
+        let restart = [(1, EventKind::Start), (1, EventKind::Crash), (1, EventKind::Start)];
+        assert_eq!(violated(&restart), []);
     }
 
     /// Covers two elections, replication, replacement of a conflicting suffix, a snapshot, a crash and a re-apply.
@@ -221,8 +247,9 @@ mod tests {
     fn correct_run_with_elections_and_crash_passes() {
         let mut steps = Vec::new();
         let all = [1, 2, 3u16];
+
         // n1 is elected in term 1 and commits index 1 on n1 and n2. n3 does not receive it.
-        steps.extend([(1, vote(1, 1, false)), (2, vote(1, 1, false)), (1, vote(1, 1, true))]);
+        steps.extend([(1, vote(1, 1)), (2, vote(1, 1)), (1, committed_vote(1, 1))]);
         for node in [1, 2] {
             steps.push((node, append(at(1, 1, 1), 10)));
         }
@@ -230,18 +257,20 @@ mod tests {
             (1, EventKind::Commit { upto: at(1, 1, 1) }),
             (1, apply(at(1, 1, 1), 10)),
         ]);
+
         // n1 appends index 2 locally and is partitioned. n2 takes over in term 2.
         steps.push((1, append(at(1, 1, 2), 20)));
-        steps.extend([(2, vote(2, 2, false)), (3, vote(2, 2, false)), (2, vote(2, 2, true))]);
+        steps.extend([(2, vote(2, 2)), (3, vote(2, 2)), (2, committed_vote(2, 2))]);
         steps.extend([
             (3, append(at(1, 1, 1), 10)),
             (2, append(at(2, 2, 2), 21)),
             (3, append(at(2, 2, 2), 21)),
         ]);
-        steps.extend([(3, vote(2, 2, true)), (2, EventKind::Commit { upto: at(2, 2, 2) })]);
+        steps.extend([(3, committed_vote(2, 2)), (2, EventKind::Commit { upto: at(2, 2, 2) })]);
+
         // n1 rejoins, and its conflicting suffix is replaced.
         steps.extend([
-            (1, vote(2, 2, true)),
+            (1, committed_vote(2, 2)),
             (1, EventKind::Truncate { from: 2 }),
             (1, append(at(2, 2, 2), 21)),
         ]);
@@ -254,14 +283,9 @@ mod tests {
                 (node, apply(at(2, 2, 2), 21)),
             ]);
         }
+
         // n2 takes a snapshot, purges its log, crashes, and resumes as the same leader.
-        steps.push((
-            2,
-            EventKind::SnapshotBuilt {
-                upto: Some(at(1, 1, 1)),
-                payload: None,
-            },
-        ));
+        steps.push((2, snapshot_built(at(1, 1, 1))));
         steps.push((2, EventKind::Purge { upto: at(1, 1, 1) }));
         steps.extend([
             (2, EventKind::Crash),
@@ -275,27 +299,23 @@ mod tests {
             (2, EventKind::Commit { upto: at(2, 2, 3) }),
             (2, apply(at(2, 2, 3), 30)),
         ]);
+
         assert_eq!(violated(&steps), []);
     }
 
     #[test]
     fn latent_violations_are_marked() {
-        let check_with = |last: EventKind| {
-            check(&trace(&[
-                (1, vote(2, 2, false)),
-                (1, append(at(1, 1, 1), 1)),
-                (1, last),
-            ]))
-        };
+        let check_with = |last: EventKind| check(&trace(&[(1, vote(2, 2)), (1, append(at(1, 1, 1), 1)), (1, last)]));
         let survives = EventKind::SurvivingLog {
             term: 1,
             candidate: n(1),
             last: None,
         };
+
         for (last, is_latent) in [
             (survives, true),
             (EventKind::FoundLog { last: None }, false),
-            (vote(1, 1, false), false),
+            (vote(1, 1), false),
         ] {
             let violations = check_with(last);
             assert!(!violations.is_empty());
@@ -312,7 +332,10 @@ mod tests {
     fn log_without_appends_is_checked_only_for_applied_entries() {
         let applied = [(1, apply(at(0, 0, 1), 10)), (2, apply(at(0, 0, 1), 10))];
         assert_eq!(violated(&applied), []);
-        let (other, promise, lower) = (apply(at(0, 0, 1), 11), vote(2, 1, false), vote(1, 2, false));
+
+        let other = apply(at(0, 0, 1), 11);
+        let promise = vote(2, 1);
+        let lower = vote(1, 2);
         assert_eq!(
             violated(&[(1, apply(at(0, 0, 1), 10)), (2, other), (1, promise), (1, lower)]),
             [

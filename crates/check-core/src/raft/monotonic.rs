@@ -4,9 +4,10 @@
 //! are monotonic and volatile. The vote must therefore not regress even across restarts, but the commit and applied
 //! indices may restart from the snapshot or from 0.
 
+use super::replicas::SavedVote;
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
-use schism_trace::{Event, EventKind, HostId, LogPosition};
+use schism_trace::{Event, EventKind, HostId};
 use std::collections::BTreeMap;
 
 /// Checker for the monotonicity invariant.
@@ -16,18 +17,6 @@ pub(crate) struct Monotonic {
     applied: BTreeMap<HostId, u64>,
 }
 
-impl Monotonic {
-    fn record_applied(
-        &mut self,
-        event: &Event,
-        at: LogPosition,
-        allowed: impl Fn(u64, u64) -> bool,
-    ) -> Option<Violation> {
-        let last = self.applied.insert(event.host, at.index)?;
-        (!allowed(last, at.index)).then(|| regression(event, IndexKind::Applied, last, at.index))
-    }
-}
-
 impl Property for Monotonic {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         match event.kind {
@@ -35,53 +24,26 @@ impl Property for Monotonic {
                 term,
                 candidate,
                 committed,
-            } => {
-                let (leader, was_committed) = before.node(event.host).vote?;
-                let has_regressed = (term, candidate, committed) < (leader.term, leader.node, was_committed);
-                has_regressed.then(|| {
-                    let finding = Regression::Vote {
-                        node: event.host,
-                        candidate,
-                        term,
-                        time: Seconds(event.t_ns),
-                        leader,
-                    };
-                    violation(
-                        CheckName::Monotonic,
-                        event,
-                        &[event.host],
-                        &[leader.term, term],
-                        finding,
-                    )
-                })
-            }
+            } => check_vote(
+                event,
+                before.node(event.host).vote?,
+                SavedVote::new(term, candidate, committed),
+            ),
             EventKind::SurvivingLog { term, candidate, .. } => {
-                let (leader, was_committed) = before.node(event.host).vote?;
-                // For a committed vote, only the term must be durable.
-                let has_regressed =
-                    term < leader.term || term == leader.term && !was_committed && candidate < leader.node;
-                has_regressed.then(|| {
-                    let finding = Regression::VoteNotDurable {
-                        node: event.host,
-                        leader,
-                        time: Seconds(event.t_ns),
-                    };
-                    violation(
-                        CheckName::Monotonic,
-                        event,
-                        &[event.host],
-                        &[leader.term, term],
-                        finding,
-                    )
-                })
+                let surviving = LeaderId { term, node: candidate };
+                check_surviving_vote(event, before.node(event.host).vote?, surviving)
             }
             EventKind::Commit { upto } => {
                 let last = before.node(event.host).commit?;
                 (upto.index < last).then(|| regression(event, IndexKind::Commit, last, upto.index))
             }
-            EventKind::ApplyEntry { at, .. } => self.record_applied(event, at, |last, now| now > last),
+            EventKind::ApplyEntry { at, .. } => {
+                let last = self.applied.insert(event.host, at.index)?;
+                (at.index <= last).then(|| regression(event, IndexKind::Applied, last, at.index))
+            }
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
-                self.record_applied(event, upto, |last, now| now >= last)
+                let last = self.applied.insert(event.host, upto.index)?;
+                (upto.index < last).then(|| regression(event, IndexKind::Applied, last, upto.index))
             }
             EventKind::Start => {
                 self.applied.remove(&event.host);
@@ -90,6 +52,43 @@ impl Property for Monotonic {
             _ => None,
         }
     }
+}
+
+fn check_vote(event: &Event, old: SavedVote, new: SavedVote) -> Option<Violation> {
+    if new >= old {
+        return None;
+    }
+
+    let finding = Regression::Vote {
+        node: event.host,
+        candidate: new.leader.node,
+        term: new.leader.term,
+        time: Seconds(event.t_ns),
+        leader: old.leader,
+    };
+    let terms = [old.leader.term, new.leader.term];
+    Some(violation(CheckName::Monotonic, event, &[event.host], &terms, finding))
+}
+
+/// Checks that the vote that would survive a power loss is not lower than the `saved` one.
+fn check_surviving_vote(event: &Event, saved: SavedVote, surviving: LeaderId) -> Option<Violation> {
+    // For a committed vote, only the term must be durable.
+    let is_durable = if saved.committed {
+        surviving.term >= saved.leader.term
+    } else {
+        surviving >= saved.leader
+    };
+    if is_durable {
+        return None;
+    }
+
+    let finding = Regression::VoteNotDurable {
+        node: event.host,
+        leader: saved.leader,
+        time: Seconds(event.t_ns),
+    };
+    let terms = [saved.leader.term, surviving.term];
+    Some(violation(CheckName::Monotonic, event, &[event.host], &terms, finding))
 }
 
 fn regression(event: &Event, kind: IndexKind, last: u64, now: u64) -> Violation {
@@ -173,15 +172,8 @@ mod tests {
             regresses(&steps(&[], apply(2))),
             "an entry was applied twice in one incarnation"
         );
-        let snapshot = |index| {
-            (
-                1,
-                EventKind::SnapshotInstalled {
-                    upto: Some(at(1, 1, index)),
-                    payload: 0,
-                },
-            )
-        };
+
+        let snapshot = |index| (1, snapshot_installed(at(1, 1, index)));
         assert!(!regresses(&steps(&[], snapshot(5))));
         assert!(
             !regresses(&steps(&[], snapshot(2))),
@@ -193,37 +185,35 @@ mod tests {
     #[test]
     fn vote_must_not_regress_across_restart() {
         let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
-        let steps = |last| [&[(1, vote(2, 2, true))][..], &restart, &[(1, last)]].concat();
-        assert!(
-            !regresses(&steps(vote(2, 3, false))),
-            "a higher leader ID in the same term"
-        );
-        assert!(!regresses(&steps(vote(2, 2, true))));
-        assert!(regresses(&steps(vote(2, 2, false))));
-        assert!(regresses(&steps(vote(2, 1, true))));
-        assert!(regresses(&steps(vote(1, 3, true))));
+        let steps = |last| [&[(1, committed_vote(2, 2))][..], &restart, &[(1, last)]].concat();
+
+        assert!(!regresses(&steps(vote(2, 3))), "a higher leader ID in the same term");
+        assert!(!regresses(&steps(committed_vote(2, 2))));
+        assert!(regresses(&steps(vote(2, 2))));
+        assert!(regresses(&steps(committed_vote(2, 1))));
+        assert!(regresses(&steps(committed_vote(1, 3))));
     }
 
     #[test]
     fn vote_that_would_not_survive_power_loss_is_a_violation() {
-        let surviving = |term, candidate| {
-            (
-                1,
-                EventKind::SurvivingLog {
-                    term,
-                    candidate: n(candidate),
-                    last: None,
-                },
-            )
+        let surviving = |term, candidate| EventKind::SurvivingLog {
+            term,
+            candidate: n(candidate),
+            last: None,
         };
-        let granted = |surviving_log| regresses(&[(1, vote(2, 2, false)), surviving_log]);
-        assert!(!granted(surviving(2, 2)));
-        assert!(!granted(surviving(2, 3)), "the write of a newer vote is in flight");
-        assert!(!granted(surviving(3, 1)));
-        assert!(granted(surviving(2, 1)));
-        assert!(granted(surviving(1, 3)));
-        let elected = |surviving_log| regresses(&[(1, vote(2, 2, true)), surviving_log]);
-        assert!(!elected(surviving(2, 0)), "the electing quorum has persisted the vote");
-        assert!(elected(surviving(1, 3)));
+
+        let loses_vote = |surviving_log| regresses(&[(1, vote(2, 2)), (1, surviving_log)]);
+        assert!(!loses_vote(surviving(2, 2)));
+        assert!(!loses_vote(surviving(2, 3)), "the write of a newer vote is in flight");
+        assert!(!loses_vote(surviving(3, 1)));
+        assert!(loses_vote(surviving(2, 1)));
+        assert!(loses_vote(surviving(1, 3)));
+
+        let loses_committed_vote = |surviving_log| regresses(&[(1, committed_vote(2, 2)), (1, surviving_log)]);
+        assert!(
+            !loses_committed_vote(surviving(2, 0)),
+            "the electing quorum has persisted the vote"
+        );
+        assert!(loses_committed_vote(surviving(1, 3)));
     }
 }

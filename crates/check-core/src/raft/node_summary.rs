@@ -60,16 +60,14 @@ pub fn summarize_nodes(events: &[Event], nodes: HostSet) -> BTreeMap<HostId, Nod
 
     for (node, summary) in &mut summaries {
         let replica = cluster.node(*node);
-        summary.vote = replica.vote.map(|(candidate, _)| (candidate.term, candidate.node));
+        summary.vote = replica.vote.map(|vote| (vote.leader.term, vote.leader.node));
         summary.snapshot_index = replica.covered.map(|covered| covered.index);
         for (&index, entry) in &replica.log {
-            summary.log.insert(
-                index,
-                StoredEntry {
-                    at: entry.leader.position(index),
-                    payload: entry.payload,
-                },
-            );
+            let stored = StoredEntry {
+                at: entry.leader.position(index),
+                payload: entry.payload,
+            };
+            summary.log.insert(index, stored);
         }
     }
     summaries

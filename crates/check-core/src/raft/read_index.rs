@@ -28,9 +28,11 @@ struct AcknowledgedWrite {
 pub(crate) struct ReadIndex {
     /// The log index at which each command took effect.
     effects: BTreeMap<RequestId, u64>,
-    /// The two acknowledged writes with the highest log indices. The second highest is needed when the highest has the
-    /// same timestamp as a request, because the two then count as concurrent.
-    highest: [Option<AcknowledgedWrite>; 2],
+    /// The acknowledged write with the highest log index.
+    highest: Option<AcknowledgedWrite>,
+    /// The previous value of `highest`. It is needed when the highest write has the same timestamp as a request, because
+    /// the two then count as concurrent.
+    previous_highest: Option<AcknowledgedWrite>,
     /// For each request, the write with the highest log index that was acknowledged before the request was first
     /// invoked. The second element is the request's operation ID, if it has one.
     requests: BTreeMap<RequestId, (AcknowledgedWrite, Option<u32>)>,
@@ -42,34 +44,32 @@ pub(crate) struct ReadIndex {
 
 impl ReadIndex {
     fn record_request(&mut self, event: &Event, request_id: RequestId, operation: Option<u32>) {
-        let before = self
-            .highest
-            .iter()
-            .rev()
-            .flatten()
-            .find(|write| write.at_ns < event.t_ns);
+        let mut writes = self.highest.iter().chain(&self.previous_highest);
+        let before = writes.find(|write| write.at_ns < event.t_ns);
         if let Some(before) = before {
             self.requests.entry(request_id).or_insert((*before, operation));
         }
     }
 
-    fn check_acknowledgement(&mut self, event: &Event, request_id: RequestId, term: u64) -> Option<Violation> {
-        if let Some(index) = self.effects.get(&request_id) {
-            if self.highest[1].is_none_or(|highest| highest.index < *index) {
-                let next = AcknowledgedWrite {
-                    index: *index,
-                    by: event.host,
-                    at_ns: event.t_ns,
-                };
-                self.highest = [self.highest[1], Some(next)];
-            }
-            return None;
+    fn record_write(&mut self, event: &Event, index: u64) {
+        if self.highest.is_none_or(|highest| highest.index < index) {
+            self.previous_highest = self.highest;
+            self.highest = Some(AcknowledgedWrite {
+                index,
+                by: event.host,
+                at_ns: event.t_ns,
+            });
         }
+    }
+
+    /// Checks that a node that has been leader serves a read only after applying the writes that preceded the read.
+    fn check_read(&self, event: &Event, request_id: RequestId, term: u64) -> Option<Violation> {
         let (required, operation) = *self.requests.get(&request_id)?;
         let applied = self.applied.get(&event.host).copied().unwrap_or(0);
         if applied >= required.index || !self.leaders.contains(&event.host) {
             return None;
         }
+
         let finding = StaleRead {
             node: event.host,
             time: Seconds(event.t_ns),
@@ -85,7 +85,9 @@ impl ReadIndex {
             &[term],
             finding,
         );
-        found.certificate.operations.extend(operation);
+        if let Some(operation) = operation {
+            found.certificate.operations.push(operation);
+        }
         Some(found)
     }
 }
@@ -105,15 +107,23 @@ impl Property for ReadIndex {
             } => {
                 self.effects.entry(request_id).or_insert(at.index);
             }
-            EventKind::ApplyEntry { at, .. } => drop(self.applied.insert(node, at.index)),
+            EventKind::ApplyEntry { at, .. } => {
+                self.applied.insert(node, at.index);
+            }
             EventKind::SnapshotInstalled { upto, .. } | EventKind::Restored { upto } => {
                 self.applied.insert(node, upto.map_or(0, |upto| upto.index));
             }
-            EventKind::Role { role: Role::Leader, .. } => drop(self.leaders.insert(node)),
-            EventKind::Crash => drop((self.leaders.remove(&node), self.applied.remove(&node))),
-            EventKind::Acknowledge { request_id, term, .. } => {
-                return self.check_acknowledgement(event, request_id, term);
+            EventKind::Role { role: Role::Leader, .. } => {
+                self.leaders.insert(node);
             }
+            EventKind::Crash => {
+                self.leaders.remove(&node);
+                self.applied.remove(&node);
+            }
+            EventKind::Acknowledge { request_id, term, .. } => match self.effects.get(&request_id) {
+                Some(&index) => self.record_write(event, index),
+                None => return self.check_read(event, request_id, term),
+            },
             _ => {}
         }
         None
@@ -185,23 +195,19 @@ mod tests {
 
     /// Returns the events in which the command of `session` takes effect at `index`.
     fn effect(node: u16, session: u64, index: u64) -> [(u16, EventKind); 2] {
-        let (request_id, at) = (request_id_for(session), at(1, 1, index));
+        let request_id = request_id_for(session);
+        let at = at(1, 1, index);
         let applied = EventKind::ApplyEntry {
             at,
             payload: index,
             command: Some(request_id),
         };
-        [
-            (node, applied),
-            (
-                node,
-                EventKind::Apply {
-                    request_id,
-                    key: Key(session as u32),
-                    entry: Some(at),
-                },
-            ),
-        ]
+        let effect = EventKind::Apply {
+            request_id,
+            key: Key(session as u32),
+            entry: Some(at),
+        };
+        [(node, applied), (node, effect)]
     }
 
     fn is_stale(steps: &[&[(u16, EventKind)]]) -> bool {
@@ -216,6 +222,7 @@ mod tests {
             &[acknowledge(1, 1)],
         ]
         .concat();
+
         assert!(
             is_stale(&[&write, &[invoke(2), acknowledge(2, 2)]]),
             "n2 has applied nothing"
@@ -225,6 +232,7 @@ mod tests {
             !is_stale(&[&write, &[invoke(2)], &effect(2, 1, 1), &[acknowledge(2, 2)]]),
             "n2 waited until it had applied the write"
         );
+
         let overlapping = [
             &[lead(1), lead(2), invoke(2), invoke(1)][..],
             &effect(1, 1, 1),
@@ -235,10 +243,12 @@ mod tests {
             !is_stale(&[&overlapping, &[acknowledge(2, 2)]]),
             "the read started before the write was acknowledged"
         );
+
         assert!(
             !is_stale(&[&write[1..], &[invoke(2), acknowledge(3, 2)]]),
             "n3 was never leader"
         );
+
         let twice = [&write[..], &[lead(3), acknowledge(3, 1), invoke(2), acknowledge(2, 2)]].concat();
         let found = check(&trace(&twice))
             .into_iter()
@@ -253,8 +263,10 @@ mod tests {
             &[lead(1), invoke(1)][..],
             &effect(1, 1, 1),
             &[acknowledge(1, 1), (1, EventKind::Crash), (1, EventKind::Start)],
-        ];
-        let (write, restored) = (write.concat(), |upto| (1, EventKind::Restored { upto }));
+        ]
+        .concat();
+        let restored = |upto| (1, EventKind::Restored { upto });
+
         assert!(is_stale(&[
             &write,
             &[restored(None), lead(1), invoke(2), acknowledge(1, 2)]
@@ -263,13 +275,8 @@ mod tests {
             &write,
             &[restored(Some(at(1, 1, 1))), lead(1), invoke(2), acknowledge(1, 2)]
         ]));
-        let installed = (
-            1,
-            EventKind::SnapshotInstalled {
-                upto: Some(at(1, 1, 1)),
-                payload: 0,
-            },
-        );
+
+        let installed = (1, snapshot_installed(at(1, 1, 1)));
         assert!(!is_stale(&[
             &write,
             &[restored(None), lead(1), installed, invoke(2), acknowledge(1, 2)]
@@ -287,6 +294,8 @@ mod tests {
         let both = [&first[..], &effect(1, 2, 2), &effect(2, 1, 1), &[acknowledge(1, 2)]].concat();
         let read = [invoke(3), acknowledge(2, 3)];
         assert!(is_stale(&[&both, &read]), "n2 has not applied the second write");
+
+        // Invokes the read at the instant of the last acknowledgement.
         let is_stale_if_concurrent = |writes: &[(u16, EventKind)]| {
             let mut trace = trace(&[writes, &read].concat());
             trace.events[writes.len()].t_ns = trace.events[writes.len() - 1].t_ns;
@@ -296,6 +305,7 @@ mod tests {
         };
         assert!(!is_stale_if_concurrent(&both), "n2 has applied the first write");
         assert!(!is_stale_if_concurrent(&first));
+
         let second_alone = [&first[..], &effect(1, 2, 2), &[acknowledge(1, 2)]].concat();
         assert!(
             is_stale_if_concurrent(&second_alone),
@@ -319,6 +329,7 @@ mod tests {
             },
         );
         assert!(is_stale(&[&write, &[local_read, acknowledge(2, 2)]]));
+
         let restarted = [
             (2, EventKind::Crash),
             (2, EventKind::Start),

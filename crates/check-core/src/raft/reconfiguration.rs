@@ -37,11 +37,11 @@ struct Configuration<'a> {
 
 /// Checks the membership changes in a sorted trace. Examines none if the nodes report no roles.
 pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationReport {
-    if !trace
+    let has_roles = trace
         .events
         .iter()
-        .any(|event| matches!(event.kind, EventKind::Role { .. }))
-    {
+        .any(|event| matches!(event.kind, EventKind::Role { .. }));
+    if !has_roles {
         return ReconfigurationReport {
             settled_changes: 0,
             violation: None,
@@ -136,6 +136,7 @@ fn check_replication(
         .members
         .iter()
         .find(|node| last_stored_index(trace, *node, deadline_ns) < index)?;
+
     let problem = Disruption::LaggingMember {
         node,
         index,
@@ -272,6 +273,11 @@ mod tests {
 
     type Step = (u64, u16, EventKind);
 
+    const PARAMS: ReconfigurationParams = ReconfigurationParams {
+        settle_ns: 10,
+        healthy_until_ns: 100,
+    };
+
     fn position(index: u64) -> LogPosition {
         LogPosition {
             term: 1,
@@ -316,13 +322,7 @@ mod tests {
         let end = [(200, 1, EventKind::Final { state: 0 })];
         let trace = crate::test_trace(3, [&start, steps, &end].concat());
 
-        let report = check(
-            &trace,
-            &ReconfigurationParams {
-                settle_ns: 10,
-                healthy_until_ns: 100,
-            },
-        );
+        let report = check(&trace, &PARAMS);
         assert!(report.settled_changes > 0);
         report.violation.map(|violation| violation.certificate.to_string())
     }
@@ -340,13 +340,7 @@ mod tests {
     #[test]
     fn cluster_that_reports_no_roles_is_not_examined() {
         let trace = crate::test_trace(3, vec![(0, 1, voters(0, &[1, 2, 3])), (10, 1, voters(1, &[1, 2]))]);
-        let report = check(
-            &trace,
-            &ReconfigurationParams {
-                settle_ns: 10,
-                healthy_until_ns: 100,
-            },
-        );
+        let report = check(&trace, &PARAMS);
         assert_eq!(
             report,
             ReconfigurationReport {

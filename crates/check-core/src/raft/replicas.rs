@@ -45,6 +45,28 @@ pub(crate) fn format_entry(at: LogPosition) -> String {
     format!("index {} from {}", at.index, LeaderId::from(at))
 }
 
+/// A saved vote. Votes are ordered by leader ID, and a committed vote follows the same uncommitted one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SavedVote {
+    pub leader: LeaderId,
+    /// Whether the node knows that the leader was elected.
+    pub committed: bool,
+}
+
+impl SavedVote {
+    pub(crate) fn new(term: u64, candidate: HostId, committed: bool) -> SavedVote {
+        let leader = LeaderId { term, node: candidate };
+        SavedVote { leader, committed }
+    }
+}
+
+/// The term and index of the last entry of a log, ordered as voters compare logs. Both are 0 for an empty log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LogEnd {
+    pub term: u64,
+    pub index: u64,
+}
+
 /// A log entry without its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LogEntry {
@@ -61,8 +83,8 @@ pub(crate) struct ReplicaState {
     pub log: BTreeMap<u64, LogEntry>,
     /// The last position that a purge or an installed snapshot covers.
     pub covered: Option<LogPosition>,
-    /// The last saved vote: the leader ID and whether the vote is committed.
-    pub vote: Option<(LeaderId, bool)>,
+    /// The last saved vote.
+    pub vote: Option<SavedVote>,
     /// The commit index known to the current incarnation.
     pub commit: Option<u64>,
     /// The last index of the log that the node recovered at its most recent start. The value is lowered when entries
@@ -73,6 +95,12 @@ pub(crate) struct ReplicaState {
 }
 
 impl ReplicaState {
+    /// Returns the leader of the node's vote, if the node knows that this leader was elected.
+    pub(crate) fn elected_leader(&self) -> Option<LeaderId> {
+        let vote = self.vote?;
+        vote.committed.then_some(vote.leader)
+    }
+
     /// Returns the leader of the entry at `index`, if the entry is in the log or is the last one covered by a snapshot
     /// or purge.
     pub(crate) fn leader_at(&self, index: u64) -> Option<LeaderId> {
@@ -102,14 +130,32 @@ impl ReplicaState {
         self.covered.is_some_and(|covered| index <= covered.index)
     }
 
-    /// Returns the term and index of the last entry, which voters compare, or zeros if there is none.
-    pub(crate) fn last_term_and_index(&self) -> (u64, u64) {
-        let last = self
-            .log
-            .last_key_value()
-            .map(|(index, entry)| (entry.leader.term, *index));
-        last.or(self.covered.map(|covered| (covered.term, covered.index)))
-            .unwrap_or_default()
+    /// Returns the end of the log, or of the snapshot if no entry follows it.
+    pub(crate) fn log_end(&self) -> LogEnd {
+        match (self.log.last_key_value(), self.covered) {
+            (Some((&index, entry)), _) => LogEnd {
+                term: entry.leader.term,
+                index,
+            },
+            (None, Some(LogPosition { term, index, .. })) => LogEnd { term, index },
+            (None, None) => LogEnd::default(),
+        }
+    }
+
+    fn append(&mut self, at: LogPosition, payload: u64) {
+        let entry = LogEntry {
+            leader: at.into(),
+            payload,
+        };
+
+        // Overwriting an entry also discards all later entries.
+        let is_within_log = self.log.last_key_value().is_some_and(|(last, _)| *last >= at.index);
+        if is_within_log && self.log.get(&at.index) != Some(&entry) {
+            self.log.split_off(&at.index);
+        }
+
+        self.log.insert(at.index, entry);
+        self.recovered_index = self.recovered_index.map(|found| found.min(at.index));
     }
 
     fn cover(&mut self, upto: LogPosition) {
@@ -154,22 +200,16 @@ impl ClusterState {
     /// Returns the highest entry known to be committed.
     pub(crate) fn last_committed(&self) -> Option<LogPosition> {
         let (&index, entry) = self.committed.last_key_value()?;
-        Some(LogPosition {
-            term: entry.leader.term,
-            leader: entry.leader.node,
-            index,
-        })
+        Some(entry.leader.position(index))
     }
 
     /// Returns the term of the entry that `replica` has at `index`, in its log or as a committed entry in its snapshot.
     pub(crate) fn term_at(&self, replica: &ReplicaState, index: u64) -> Option<u64> {
-        let compacted = || {
-            self.committed
-                .get(&index)
-                .filter(|_| replica.covers(index))
-                .map(|entry| entry.leader)
-        };
-        replica.leader_at(index).or_else(compacted).map(|leader| leader.term)
+        match replica.leader_at(index) {
+            Some(leader) => Some(leader.term),
+            None if replica.covers(index) => self.committed.get(&index).map(|entry| entry.leader.term),
+            None => None,
+        }
     }
 
     /// Returns whether `replica` has an entry with the index and term of `at`.
@@ -180,7 +220,7 @@ impl ClusterState {
 
     /// Returns the number of entries that two replicas share, given that log matching holds.
     pub(crate) fn common_prefix(&self, a: &ReplicaState, b: &ReplicaState) -> u64 {
-        let shorter = a.last_term_and_index().1.min(b.last_term_and_index().1);
+        let shorter = a.log_end().index.min(b.log_end().index);
         (1..=shorter)
             .rfind(|index| self.term_at(a, *index) == self.term_at(b, *index))
             .unwrap_or(0)
@@ -190,32 +230,34 @@ impl ClusterState {
     pub(crate) fn restore_snapshot(&mut self, host: HostId, upto: Option<LogPosition>) {
         let node = &mut self.nodes[host.index()];
         node.covered = None;
-        upto.into_iter().for_each(|upto| node.cover(upto));
+        if let Some(upto) = upto {
+            node.cover(upto);
+        }
     }
 
     /// Returns the entries that `host` reports as committed for the first time when it commits up to `upto`.
     ///
-    /// Each item is (index, leader, payload hash), in ascending order of index. Entries that the node no longer holds
+    /// Each item is a position with its payload hash, in ascending order of index. Entries that the node no longer holds
     /// are omitted. The entry at `upto` is an exception, because `upto` identifies its leader.
     pub(crate) fn newly_committed(
         &self,
         host: HostId,
         upto: LogPosition,
-    ) -> impl Iterator<Item = (u64, LeaderId, Option<u64>)> {
+    ) -> impl Iterator<Item = (LogPosition, Option<u64>)> {
         let node = self.node(host);
-        let from = node.reported + 1;
-        let known = (from <= upto.index).then(|| node.log.range(from..upto.index));
-        let known = known
-            .into_iter()
-            .flatten()
-            .map(|(index, entry)| (*index, entry.leader, Some(entry.payload)));
+        let from = (node.reported + 1).min(upto.index);
+        let known = node
+            .log
+            .range(from..upto.index)
+            .map(|(index, entry)| (entry.leader.position(*index), Some(entry.payload)));
+
         let leader = LeaderId::from(upto);
         let payload = node
             .log
             .get(&upto.index)
             .filter(|entry| entry.leader == leader)
             .map(|entry| entry.payload);
-        known.chain(std::iter::once((upto.index, leader, payload)))
+        known.chain([(upto, payload)])
     }
 
     /// Applies an event to the cluster's state.
@@ -224,44 +266,22 @@ impl ClusterState {
         if self.nodes.len() <= index {
             self.nodes.resize_with(index + 1, ReplicaState::default);
         }
-        match event.kind {
-            EventKind::Commit { upto } => self.commit(event, upto),
-            EventKind::ApplyEntry { at, payload, .. } => {
-                let committed_under = self.nodes[index].vote.map(|(leader, _)| leader);
-                self.record_committed(event, at.index, at.into(), Some(payload), committed_under);
-            }
-            EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
-                let committed_under = self.nodes[index].vote.map(|(leader, _)| leader);
-                self.record_committed(event, upto.index, upto.into(), None, committed_under);
-                let node = &mut self.nodes[index];
-                node.cover(upto);
-                node.reported = node.reported.max(upto.index);
-            }
-            _ => {}
-        }
+
         let node = &mut self.nodes[index];
         match event.kind {
+            EventKind::Commit { upto } => self.commit(event, upto),
+            EventKind::ApplyEntry { at, payload, .. } => self.record_committed(event, at, Some(payload)),
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
+                node.cover(upto);
+                node.reported = node.reported.max(upto.index);
+                self.record_committed(event, upto, None);
+            }
             EventKind::Vote {
                 term,
                 candidate,
                 committed,
-            } => {
-                node.vote = Some((LeaderId { term, node: candidate }, committed));
-            }
-            EventKind::Append { at, payload, .. } => {
-                // Overwriting an entry also discards all later entries.
-                let entry = LogEntry {
-                    leader: at.into(),
-                    payload,
-                };
-                if node.log.last_key_value().is_some_and(|(last, _)| *last >= at.index)
-                    && node.log.get(&at.index) != Some(&entry)
-                {
-                    node.log.split_off(&at.index);
-                }
-                node.log.insert(at.index, entry);
-                node.recovered_index = node.recovered_index.map(|found| found.min(at.index));
-            }
+            } => node.vote = Some(SavedVote::new(term, candidate, committed)),
+            EventKind::Append { at, payload, .. } => node.append(at, payload),
             EventKind::Truncate { from } => {
                 node.log.split_off(&from);
                 node.recovered_index = node.recovered_index.map(|found| found.min(from.saturating_sub(1)));
@@ -280,24 +300,20 @@ impl ClusterState {
     }
 
     fn commit(&mut self, event: &Event, upto: LogPosition) {
-        let committed_under = self.node(event.host).vote.map(|(leader, _)| leader);
         let newly_committed: Vec<_> = self.newly_committed(event.host, upto).collect();
-        for (index, leader, payload) in newly_committed {
-            self.record_committed(event, index, leader, payload, committed_under);
+        for (at, payload) in newly_committed {
+            self.record_committed(event, at, payload);
         }
+
         let node = &mut self.nodes[event.host.index()];
         node.commit = node.commit.max(Some(upto.index));
         node.reported = node.reported.max(upto.index);
     }
 
-    fn record_committed(
-        &mut self,
-        event: &Event,
-        index: u64,
-        leader: LeaderId,
-        payload: Option<u64>,
-        committed_under: Option<LeaderId>,
-    ) {
+    /// Records that the host of `event` knows the entry at `at` to be committed.
+    fn record_committed(&mut self, event: &Event, at: LogPosition, payload: Option<u64>) {
+        let leader = LeaderId::from(at);
+        let committed_under = self.node(event.host).vote.map(|vote| vote.leader);
         let new = CommittedEntry {
             leader,
             payload,
@@ -305,7 +321,8 @@ impl ClusterState {
             reported_by: event.host,
             at_ns: event.t_ns,
         };
-        let known = self.committed.entry(index).or_insert(new);
+
+        let known = self.committed.entry(at.index).or_insert(new);
         if known.leader == leader {
             known.payload = known.payload.or(payload);
             known.committed_under = match (known.committed_under, committed_under) {
@@ -326,10 +343,17 @@ mod tests {
         let mut cluster = ClusterState::default();
         let entries = (1..=3).map(|index| (1, append(at(1, 1, index), index)));
         let steps: Vec<_> = entries.chain([(1, EventKind::Commit { upto: at(1, 1, 1) })]).collect();
-        trace(&steps).events.iter().for_each(|event| cluster.apply(event));
+        for event in &trace(&steps).events {
+            cluster.apply(event);
+        }
+
         let newly_committed: Vec<_> = cluster.newly_committed(n(1), at(1, 1, 3)).collect();
+        assert_eq!(newly_committed, [(at(1, 1, 2), Some(2)), (at(1, 1, 3), Some(3))]);
+    }
+
+    #[test]
+    fn leader_id_is_displayed_with_its_term() {
         let leader = LeaderId { term: 1, node: n(1) };
-        assert_eq!(newly_committed, [(2, leader, Some(2)), (3, leader, Some(3))]);
         assert_eq!(leader.to_string(), "n1 of term 1");
     }
 }

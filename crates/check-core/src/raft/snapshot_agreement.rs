@@ -31,13 +31,57 @@ impl StateLocation {
     }
 }
 
+/// A state that a node reported.
+#[derive(Clone, Copy)]
+struct ObservedState {
+    /// The key in [`SnapshotAgreement::seen`].
+    last: Option<LogPosition>,
+    /// The term of the last entry, if it is known.
+    term: Option<u64>,
+    content: u64,
+    location: StateLocation,
+    node: HostId,
+}
+
+impl ObservedState {
+    fn from_event(event: &Event) -> Option<ObservedState> {
+        match event.kind {
+            EventKind::SnapshotBuilt {
+                upto: Some(upto),
+                payload: Some(payload),
+            } => Some(ObservedState {
+                last: Some(committed_position(upto.index)),
+                term: Some(upto.term),
+                content: payload,
+                location: StateLocation::Snapshot,
+                node: event.host,
+            }),
+            EventKind::SurvivingState { applied, state, .. } => Some(ObservedState {
+                last: (applied > 0).then(|| committed_position(applied)),
+                term: None,
+                content: state,
+                location: StateLocation::Disk,
+                node: event.host,
+            }),
+            EventKind::State { at, state } => Some(ObservedState {
+                last: Some(at),
+                term: Some(at.term),
+                content: state,
+                location: StateLocation::Memory,
+                node: event.host,
+            }),
+            _ => None,
+        }
+    }
+}
+
 /// Checker for the snapshot agreement invariant.
 #[derive(Default)]
 pub(crate) struct SnapshotAgreement {
     /// The first content hash observed at each log position, and where it was observed. The key `None` stands for a
     /// disk on which no command has been applied. Such a disk may or may not hold a membership, so only its store is
     /// compared.
-    seen: BTreeMap<Option<LogPosition>, (u64, StateLocation, HostId)>,
+    seen: BTreeMap<Option<LogPosition>, ObservedState>,
 }
 
 /// Returns the map key for a committed index. Applied entries are committed, so the index alone identifies them.
@@ -51,41 +95,27 @@ fn committed_position(index: u64) -> LogPosition {
 
 impl Property for SnapshotAgreement {
     fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
-        let (last, content, location, terms) = match event.kind {
-            EventKind::SnapshotBuilt {
-                upto: Some(upto),
-                payload: Some(payload),
-            } => (
-                Some(committed_position(upto.index)),
-                payload,
-                StateLocation::Snapshot,
-                vec![upto.term],
-            ),
-            EventKind::SurvivingState { applied, state, .. } => (
-                (applied > 0).then(|| committed_position(applied)),
-                state,
-                StateLocation::Disk,
-                Vec::new(),
-            ),
-            EventKind::State { at, state } => (Some(at), state, StateLocation::Memory, vec![at.term]),
-            _ => return None,
-        };
-        let (first, first_location, by) = *self.seen.entry(last).or_insert((content, location, event.host));
-        if first == content {
+        let state = ObservedState::from_event(event)?;
+        let first = *self.seen.entry(state.last).or_insert(state);
+        if first.content == state.content {
             return None;
         }
+
         let finding = StateMismatch {
-            location,
-            node: event.host,
+            location: state.location,
+            node: state.node,
             time: Seconds(event.t_ns),
-            first_location,
-            first_node: by,
-            index: last.map_or(0, |last| last.index),
+            first_location: first.location,
+            first_node: first.node,
+            index: state.last.map_or(0, |last| last.index),
         };
-        let mut result = violation(CheckName::SnapshotAgreement, event, &[by, event.host], &terms, finding);
+        let nodes = [first.node, state.node];
+        let terms = state.term.as_slice();
+        let mut result = violation(CheckName::SnapshotAgreement, event, &nodes, terms, finding);
+
         // A bad snapshot can be sent to other nodes at any time, whereas a bad disk state matters only after a power
         // loss.
-        result.certificate.is_latent = [location, first_location] == [StateLocation::Disk; 2];
+        result.certificate.is_latent = state.location == StateLocation::Disk && first.location == StateLocation::Disk;
         Some(result)
     }
 }
@@ -114,17 +144,18 @@ mod tests {
     use super::super::{check, testing::*};
     use super::*;
 
+    fn built(node: u16, index: u64, payload: Option<u64>) -> (u16, EventKind) {
+        let upto = Some(at(1, 1, index));
+        (node, EventKind::SnapshotBuilt { upto, payload })
+    }
+
+    fn surviving(node: u16, applied: u64, state: u64) -> (u16, EventKind) {
+        let purged = 0;
+        (node, EventKind::SurvivingState { purged, applied, state })
+    }
+
     #[test]
     fn snapshots_at_equal_positions_must_be_equal() {
-        let built = |node, index, payload| {
-            (
-                node,
-                EventKind::SnapshotBuilt {
-                    upto: Some(at(1, 1, index)),
-                    payload,
-                },
-            )
-        };
         assert_eq!(
             violated(&[built(1, 5, Some(7)), built(2, 5, Some(7)), built(2, 6, Some(8))]),
             []
@@ -138,6 +169,7 @@ mod tests {
             [],
             "not offered for comparison"
         );
+
         let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
         let again = |payload| [&[built(1, 5, Some(7))][..], &restart, &[built(1, 5, Some(payload))]].concat();
         assert_eq!(violated(&again(7)), []);
@@ -150,16 +182,6 @@ mod tests {
 
     #[test]
     fn disk_states_at_equal_applied_index_must_be_equal() {
-        let surviving = |node, applied, state| {
-            (
-                node,
-                EventKind::SurvivingState {
-                    purged: 0,
-                    applied,
-                    state,
-                },
-            )
-        };
         assert_eq!(
             violated(&[surviving(1, 5, 7), surviving(2, 5, 7), surviving(2, 6, 8)]),
             []
@@ -168,44 +190,34 @@ mod tests {
             violated(&[surviving(1, 5, 7), surviving(2, 5, 8)]),
             [CheckName::SnapshotAgreement]
         );
-        let built = |payload| {
-            (
-                1,
-                EventKind::SnapshotBuilt {
-                    upto: Some(at(1, 1, 5)),
-                    payload: Some(payload),
-                },
-            )
-        };
-        assert_eq!(violated(&[surviving(1, 5, 7), built(7)]), []);
+
+        assert_eq!(violated(&[surviving(1, 5, 7), built(1, 5, Some(7))]), []);
         assert_eq!(
-            violated(&[surviving(1, 5, 7), built(8)]),
+            violated(&[surviving(1, 5, 7), built(1, 5, Some(8))]),
             [CheckName::SnapshotAgreement],
             "the snapshot differs from the disk state"
         );
+
         assert_eq!(
             violated(&[surviving(1, 0, 7), surviving(2, 0, 8)]),
             [CheckName::SnapshotAgreement],
             "no entries applied"
         );
-        let first = (
-            1,
-            EventKind::SnapshotBuilt {
-                upto: Some(at(1, 1, 0)),
-                payload: Some(8),
-            },
-        );
         assert_eq!(
-            violated(&[surviving(1, 0, 7), first]),
+            violated(&[surviving(1, 0, 7), built(1, 0, Some(8))]),
             [],
             "a snapshot also includes the membership"
         );
+
         let is_latent = |steps: &[_]| check(&trace(steps))[0].certificate.is_latent;
         assert!(
             is_latent(&[surviving(1, 5, 7), surviving(2, 5, 8)]),
             "harmless without a power loss"
         );
-        assert!(!is_latent(&[built(8), surviving(1, 5, 7)]), "the snapshot may be sent");
+        assert!(
+            !is_latent(&[built(1, 5, Some(8)), surviving(1, 5, 7)]),
+            "the snapshot may be sent"
+        );
     }
 
     #[test]
@@ -219,6 +231,7 @@ mod tests {
                 },
             )
         };
+
         assert_eq!(
             violated(&[holds(1, 1, 7), holds(2, 1, 7), holds(3, 2, 8)]),
             [],

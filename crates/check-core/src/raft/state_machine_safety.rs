@@ -8,6 +8,7 @@
 //! at which some node may have a snapshot, because the restarted node may have crashed while installing that snapshot.
 //! Snapshot contents are compared by the snapshot agreement check.
 
+use super::replicas::LogEntry;
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
@@ -16,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Checker for the state machine safety invariant.
 #[derive(Default)]
 pub(crate) struct StateMachineSafety {
-    applied: BTreeMap<u64, (LeaderId, u64, HostId)>,
+    /// The first entry that was applied at each index, and the node that applied it.
+    applied: BTreeMap<u64, (LogEntry, HostId)>,
     machines: BTreeMap<HostId, AppliedPosition>,
     /// The positions at which some node has built a snapshot.
     snapshots: BTreeSet<LogPosition>,
@@ -41,6 +43,46 @@ impl AppliedPosition {
 }
 
 impl StateMachineSafety {
+    /// Checks that the node skips no entry, and applies the same one as every other node did at this index.
+    fn observe_apply(&mut self, event: &Event, at: LogPosition, payload: u64) -> Option<Violation> {
+        let machine = self.machines.entry(event.host).or_default();
+        if machine.skips(at.index) {
+            let finding = ApplyViolation::SkippedEntries {
+                node: event.host,
+                index: at.index,
+                time: Seconds(event.t_ns),
+            };
+            return Some(violation(
+                CheckName::StateMachineSafety,
+                event,
+                &[event.host],
+                &[at.term],
+                finding,
+            ));
+        }
+        machine.last = Some(at.index);
+        machine.max_applied = machine.max_applied.max(at.index);
+
+        let leader = LeaderId::from(at);
+        let entry = LogEntry { leader, payload };
+        let (first, first_node) = *self.applied.entry(at.index).or_insert((entry, event.host));
+        if first == entry {
+            return None;
+        }
+
+        let finding = ApplyViolation::DifferentEntry {
+            node: event.host,
+            leader,
+            index: at.index,
+            time: Seconds(event.t_ns),
+            first_node,
+            first_leader: first.leader,
+        };
+        let nodes = [first_node, event.host];
+        let terms = [first.leader.term, at.term];
+        Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, finding))
+    }
+
     /// Checks that the node may start with a state machine at `upto`.
     fn check_restored(&mut self, event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
         // A leader can send a snapshot that it never finishes writing, and that the trace therefore lacks. A node installs
@@ -72,60 +114,25 @@ impl StateMachineSafety {
 impl Property for StateMachineSafety {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         let machine = self.machines.entry(event.host).or_default();
-        let (at, payload) = match event.kind {
-            EventKind::ApplyEntry { at, payload, .. } => (at, payload),
+        match event.kind {
+            EventKind::ApplyEntry { at, payload, .. } => return self.observe_apply(event, at, payload),
             EventKind::SnapshotBuilt { upto: Some(upto), .. } => {
                 machine.snapshot = Some(upto.index);
                 self.snapshots.insert(upto);
-                return None;
             }
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
-                (machine.snapshot, machine.last) = (Some(upto.index), Some(upto.index));
+                machine.snapshot = Some(upto.index);
+                machine.last = Some(upto.index);
                 machine.max_applied = machine.max_applied.max(upto.index);
-                return None;
             }
             EventKind::Restored { upto } => {
                 machine.last = upto.map(|upto| upto.index);
                 return self.check_restored(event, upto?, before);
             }
-            EventKind::Start => {
-                machine.last = None;
-                return None;
-            }
-            _ => return None,
-        };
-        if machine.skips(at.index) {
-            let finding = ApplyViolation::SkippedEntries {
-                node: event.host,
-                index: at.index,
-                time: Seconds(event.t_ns),
-            };
-            return Some(violation(
-                CheckName::StateMachineSafety,
-                event,
-                &[event.host],
-                &[at.term],
-                finding,
-            ));
+            EventKind::Start => machine.last = None,
+            _ => {}
         }
-        machine.last = Some(at.index);
-        machine.max_applied = machine.max_applied.max(at.index);
-        let leader = LeaderId::from(at);
-        let (first, first_payload, by) = *self.applied.entry(at.index).or_insert((leader, payload, event.host));
-        if (first, first_payload) == (leader, payload) {
-            return None;
-        }
-
-        let finding = ApplyViolation::DifferentEntry {
-            node: event.host,
-            leader,
-            index: at.index,
-            time: Seconds(event.t_ns),
-            first_node: by,
-            first_leader: first,
-        };
-        let (nodes, terms) = ([by, event.host], [first.term, at.term]);
-        Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, finding))
+        None
     }
 }
 
@@ -192,20 +199,17 @@ mod tests {
             violates_state_machine_safety(&[(1, apply(at(1, 1, 2), 1))]),
             "the first entry was skipped"
         );
-        let installed = EventKind::SnapshotInstalled {
-            upto: Some(at(1, 1, 7)),
-            payload: 0,
-        };
+
+        let installed = snapshot_installed(at(1, 1, 7));
         assert!(!violates_state_machine_safety(&resume(installed, 8)));
         assert!(violates_state_machine_safety(&resume(installed, 9)));
-        let mut restarted = vec![(
-            1,
-            EventKind::SnapshotInstalled {
-                upto: Some(at(1, 1, 7)),
-                payload: 0,
-            },
-        )];
-        restarted.extend([(1, apply(at(1, 1, 8), 1)), (1, EventKind::Crash), (1, EventKind::Start)]);
+
+        let restarted = [
+            (1, installed),
+            (1, apply(at(1, 1, 8), 1)),
+            (1, EventKind::Crash),
+            (1, EventKind::Start),
+        ];
         let again = |index| [&restarted[..], &[(1, apply(at(1, 1, index), 1))]].concat();
         assert!(!violates_state_machine_safety(&again(8)));
         assert!(
@@ -228,6 +232,7 @@ mod tests {
             ];
             [&first[..], &[(1, restored), (1, apply(at(1, 1, next), next))]].concat()
         };
+
         assert!(!violates_state_machine_safety(&restart(2, 3)));
         assert!(
             !violates_state_machine_safety(&restart(1, 2)),
@@ -241,13 +246,8 @@ mod tests {
             violates_state_machine_safety(&restart(3, 4)),
             "index 3 was never applied"
         );
-        let snapshot = (
-            2,
-            EventKind::SnapshotBuilt {
-                upto: Some(at(1, 1, 3)),
-                payload: None,
-            },
-        );
+
+        let snapshot = (2, snapshot_built(at(1, 1, 3)));
         assert!(
             !violates_state_machine_safety(&[&[snapshot][..], &restart(3, 4)].concat()),
             "n1 received n2's snapshot"
@@ -282,6 +282,7 @@ mod tests {
             violates_state_machine_safety(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))]),
             "different payload"
         );
+
         let restarted = [
             (1, apply(at(1, 1, 1), 1)),
             (1, EventKind::Crash),
@@ -289,6 +290,7 @@ mod tests {
             (1, apply(at(1, 1, 1), 2)),
         ];
         assert!(violates_state_machine_safety(&restarted), "different incarnation");
+
         let message = |steps: &[(u16, EventKind)]| check(&trace(steps))[0].certificate.to_string();
         let others = [(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))];
         assert!(

@@ -45,6 +45,7 @@ impl Property for StorageContract {
             },
             (StorageItem::Members, _) => Misread::MissingMembership { node, time, expected },
         };
+
         Some(violation(
             CheckName::StorageContract,
             event,
@@ -126,15 +127,19 @@ mod tests {
             assert_eq!(violations[0].check, CheckName::StorageContract);
             violations[0].certificate.to_string()
         };
-        let (old, new) = (at(1, 1, 7), at(3, 2, 7));
+
         let vote = |found| message(StorageItem::Vote, found, at(3, 2, 0));
         assert_eq!(
             vote(None),
             "n2 read no vote from its storage at 0.001 s, but had saved a vote for n2 of term 3"
         );
         assert!(vote(Some(at(1, 1, 0))).contains("a vote for n1 of term 1"));
+
+        let old = at(1, 1, 7);
+        let new = at(3, 2, 7);
         assert!(message(StorageItem::Entry, Some(old), new).ends_with("but had stored index 7 from n2 of term 3"));
         assert!(message(StorageItem::Entry, Some(new), new).contains("content differs from what was stored"));
+
         assert!(
             message(StorageItem::Members, Some(old), new).ends_with("has the membership of index 7 from n2 of term 3")
         );

@@ -2,7 +2,7 @@
 //!
 //! Breaking one loses data only under a further, rare combination of faults, so each is checked directly.
 
-use super::{CommitQuorum, find_without_majority};
+use super::{CommitQuorum, Configuration, find_without_majority};
 use crate::raft::{ClusterState, LeaderId, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, HostSet, LogPosition};
@@ -12,12 +12,16 @@ impl CommitQuorum {
     /// 5.2 and 6).
     pub(super) fn check_election(&self, event: &Event, winner: LeaderId, before: &ClusterState) -> Option<Violation> {
         let (index, active) = self.active_configuration(winner.node, before)?;
-        let mut voted = self.nodes_where(before, |replica| replica.vote.is_some_and(|(vote, _)| vote >= winner));
+        let mut voted = self.nodes_where(before, |replica| replica.vote.is_some_and(|vote| vote.leader >= winner));
         voted.insert(winner.node);
         let lacking = |voters| find_without_majority(voters, voted.union(self.unknown_votes));
+        let voters = lacking(&active.voters)?;
+
         // A node uses the configuration of a snapshot before it has finished installing it.
         let mut later = self.configurations.range(index + 1..).flat_map(|(_, known)| known);
-        let voters = lacking(&active.voters).filter(|_| later.all(|known| lacking(&known.voters).is_some()))?;
+        if later.any(|known| lacking(&known.voters).is_none()) {
+            return None;
+        }
 
         let finding = QuorumViolation::ElectedByMinority {
             winner,
@@ -45,14 +49,12 @@ impl CommitQuorum {
         let (active_index, _) = self.active_configuration(winner.node, before)?;
 
         for (index, candidates) in self.configurations.iter().rev() {
-            if candidates
-                .iter()
-                .flat_map(|known| &known.voters)
-                .any(|voters| voters.contains(winner.node))
-            {
+            let mut voter_sets = candidates.iter().flat_map(|known| &known.voters);
+            if voter_sets.any(|voters| voters.contains(winner.node)) {
                 return None;
             }
 
+            // The last configuration that counts is the newest committed one before the active one.
             let committed = before.committed.get(index).map(|entry| entry.leader);
             if *index < active_index && candidates.iter().any(|known| Some(known.leader) == committed) {
                 break;
@@ -75,16 +77,19 @@ impl CommitQuorum {
     /// Returns whether an entry of `leader` is committed, even if no node has recorded that yet.
     fn has_committed_own_entry(&self, leader: LeaderId, cluster: &ClusterState) -> bool {
         let is_recorded = cluster.committed.values().rev().any(|entry| entry.leader == leader);
+        if is_recorded {
+            return true;
+        }
+
         let entries = self.hosts.iter().flat_map(|host| &cluster.node(host).log);
         let first = entries
             .filter(|(_, entry)| entry.leader == leader)
             .map(|(index, _)| *index)
             .min();
-        is_recorded
-            || first.is_some_and(|index| {
-                self.missing_quorum(leader.node, leader.position(index), cluster)
-                    .is_none()
-            })
+        first.is_some_and(|index| {
+            self.missing_quorum(leader.node, leader.position(index), cluster)
+                .is_none()
+        })
     }
 
     /// Checks a configuration that a leader creates: the previous one must be committed, and no majority of one may be
@@ -99,17 +104,18 @@ impl CommitQuorum {
         voters: &[HostSet],
         before: &ClusterState,
     ) -> Option<Violation> {
-        let (leader, _) = before
-            .node(event.host)
-            .vote
-            .filter(|vote| *vote == (at.into(), true) && at.leader == event.host)?;
+        let leader = before.node(event.host).elected_leader()?;
+        let is_own_entry = leader == LeaderId::from(at) && leader.node == event.host;
+        if !is_own_entry {
+            return None;
+        }
         let (index, old) = self
             .active_configuration(event.host, before)
             .filter(|(index, _)| *index < at.index)?;
-        let overlap = |a: HostSet, b: HostSet| a.len() / 2 + b.len() / 2 + 2 > a.union(b).len();
+
         let old_at = old.leader.position(index);
         let is_known_committed = index == 0 || old.applied.is_some() || before.committed.contains_key(&index);
-        let problem = if !old.voters.iter().any(|a| voters.iter().any(|b| overlap(*a, *b))) {
+        let problem = if !quorums_overlap(old, voters) {
             ChangeProblem::DisjointMajorities {
                 from: *old.voters.first()?,
                 to: *voters.first()?,
@@ -121,6 +127,7 @@ impl CommitQuorum {
         } else {
             return None;
         };
+
         let finding = QuorumViolation::UnsafeChange {
             time: Seconds(event.t_ns),
             leader,
@@ -134,6 +141,13 @@ impl CommitQuorum {
             finding,
         ))
     }
+}
+
+/// Returns `true` if one set of voters of `old` and one of `new` have too few nodes for two disjoint majorities.
+fn quorums_overlap(old: &Configuration, new: &[HostSet]) -> bool {
+    let majority = |voters: HostSet| voters.len() / 2 + 1;
+    let overlap = |a: HostSet, b: HostSet| majority(a) + majority(b) > a.union(b).len();
+    old.voters.iter().any(|a| new.iter().any(|b| overlap(*a, *b)))
 }
 
 /// An election or a membership change after which two quorums may be disjoint.
@@ -178,13 +192,21 @@ mod tests {
     #[test]
     fn leader_needs_the_votes_of_a_majority_of_each_configuration() {
         let is_elected_by = |joint: &[u16], others: &[(u16, EventKind)]| {
-            let campaign = [(1, members(0, &[1, 2, 3], joint)), (1, vote(1, 1, false))];
-            !violated(&[&campaign, others, &[(1, vote(1, 1, true))]].concat()).contains(&CheckName::ElectionSafety)
+            let campaign = [(1, members(0, &[1, 2, 3], joint)), (1, vote(1, 1))];
+            !violated(&[&campaign, others, &[(1, committed_vote(1, 1))]].concat()).contains(&CheckName::ElectionSafety)
         };
-        let (for_n1, restart) = (vote(1, 1, false), EventKind::FoundLog { last: None });
-        assert!(is_elected_by(&[], &[(2, for_n1)]) && is_elected_by(&[], &[(2, restart)]));
-        assert!(!is_elected_by(&[], &[(4, for_n1)]) && !is_elected_by(&[], &[(2, restart), (2, vote(0, 2, false))]));
-        assert!(!is_elected_by(&[1, 4, 5], &[(2, for_n1)]) && is_elected_by(&[1, 4, 5], &[(2, for_n1), (4, for_n1)]));
+        let for_n1 = vote(1, 1);
+        let restart = EventKind::FoundLog { last: None };
+
+        assert!(is_elected_by(&[], &[(2, for_n1)]));
+        assert!(!is_elected_by(&[], &[(4, for_n1)]));
+
+        // A restarted node may have voted, until it records another vote.
+        assert!(is_elected_by(&[], &[(2, restart)]));
+        assert!(!is_elected_by(&[], &[(2, restart), (2, vote(0, 2))]));
+
+        assert!(!is_elected_by(&[1, 4, 5], &[(2, for_n1)]));
+        assert!(is_elected_by(&[1, 4, 5], &[(2, for_n1), (4, for_n1)]));
     }
 
     const ALL: &[u16] = &[1, 2, 3, 4, 5];
@@ -196,7 +218,7 @@ mod tests {
 
     /// Returns whether the rules of membership allow `steps` after n1 has been elected by five voters.
     fn is_allowed(steps: &[&[(u16, EventKind)]]) -> bool {
-        let mut events = vec![(1, vote(1, 1, true)), (1, members(0, ALL, &[]))];
+        let mut events = vec![(1, committed_vote(1, 1)), (1, members(0, ALL, &[]))];
         events.extend(steps.concat());
 
         let checks = violated(&events);
@@ -239,7 +261,12 @@ mod tests {
         ];
         later_change.extend(stored(3, ALL));
 
-        let election = [2, 3, 4, 5].map(|node| (node, vote(2, 5, node == 5)));
+        let election = [
+            (2, vote(2, 5)),
+            (3, vote(2, 5)),
+            (4, vote(2, 5)),
+            (5, committed_vote(2, 5)),
+        ];
         assert!(is_allowed(&[&removal, &election]));
         assert!(!is_allowed(&[&removal, &later_change, &election]));
     }

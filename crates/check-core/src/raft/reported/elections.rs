@@ -1,42 +1,42 @@
 //! The rules for terms, votes and elections (Raft paper, sections 5.1, 5.2 and 5.4.1).
 
 use super::{Observations, Rule};
-use crate::raft::ClusterState;
+use crate::raft::{ClusterState, LeaderId};
 use crate::{CheckName, Finding, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, Role};
 
-const TERM_INCREASES: Rule = Rule(
-    CheckName::Monotonic,
-    "currentTerm never decreases (Raft paper, section 5.1)",
-);
-const STEP_DOWN: Rule = Rule(
-    CheckName::ElectionSafety,
-    "a node that sees a higher term in a request or response adopts it and becomes a follower (Raft paper, \
-     section 5.1)",
-);
-const ONE_VOTE: Rule = Rule(
-    CheckName::ElectionSafety,
-    "a node votes for at most one candidate per term (Raft paper, section 5.2)",
-);
-const CURRENT_REQUEST: Rule = Rule(
-    CheckName::ElectionSafety,
-    "a node starts each term without a vote, and rejects requests from earlier terms (Raft paper, section 5.1)",
-);
-const MAJORITY_OF_VOTES: Rule = Rule(
-    CheckName::ElectionSafety,
-    "a candidate votes for itself, and needs votes of its current term from a majority of all nodes, each recorded in \
-     the voter's votedFor and counted once (Raft paper, section 5.2)",
-);
-const UP_TO_DATE: Rule = Rule(
-    CheckName::LeaderCompleteness,
-    "a node votes only for a candidate whose log is at least as up to date as its own: the later last term wins, and \
-     the longer log only if these are equal (Raft paper, section 5.4.1)",
-);
-const PERSIST_VOTE: Rule = Rule(
-    CheckName::Monotonic,
-    "currentTerm and votedFor are saved and synced before a message that depends on them is sent (Raft paper, \
-     figure 2)",
-);
+const TERM_INCREASES: Rule = Rule {
+    check: CheckName::Monotonic,
+    text: "currentTerm never decreases (Raft paper, section 5.1)",
+};
+const STEP_DOWN: Rule = Rule {
+    check: CheckName::ElectionSafety,
+    text: "a node that sees a higher term in a request or response adopts it and becomes a follower (Raft paper, \
+           section 5.1)",
+};
+const ONE_VOTE: Rule = Rule {
+    check: CheckName::ElectionSafety,
+    text: "a node votes for at most one candidate per term (Raft paper, section 5.2)",
+};
+const CURRENT_REQUEST: Rule = Rule {
+    check: CheckName::ElectionSafety,
+    text: "a node starts each term without a vote, and rejects requests from earlier terms (Raft paper, section 5.1)",
+};
+const MAJORITY_OF_VOTES: Rule = Rule {
+    check: CheckName::ElectionSafety,
+    text: "a candidate votes for itself, and needs votes of its current term from a majority of all nodes, each \
+           recorded in the voter's votedFor and counted once (Raft paper, section 5.2)",
+};
+const UP_TO_DATE: Rule = Rule {
+    check: CheckName::LeaderCompleteness,
+    text: "a node votes only for a candidate whose log is at least as up to date as its own: the later last term \
+           wins, and the longer log only if these are equal (Raft paper, section 5.4.1)",
+};
+const PERSIST_VOTE: Rule = Rule {
+    check: CheckName::Monotonic,
+    text: "currentTerm and votedFor are saved and synced before a message that depends on them is sent (Raft paper, \
+           figure 2)",
+};
 
 /// The number of successive round trips after which a leader must have noticed a higher term. It may have discarded a
 /// response unread, because the request had timed out.
@@ -73,12 +73,16 @@ fn describe_vote(candidate: HostId) -> String {
 }
 
 fn check_recovery(event: &Event, term: u64, vote: HostId, seen: &Observations) -> Option<Violation> {
-    let (promised_term, candidate) = seen.promised_vote(event.host)?;
+    let LeaderId {
+        term: promised_term,
+        node: candidate,
+    } = seen.promised_vote(event.host)?;
     // A vote for the node itself or for the winner also keeps the node from electing anyone else.
     let is_harmless = vote == candidate || vote == event.host || seen.leaders.get(&term) == Some(&vote);
-    if term > promised_term || term == promised_term && is_harmless {
+    if term > promised_term || (term == promised_term && is_harmless) {
         return None;
     }
+
     let action = ElectionAction::ForgotVote {
         term,
         vote,
@@ -88,9 +92,10 @@ fn check_recovery(event: &Event, term: u64, vote: HostId, seen: &Observations) -
     PERSIST_VOTE.broken(event, &[], action)
 }
 
+/// Checks that a node votes once per term, and only for a candidate that has asked it and whose log is up to date.
 fn check_vote(event: &Event, term: u64, vote: HostId, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
-    let earlier = node.vote.filter(|_| node.term == term);
+    let earlier = if node.term == term { node.vote } else { None };
     // Some implementations record the leader that they follow as their vote.
     if earlier == Some(vote) || seen.leaders.get(&term) == Some(&vote) {
         return None;
@@ -99,38 +104,50 @@ fn check_vote(event: &Event, term: u64, vote: HostId, before: &ClusterState, see
         let action = ElectionAction::ChangedVote { earlier, term, vote };
         return ONE_VOTE.broken(event, &[], action);
     }
-    if vote == HostId::WORLD || vote == event.host {
+
+    let is_for_another_node = vote != HostId::WORLD && vote != event.host;
+    if !is_for_another_node {
         return None;
     }
+
     let was_asked = node.heard_terms.get(&vote).is_some_and(|heard| *heard >= term);
-    let Some(&theirs) = seen.campaigns.get(&(term, vote)).filter(|_| was_asked) else {
-        let action = ElectionAction::VotedUnasked { vote, term };
-        return CURRENT_REQUEST.broken(event, &[vote], action);
+    let theirs = match seen.campaigns.get(&LeaderId { term, node: vote }) {
+        Some(&log_end) if was_asked => log_end,
+        _ => {
+            let action = ElectionAction::VotedUnasked { vote, term };
+            return CURRENT_REQUEST.broken(event, &[vote], action);
+        }
     };
-    let ours = before.node(event.host).last_term_and_index();
+
+    let ours = before.node(event.host).log_end();
     if theirs >= ours {
         return None;
     }
     let action = ElectionAction::VotedForStaleLog {
         vote,
         term,
-        their_index: theirs.1,
-        their_term: theirs.0,
-        own_index: ours.1,
-        own_term: ours.0,
+        their_index: theirs.index,
+        their_term: theirs.term,
+        own_index: ours.index,
+        own_term: ours.term,
     };
     UP_TO_DATE.broken(event, &[vote], action)
 }
 
+/// Checks that a node may become the leader of `term`.
 fn check_election(event: &Event, term: u64, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
-    match (seen.leaders.get(&term), node.leader_term) {
-        (Some(leader), _) if *leader == event.host => return None,
-        (_, Some(old)) => return STEP_DOWN.broken(event, &[], ElectionAction::ChangedTermAsLeader { old, term }),
-        _ => {}
+    if seen.leaders.get(&term) == Some(&event.host) {
+        return None;
     }
-    let own_vote: HostSet = node.vote.filter(|vote| *vote == event.host).into_iter().collect();
-    let voters = node.voters.union(own_vote);
+    if let Some(old) = node.leader_term {
+        return STEP_DOWN.broken(event, &[], ElectionAction::ChangedTermAsLeader { old, term });
+    }
+
+    let mut voters = node.voters;
+    if node.vote == Some(event.host) {
+        voters.insert(event.host);
+    }
     if !seen.is_majority(voters) {
         let action = ElectionAction::WonWithoutMajority {
             term,
@@ -139,6 +156,7 @@ fn check_election(event: &Event, term: u64, seen: &Observations) -> Option<Viola
         };
         return MAJORITY_OF_VOTES.broken(event, &[], action);
     }
+
     let other = *seen.leaders.get(&term)?;
     ONE_VOTE.broken(event, &[other], ElectionAction::BecameSecondLeader { term, other })
 }

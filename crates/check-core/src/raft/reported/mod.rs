@@ -21,7 +21,10 @@ use schism_trace::{Event, EventKind, HostId, Trace};
 use std::collections::BTreeMap;
 
 /// A rule, with its source, and the check under which it is reported.
-struct Rule(CheckName, &'static str);
+struct Rule {
+    check: CheckName,
+    text: &'static str,
+}
 
 impl Rule {
     /// Returns the violation in which the host of `event` did `action`, involving `others`.
@@ -30,52 +33,51 @@ impl Rule {
             time: Seconds(event.t_ns),
             node: event.host,
             action: action.into(),
-            rule: self.1,
+            rule: self.text,
         };
-        Some(Violation::from_event(
-            self.0,
-            event,
-            &[&[event.host], others].concat(),
-            &[],
-            finding,
-        ))
+        let nodes = [&[event.host], others].concat();
+        Some(Violation::from_event(self.check, event, &nodes, &[], finding))
     }
 }
 
-const REPORT_STATE: Rule = Rule(
-    CheckName::ReportedState,
-    "this scenario requires nodes to report their Raft state from `init` onwards (`report_raft` in the Python library)",
-);
-const RECOVER_LOG: Rule = Rule(
-    CheckName::LogDurability,
-    "the log on disk follows the log in memory, including its deletions (Raft paper, figure 2)",
-);
-const COMMIT_BEFORE_RESPONDING: Rule = Rule(
-    CheckName::ReportedState,
-    "respond to a write only after its entry is committed (Raft paper, section 5.3), and report the real `log` and \
-     `commit_index`",
-);
+const REPORT_STATE: Rule = Rule {
+    check: CheckName::ReportedState,
+    text: "this scenario requires nodes to report their Raft state from `init` onwards (`report_raft` in the Python \
+           library)",
+};
+const RECOVER_LOG: Rule = Rule {
+    check: CheckName::LogDurability,
+    text: "the log on disk follows the log in memory, including its deletions (Raft paper, figure 2)",
+};
+const COMMIT_BEFORE_RESPONDING: Rule = Rule {
+    check: CheckName::ReportedState,
+    text: "respond to a write only after its entry is committed (Raft paper, section 5.3), and report the real `log` \
+           and `commit_index`",
+};
 
 /// An invariant, and the rule that preserves it.
-type Invariant = (Box<dyn Property>, &'static str);
+struct Invariant {
+    property: Box<dyn Property>,
+    rule: &'static str,
+}
 
 /// Returns the invariants that also hold for state in memory.
 fn invariants() -> [Invariant; 3] {
     [
-        (
-            Box::new(log_matching::LogMatching::default()),
-            "a follower accepts entries only if its entry at prevLogIndex has the term prevLogTerm, and deletes a \
-             conflicting entry with all that follow it (Raft paper, section 5.3)",
-        ),
-        (
-            Box::new(leader_completeness::LeaderCompleteness::default()),
-            "a leader has every committed entry (Raft paper, section 5.4.1)",
-        ),
-        (
-            Box::new(committed_immutable::CommittedImmutable::default()),
-            "a committed entry never changes, so a follower commits only entries that it has matched with the \
-             leader's: min(leaderCommit, index of last new entry) (Raft paper, figure 2 and section 5.3)",
-        ),
+        Invariant {
+            property: Box::new(log_matching::LogMatching::default()),
+            rule: "a follower accepts entries only if its entry at prevLogIndex has the term prevLogTerm, and deletes \
+                   a conflicting entry with all that follow it (Raft paper, section 5.3)",
+        },
+        Invariant {
+            property: Box::new(leader_completeness::LeaderCompleteness::default()),
+            rule: "a leader has every committed entry (Raft paper, section 5.4.1)",
+        },
+        Invariant {
+            property: Box::new(committed_immutable::CommittedImmutable::default()),
+            rule: "a committed entry never changes, so a follower commits only entries that it has matched with the \
+                   leader's: min(leaderCommit, index of last new entry) (Raft paper, figure 2 and section 5.3)",
+        },
     ]
 }
 
@@ -84,35 +86,39 @@ fn invariants() -> [Invariant; 3] {
 /// `history` is given if the service is a key-value store, whose writes must go through the log. If `is_required` is set,
 /// every node must report its state, and such a store must also follow the rules for reads, which exclude leases.
 pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: bool) -> Option<Violation> {
-    let [writes, reads] = [true, false].map(|is_write| -> BTreeMap<RequestId, u64> {
-        let operations = history.iter().flat_map(|history| &history.operations);
-        let selected = operations.filter(|operation| operation.op.is_write() == is_write);
-        selected
-            .map(|operation| (operation.request_id, operation.start_ns))
-            .collect()
-    });
-    let (mut cluster, mut seen, mut invariants) = (ClusterState::default(), Observations::new(trace), invariants());
-    for event in trace
-        .events
-        .iter()
-        .filter(|event| (1..=trace.nodes).contains(&event.host.index()))
-    {
+    // The time at which each request was invoked.
+    let mut writes = BTreeMap::new();
+    let mut reads = BTreeMap::new();
+    for operation in history.iter().flat_map(|history| &history.operations) {
+        let requests = if operation.op.is_write() {
+            &mut writes
+        } else {
+            &mut reads
+        };
+        requests.insert(operation.request_id, operation.start_ns);
+    }
+    let checks_reads = history.is_some() && is_required;
+
+    let mut cluster = ClusterState::default();
+    let mut seen = Observations::new(trace);
+    let mut invariants = invariants();
+    let is_of_node = |event: &&Event| (1..=trace.nodes).contains(&event.host.index());
+    for event in trace.events.iter().filter(is_of_node) {
         let violation = check_completeness(event, &seen, &writes, is_required)
             .or_else(|| elections::check(event, &cluster, &seen))
-            .or_else(|| replication::check(event, &cluster, &seen))
-            .or_else(|| {
-                history
-                    .filter(|_| is_required)
-                    .and_then(|_| reads::check(event, &cluster, &seen, &reads))
-            })
-            .or_else(|| {
-                invariants
-                    .iter_mut()
-                    .find_map(|invariant| check_invariant(invariant, event, &cluster, &seen))
-            });
+            .or_else(|| replication::check(event, &cluster, &seen));
         if violation.is_some() {
             return violation;
         }
+        if checks_reads && let Some(violation) = reads::check(event, &cluster, &seen, &reads) {
+            return Some(violation);
+        }
+        for invariant in &mut invariants {
+            if let Some(violation) = check_invariant(invariant, event, &cluster, &seen) {
+                return Some(violation);
+            }
+        }
+
         seen.apply(event, &cluster);
         cluster.apply(event);
         if let EventKind::Restored { upto } = event.kind {
@@ -122,22 +128,23 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: boo
     None
 }
 
+/// Passes `event` to an invariant, and attributes a violation to the rule that would have prevented it.
 fn check_invariant(
-    (property, rule): &mut Invariant,
+    invariant: &mut Invariant,
     event: &Event,
     before: &ClusterState,
     seen: &Observations,
 ) -> Option<Violation> {
-    let mut violation = property.observe(event, before)?;
-    let certificate = &mut violation.certificate;
+    let mut violation = invariant.property.observe(event, before)?;
     if !seen.node(event.host).has_reported {
         let action = UnreportedAction::Recovery;
         return RECOVER_LOG.broken(event, &[], action);
     }
 
+    let certificate = &mut violation.certificate;
     certificate.finding = BrokenRule::Invariant {
         finding: certificate.finding.clone(),
-        rule,
+        rule: invariant.rule,
     }
     .into();
     // As in the other rules, the node that is at fault comes first.
@@ -159,9 +166,11 @@ fn check_completeness(
         }
         // An entry may hold several writes, but none that was invoked after the entry was created.
         EventKind::Acknowledge { request_id, .. } if is_required || !seen.created_ns.is_empty() => {
-            let invoked_ns = *writes
-                .get(&request_id)
-                .filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
+            let invoked_ns = *writes.get(&request_id)?;
+            if seen.newest_committed_ns >= invoked_ns {
+                return None;
+            }
+
             let action = UnreportedAction::Write {
                 invoked: Seconds(invoked_ns),
             };

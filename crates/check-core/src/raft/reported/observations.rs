@@ -1,6 +1,6 @@
 //! What each node has done, and what it can know about the others from the messages that it has received.
 
-use crate::raft::replicas::{ClusterState, ReplicaState};
+use crate::raft::replicas::{ClusterState, LeaderId, LogEnd, ReplicaState};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, MessageId, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,14 +35,23 @@ pub(super) struct Process {
     round_trip_ns: BTreeMap<HostId, u64>,
 }
 
+impl Process {
+    /// Returns the latest time since which the process has started and completed round trips to `peers` other nodes.
+    fn newest_round_ns(&self, peers: usize) -> Option<u64> {
+        let starts = || self.round_trip_ns.values().copied();
+        let is_complete = |round: &u64| starts().filter(|start| start >= round).count() >= peers;
+        starts().filter(is_complete).max()
+    }
+}
+
 /// The past actions of a node, which a restart does not undo.
 #[derive(Default)]
 struct NodeRecord {
-    votes: BTreeSet<(u64, HostId)>,
+    votes: BTreeSet<LeaderId>,
     /// For each term, the length of the longest prefix that the node shared with that term's leader during the term.
     matched: BTreeMap<u64, u64>,
     /// The latest vote on which another node may depend.
-    promised_vote: Option<(u64, HostId)>,
+    promised_vote: Option<LeaderId>,
 }
 
 /// The most that a message can tell its receiver.
@@ -56,8 +65,10 @@ struct MessageFacts {
     receiver_term: u64,
     has_voted: bool,
     matched: u64,
-    /// The term in which the sender was leader, and its [`Process::outdated_rounds`].
-    leadership: Option<(u64, u32)>,
+    /// The term in which the sender was leader.
+    leader_term: Option<u64>,
+    /// The sender's [`Process::outdated_rounds`].
+    outdated_rounds: u32,
     cause: Option<MessageId>,
 }
 
@@ -67,8 +78,8 @@ pub(super) struct Observations {
     pub nodes: HostSet,
     /// The leader of each term.
     pub leaders: BTreeMap<u64, HostId>,
-    /// The term and index of the last entry of each candidate, by term and candidate.
-    pub campaigns: BTreeMap<(u64, HostId), (u64, u64)>,
+    /// The end of each candidate's log at the start of its campaign.
+    pub campaigns: BTreeMap<LeaderId, LogEnd>,
     /// The time at which each entry was first appended.
     pub created_ns: BTreeMap<LogPosition, u64>,
     /// The time at which the newest committed entry was first appended.
@@ -97,7 +108,7 @@ impl Observations {
         &self.processes[node.index()]
     }
 
-    pub(super) fn promised_vote(&self, node: HostId) -> Option<(u64, HostId)> {
+    pub(super) fn promised_vote(&self, node: HostId) -> Option<LeaderId> {
         self.records[node.index()].promised_vote
     }
 
@@ -128,25 +139,29 @@ impl Observations {
     /// Applies an event of a node, given the cluster state just before it.
     pub(super) fn apply(&mut self, event: &Event, before: &ClusterState) {
         let host = event.host;
-        if matches!(event.kind, EventKind::Role { .. } | EventKind::Crash)
-            && let Some(term) = self.processes[host.index()].leader_term.take()
-        {
+        let process = &mut self.processes[host.index()];
+        let ends_leadership = matches!(event.kind, EventKind::Role { .. } | EventKind::Crash);
+        if ends_leadership && let Some(term) = process.leader_term {
+            process.leader_term = None;
             self.final_logs.insert(term, before.node(host).clone());
         }
-        let process = &mut self.processes[host.index()];
+
         match event.kind {
             EventKind::Vote { term, candidate, .. } => self.record_vote(host, term, candidate, before),
             EventKind::Role { role, term, .. } => {
                 process.is_candidate = role == Role::Candidate;
                 if role == Role::Leader {
-                    (process.leader_term, process.elected_ns) = (Some(term), event.t_ns);
+                    process.leader_term = Some(term);
+                    process.elected_ns = event.t_ns;
                     self.leaders.insert(term, host);
                 } else if role == Role::Candidate {
-                    self.campaigns
-                        .insert((term, host), before.node(host).last_term_and_index());
+                    let candidate = LeaderId { term, node: host };
+                    self.campaigns.insert(candidate, before.node(host).log_end());
                 }
             }
-            EventKind::Append { at, .. } => drop(self.created_ns.entry(at).or_insert(event.t_ns)),
+            EventKind::Append { at, .. } => {
+                self.created_ns.entry(at).or_insert(event.t_ns);
+            }
             EventKind::Commit { upto } => {
                 process.commit_index = upto.index;
                 let created_ns = self.created_ns.get(&upto).copied().unwrap_or(event.t_ns);
@@ -173,13 +188,20 @@ impl Observations {
         if term != old_term {
             // An acknowledgement may be sent after the term has ended.
             self.record_match(host, old_term, before);
+
             let process = &mut self.processes[host.index()];
-            (process.voters, process.acknowledged, process.outdated_rounds) = Default::default();
+            process.voters = HostSet::EMPTY;
+            process.acknowledged.clear();
+            process.outdated_rounds = 0;
         }
+
         let process = &mut self.processes[host.index()];
-        (process.has_reported, process.term) = (true, term);
+        process.has_reported = true;
+        process.term = term;
         process.vote = (candidate != HostId::WORLD).then_some(candidate);
-        self.records[host.index()].votes.insert((term, candidate));
+        self.records[host.index()]
+            .votes
+            .insert(LeaderId { term, node: candidate });
     }
 
     fn record_match(&mut self, host: HostId, term: u64, cluster: &ClusterState) {
@@ -190,75 +212,91 @@ impl Observations {
         }
     }
 
+    /// Records what a node commits itself to by sending a message, and returns the most that the message can reveal.
     fn record_send(
         &mut self,
-        &Event {
-            host: from,
-            t_ns: sent_ns,
-            ..
-        }: &Event,
+        event: &Event,
         to: HostId,
         cause: Option<MessageId>,
         cluster: &ClusterState,
     ) -> MessageFacts {
+        let from = event.host;
         let receiver_term = self.node(to).term;
         if self.node(from).term == receiver_term && self.node(to).leader_term.is_some() {
             self.record_match(from, receiver_term, cluster);
         }
-        let (sender, record) = (&self.processes[from.index()], &mut self.records[from.index()]);
+
+        // Other nodes may depend on a leader's vote for itself, and on a vote for a candidate in an undecided election.
+        let sender = &self.processes[from.index()];
+        let record = &mut self.records[from.index()];
+        let term = sender.term;
         if sender.leader_term.is_some() {
-            record.promised_vote = Some((sender.term, from));
+            record.promised_vote = Some(LeaderId { term, node: from });
         } else if sender.vote == Some(to) && !self.leaders.contains_key(&sender.term) {
-            record.promised_vote = Some((sender.term, to));
+            record.promised_vote = Some(LeaderId { term, node: to });
         }
+
         MessageFacts {
-            sent_ns,
+            sent_ns: event.t_ns,
             heard_ns: sender.heard_ns.get(&to).copied().unwrap_or(0),
             sender_term: sender.term,
             sender_commit: sender.commit_index,
             receiver_term,
-            has_voted: record.votes.contains(&(receiver_term, to)),
+            has_voted: record.votes.contains(&LeaderId {
+                term: receiver_term,
+                node: to,
+            }),
             matched: record.matched.get(&receiver_term).copied().unwrap_or(0),
-            leadership: sender.leader_term.map(|term| (term, sender.outdated_rounds)),
+            leader_term: sender.leader_term,
+            outdated_rounds: sender.outdated_rounds,
             cause,
         }
     }
 
+    /// Adds the facts of `message` to what `host` can know about its sender.
     fn record_delivery(&mut self, host: HostId, message: MessageId) {
         let Some(facts) = self.messages.get(&message) else {
             return;
         };
-        let (process, from) = (&mut self.processes[host.index()], message.host);
+        let process = &mut self.processes[host.index()];
+        let from = message.host;
         let raise = |values: &mut BTreeMap<HostId, u64>, value: u64| {
             let known = values.entry(from).or_default();
             *known = value.max(*known);
         };
+
         raise(&mut process.heard_terms, facts.sender_term);
         raise(&mut process.heard_ns, facts.sent_ns);
         raise(&mut process.round_trip_ns, facts.heard_ns);
-        if process.leader_term.is_some() {
-            let starts = || process.round_trip_ns.values().copied();
-            let is_complete = |round: &u64| starts().filter(|start| start >= round).count() >= self.nodes.len() / 2;
-            self.newest_round_ns = starts().filter(is_complete).fold(self.newest_round_ns, u64::max);
-        }
         process.last_heard_term = facts.sender_term;
         process.heard_commit = process.heard_commit.max(facts.sender_commit);
+
+        // With the leader itself, half of the nodes make a majority.
+        if process.leader_term.is_some()
+            && let Some(round_ns) = process.newest_round_ns(self.nodes.len() / 2)
+        {
+            self.newest_round_ns = self.newest_round_ns.max(round_ns);
+        }
+
+        // The remaining facts apply only to the term that the receiver had when the message was sent.
         if facts.receiver_term != process.term {
             return;
         }
         if facts.has_voted {
-            process.voters = process.voters.union(HostSet::singleton(from));
+            process.voters.insert(from);
         }
         raise(&mut process.acknowledged, facts.matched);
+
+        // A response from a higher term to a request that the process sent as leader completes an outdated round.
         let request = facts
             .cause
             .filter(|cause| cause.host == host)
             .and_then(|cause| self.messages.get(&cause));
-        if let Some((term, rounds)) = request.and_then(|request| request.leadership)
-            && term == process.term
-            && facts.sender_term > term
+        if let Some(request) = request
+            && request.leader_term == Some(process.term)
+            && facts.sender_term > process.term
         {
-            process.outdated_rounds = process.outdated_rounds.max(rounds + 1);
+            process.outdated_rounds = process.outdated_rounds.max(request.outdated_rounds + 1);
         }
     }
 }

@@ -7,19 +7,21 @@ use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind};
 use std::collections::BTreeMap;
 
-const NO_OP: Rule = Rule(
-    CheckName::CommitQuorum,
-    "a new leader starts by appending a no-op entry, which commits the entries of earlier terms (Raft paper, section 8)",
-);
-const COMMIT_BEFORE_READING: Rule = Rule(
-    CheckName::ReadIndex,
-    "a leader serves reads only after it has committed an entry of its own term (Raft dissertation, section 6.4)",
-);
-const CONFIRM_LEADERSHIP: Rule = Rule(
-    CheckName::ReadIndex,
-    "a leader serves a read only after a majority has responded to messages that it sent after the read arrived (Raft \
-     dissertation, section 6.4)",
-);
+const NO_OP: Rule = Rule {
+    check: CheckName::CommitQuorum,
+    text: "a new leader starts by appending a no-op entry, which commits the entries of earlier terms (Raft paper, \
+           section 8)",
+};
+const COMMIT_BEFORE_READING: Rule = Rule {
+    check: CheckName::ReadIndex,
+    text: "a leader serves reads only after it has committed an entry of its own term (Raft dissertation, section \
+           6.4)",
+};
+const CONFIRM_LEADERSHIP: Rule = Rule {
+    check: CheckName::ReadIndex,
+    text: "a leader serves a read only after a majority has responded to messages that it sent after the read arrived \
+           (Raft dissertation, section 6.4)",
+};
 
 /// Returns the rule that `event` breaks, if any. `reads` holds the time at which each read was invoked.
 pub(super) fn check(
@@ -28,37 +30,59 @@ pub(super) fn check(
     seen: &Observations,
     reads: &BTreeMap<RequestId, u64>,
 ) -> Option<Violation> {
-    let (node, log) = (seen.node(event.host), before.node(event.host));
     match event.kind {
-        // The leader has until the end of its second round of messages.
-        EventKind::Deliver { .. } if node.leader_term.is_some_and(|term| log.last_term_and_index().0 < term) => {
-            let action = ReadAction::OmittedNoOp { term: node.term };
-            seen.is_majority(seen.responders(event.host, node.elected_ns + 1))
-                .then(|| NO_OP.broken(event, &[], action))?
-        }
-        EventKind::Acknowledge { request_id, .. } => {
-            // An entry that was created and committed since the invocation meets both rules.
-            let invoked_ns = *reads
-                .get(&request_id)
-                .filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
-            // Any other node may pass on the response of a leader.
-            if seen.leaders.get(&node.term) != Some(&event.host) && seen.newest_round_ns >= invoked_ns {
-                return None;
-            }
-            if before.term_at(log, node.commit_index) != Some(node.term) {
-                let action = ReadAction::ReadBeforeCommit { term: node.term };
-                return COMMIT_BEFORE_READING.broken(event, &[], action);
-            }
-            let responders = seen.responders(event.host, invoked_ns);
-            let action = ReadAction::ReadUnconfirmed {
-                invoked: Seconds(invoked_ns),
-                count: responders.len(),
-                nodes: seen.nodes.len(),
-            };
-            (!seen.is_majority(responders)).then(|| CONFIRM_LEADERSHIP.broken(event, &[], action))?
-        }
+        EventKind::Deliver { .. } => check_no_op(event, before, seen),
+        EventKind::Acknowledge { request_id, .. } => check_read(event, *reads.get(&request_id)?, before, seen),
         _ => None,
     }
+}
+
+/// Checks that a leader appends an entry by the end of its second round of messages.
+fn check_no_op(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+    let node = seen.node(event.host);
+    let term = node.leader_term?;
+    if before.node(event.host).log_end().term >= term {
+        return None;
+    }
+
+    // The first round starts at the instant of the election.
+    let responders = seen.responders(event.host, node.elected_ns + 1);
+    if !seen.is_majority(responders) {
+        return None;
+    }
+    NO_OP.broken(event, &[], ReadAction::OmittedNoOp { term: node.term })
+}
+
+/// Checks that a node that serves a read has committed an entry of its term, and has confirmed its leadership since
+/// `invoked_ns`.
+fn check_read(event: &Event, invoked_ns: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+    // An entry that was created and committed since the invocation meets both rules.
+    if seen.newest_committed_ns >= invoked_ns {
+        return None;
+    }
+
+    // Any other node may pass on the response of a leader.
+    let node = seen.node(event.host);
+    let is_leader = seen.leaders.get(&node.term) == Some(&event.host);
+    if !is_leader && seen.newest_round_ns >= invoked_ns {
+        return None;
+    }
+
+    if before.term_at(before.node(event.host), node.commit_index) != Some(node.term) {
+        let action = ReadAction::ReadBeforeCommit { term: node.term };
+        return COMMIT_BEFORE_READING.broken(event, &[], action);
+    }
+
+    let responders = seen.responders(event.host, invoked_ns);
+    if seen.is_majority(responders) {
+        return None;
+    }
+    let action = ReadAction::ReadUnconfirmed {
+        invoked: Seconds(invoked_ns),
+        count: responders.len(),
+        nodes: seen.nodes.len(),
+    };
+    CONFIRM_LEADERSHIP.broken(event, &[], action)
 }
 
 /// An action that breaks a rule for reads.

@@ -6,49 +6,53 @@ use crate::raft::current_term_commit::CURRENT_TERM_RULE;
 use crate::{CheckName, Finding, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
 
-const APPEND_ONLY: Rule = Rule(
-    CheckName::LogMatching,
-    "a leader only appends entries of its own term, and never overwrites or deletes any (Raft paper, section 5.3)",
-);
-const CURRENT_LEADER: Rule = Rule(
-    CheckName::LogMatching,
-    "a node rejects AppendEntries from earlier terms; otherwise it adopts the leader's term and becomes a follower \
-     (Raft paper, sections 5.1 and 5.2)",
-);
-const SAME_INDEX: Rule = Rule(
-    CheckName::LogMatching,
-    "a follower accepts entries only if it has the entry at prevLogIndex, and stores each of them once, at the \
-     index that it has in the leader's log (Raft paper, section 5.3)",
-);
-const DELETE_ONLY_CONFLICTS: Rule = Rule(
-    CheckName::LogMatching,
-    "a follower deletes entries only if they conflict with the leader's, because a request may be late or duplicated \
-     (Raft paper, figure 2 and section 5.3)",
-);
-const MATCH_INDEX: Rule = Rule(
-    CheckName::CommitQuorum,
-    "matchIndex starts at 0 in each term, and covers only entries that the follower has stored and acknowledged \
-     in that term (Raft paper, figure 2 and section 5.3)",
-);
-const COMMIT_ON_MAJORITY: Rule = Rule(
-    CheckName::CommitQuorum,
-    "a leader commits an entry once a majority has stored and acknowledged it in the leader's current term \
-     (Raft paper, section 5.3)",
-);
-const CURRENT_TERM: Rule = Rule(CheckName::CommitQuorum, CURRENT_TERM_RULE);
-const FOLLOW_COMMIT: Rule = Rule(
-    CheckName::CommitQuorum,
-    "a follower commits up to min(leaderCommit, index of last new entry) (Raft paper, figure 2)",
-);
-const COMMIT_INCREASES: Rule = Rule(
-    CheckName::Monotonic,
-    "commitIndex changes only if leaderCommit is higher (Raft paper, figure 2)",
-);
-const PERSIST_LOG: Rule = Rule(
-    CheckName::LogDurability,
-    "a node saves and syncs entries, and currentTerm, before it acknowledges them or counts itself for them \
-     (Raft paper, figure 2)",
-);
+const APPEND_ONLY: Rule = Rule {
+    check: CheckName::LogMatching,
+    text: "a leader only appends entries of its own term, and never overwrites or deletes any (Raft paper, section \
+           5.3)",
+};
+const CURRENT_LEADER: Rule = Rule {
+    check: CheckName::LogMatching,
+    text: "a node rejects AppendEntries from earlier terms; otherwise it adopts the leader's term and becomes a \
+           follower (Raft paper, sections 5.1 and 5.2)",
+};
+const SAME_INDEX: Rule = Rule {
+    check: CheckName::LogMatching,
+    text: "a follower accepts entries only if it has the entry at prevLogIndex, and stores each of them once, at the \
+           index that it has in the leader's log (Raft paper, section 5.3)",
+};
+const DELETE_ONLY_CONFLICTS: Rule = Rule {
+    check: CheckName::LogMatching,
+    text: "a follower deletes entries only if they conflict with the leader's, because a request may be late or \
+           duplicated (Raft paper, figure 2 and section 5.3)",
+};
+const MATCH_INDEX: Rule = Rule {
+    check: CheckName::CommitQuorum,
+    text: "matchIndex starts at 0 in each term, and covers only entries that the follower has stored and acknowledged \
+           in that term (Raft paper, figure 2 and section 5.3)",
+};
+const COMMIT_ON_MAJORITY: Rule = Rule {
+    check: CheckName::CommitQuorum,
+    text: "a leader commits an entry once a majority has stored and acknowledged it in the leader's current term \
+           (Raft paper, section 5.3)",
+};
+const CURRENT_TERM: Rule = Rule {
+    check: CheckName::CommitQuorum,
+    text: CURRENT_TERM_RULE,
+};
+const FOLLOW_COMMIT: Rule = Rule {
+    check: CheckName::CommitQuorum,
+    text: "a follower commits up to min(leaderCommit, index of last new entry) (Raft paper, figure 2)",
+};
+const COMMIT_INCREASES: Rule = Rule {
+    check: CheckName::Monotonic,
+    text: "commitIndex changes only if leaderCommit is higher (Raft paper, figure 2)",
+};
+const PERSIST_LOG: Rule = Rule {
+    check: CheckName::LogDurability,
+    text: "a node saves and syncs entries, and currentTerm, before it acknowledges them or counts itself for them \
+           (Raft paper, figure 2)",
+};
 
 /// Returns the rule that `event` breaks, if any.
 pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
@@ -60,26 +64,21 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
             APPEND_ONLY.broken(event, &[], ReplicationAction::TruncatedAsLeader { from })
         }
         EventKind::Append { at, .. } if node.leader_term.is_some() => {
+            if at.term == node.term {
+                return None;
+            }
+
             let action = ReplicationAction::AppendedOtherTerm {
                 entry_term: at.term,
                 term: node.term,
             };
-            (at.term != node.term).then(|| APPEND_ONLY.broken(event, &[], action))?
+            APPEND_ONLY.broken(event, &[], action)
         }
         EventKind::Truncate { from } => check_truncation(event, from, before, seen),
         EventKind::Append { at, .. } => check_append(event, at, before, seen),
         EventKind::Progress {
             follower, match_index, ..
-        } => {
-            let known = node.acknowledged.get(&follower).copied().unwrap_or(0);
-            let action = ReplicationAction::OverstatedMatchIndex {
-                follower,
-                match_index,
-                known,
-                term: node.term,
-            };
-            (match_index > known).then(|| MATCH_INDEX.broken(event, &[follower], action))?
-        }
+        } => check_match_index(event, follower, match_index, seen),
         // The formula in figure 2 lowers the commit index if a late request carries a higher one but few entries.
         EventKind::Commit { upto } if upto.index < node.commit_index && node.heard_commit <= node.commit_index => {
             let action = ReplicationAction::LoweredCommitIndex {
@@ -95,6 +94,22 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
     }
 }
 
+fn check_match_index(event: &Event, follower: HostId, match_index: u64, seen: &Observations) -> Option<Violation> {
+    let node = seen.node(event.host);
+    let known = node.acknowledged.get(&follower).copied().unwrap_or(0);
+    if match_index <= known {
+        return None;
+    }
+
+    let action = ReplicationAction::OverstatedMatchIndex {
+        follower,
+        match_index,
+        known,
+        term: node.term,
+    };
+    MATCH_INDEX.broken(event, &[follower], action)
+}
+
 fn check_truncation(event: &Event, from: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     let term = seen.node(event.host).term;
     if let Some(leader_log) = seen.leader_log(term, before)
@@ -102,6 +117,7 @@ fn check_truncation(event: &Event, from: u64, before: &ClusterState, seen: &Obse
     {
         return None;
     }
+
     let change = LogChange::Truncate { from };
     blame_follower(event, seen, change, DELETE_ONLY_CONFLICTS)
 }
@@ -112,20 +128,22 @@ fn check_append(event: &Event, at: LogPosition, before: &ClusterState, seen: &Ob
         term: at.term,
         index: at.index,
     };
-    if !seen
-        .leader_log(node.term, before)
-        .is_some_and(|log| before.holds(log, at))
-    {
+
+    let leader_log = seen.leader_log(node.term, before);
+    if !leader_log.is_some_and(|log| before.holds(log, at)) {
         return blame_follower(event, seen, change, SAME_INDEX);
     }
-    node.is_candidate
-        .then(|| CURRENT_LEADER.broken(event, &[], ReplicationAction::ChangedLogAsCandidate { change }))?
+    if node.is_candidate {
+        return CURRENT_LEADER.broken(event, &[], ReplicationAction::ChangedLogAsCandidate { change });
+    }
+    None
 }
 
 /// Explains a change to a follower's log that the leader of its term cannot have requested. Unless the follower obeyed
 /// the leader of another term, it broke `rule`.
 fn blame_follower(event: &Event, seen: &Observations, change: LogChange, rule: Rule) -> Option<Violation> {
-    let (term, heard) = (seen.node(event.host).term, seen.node(event.host).last_heard_term);
+    let term = seen.node(event.host).term;
+    let heard = seen.node(event.host).last_heard_term;
     match seen.leaders.get(&term) {
         Some(&leader) if heard == term => rule.broken(
             event,
@@ -144,18 +162,37 @@ fn holders(entry: LogPosition, cluster: &ClusterState, term_of: impl Fn(HostId) 
         .collect()
 }
 
+/// Checks that a node that is the first to commit up to `upto` may do so.
 fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     if before.last_committed().is_some_and(|known| known.index >= upto.index) {
         return None;
     }
-    let (node, index) = (seen.node(event.host), upto.index);
-    let holders = holders(upto, before, |node| seen.node(node).term, seen.nodes).union(HostSet::singleton(event.host));
-    if node.leader_term.is_none() {
-        // With three nodes, a follower and its leader are a majority.
-        let is_safe = upto.term == node.term && seen.is_majority(holders);
-        let action = ReplicationAction::CommittedAsFollower { index };
-        return (!is_safe).then(|| FOLLOW_COMMIT.broken(event, &[], action))?;
+
+    let node = seen.node(event.host);
+    let mut holders = holders(upto, before, |node| seen.node(node).term, seen.nodes);
+    holders.insert(event.host);
+    if node.leader_term.is_some() {
+        return check_leader_commit(event, upto, holders, before, seen);
     }
+
+    // With three nodes, a follower and its leader are a majority.
+    if upto.term == node.term && seen.is_majority(holders) {
+        return None;
+    }
+    FOLLOW_COMMIT.broken(event, &[], ReplicationAction::CommittedAsFollower { index: upto.index })
+}
+
+/// Checks that a majority has acknowledged the entry at `upto` to the leader, that the entry's term allows the commit,
+/// and that its `holders` are still a majority.
+fn check_leader_commit(
+    event: &Event,
+    upto: LogPosition,
+    holders: HostSet,
+    before: &ClusterState,
+    seen: &Observations,
+) -> Option<Violation> {
+    let node = seen.node(event.host);
+    let index = upto.index;
     let supporters = |index: u64| -> HostSet {
         let followers = node
             .acknowledged
@@ -164,16 +201,21 @@ fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
             .map(|(node, _)| *node);
         followers.chain([event.host]).collect()
     };
-    let (known, nodes) = (supporters(index), seen.nodes.len());
+
+    let known = supporters(index);
     if !seen.is_majority(known) {
+        let nodes = seen.nodes.len();
         let action = ReplicationAction::CommittedOnMinority { index, nodes, known };
         return COMMIT_ON_MAJORITY.broken(event, &[], action);
     }
+
     let is_own_entry_on_majority = |&matched: &u64| {
         before.term_at(before.node(event.host), matched) == Some(node.term) && seen.is_majority(supporters(matched))
     };
     // Section 5.4.2 also allows committing an entry that is stored on every server.
-    if upto.term != node.term && known != seen.nodes && !node.acknowledged.values().any(is_own_entry_on_majority) {
+    let may_commit =
+        upto.term == node.term || known == seen.nodes || node.acknowledged.values().any(is_own_entry_on_majority);
+    if !may_commit {
         let action = ReplicationAction::CommittedEarlierTerm {
             index,
             entry_term: upto.term,
@@ -181,9 +223,13 @@ fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
         };
         return CURRENT_TERM.broken(event, &[], action);
     }
+
+    if seen.is_majority(holders) {
+        return None;
+    }
     let lost = known.difference(holders);
-    let action = ReplicationAction::CommittedLostEntry { index, lost };
-    (!seen.is_majority(holders)).then(|| PERSIST_LOG.broken(event, &Vec::from_iter(lost.iter()), action))?
+    let others: Vec<HostId> = lost.iter().collect();
+    PERSIST_LOG.broken(event, &others, ReplicationAction::CommittedLostEntry { index, lost })
 }
 
 /// Checks that the committed entries are still on a majority after a node has restarted in `term`.
@@ -194,9 +240,10 @@ fn check_recovery(event: &Event, term: u64, before: &ClusterState, seen: &Observ
     if seen.is_majority(holders) || holders.contains(event.host) {
         return None;
     }
+
     let action = ReplicationAction::LostCommittedEntry {
         term,
-        last_index: before.node(event.host).last_term_and_index().1,
+        last_index: before.node(event.host).log_end().index,
         entry_index: entry.index,
         entry_term: entry.term,
         count: holders.len(),
