@@ -53,7 +53,6 @@ impl CheckName {
     ///
     /// The Raft paper is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)",
     /// and the dissertation is Ongaro, "Consensus: Bridging Theory and Practice", both of 2014.
-    #[expect(clippy::too_many_lines, reason = "one arm for each check")]
     pub fn rule(self) -> &'static str {
         match self {
             Linearizability => {

@@ -146,7 +146,7 @@ fn main() {
 fn check<const RECORDS_LINEARIZATIONS: bool>(bencher: Bencher, name: &str) {
     let (_, config) = CASES
         .into_iter()
-        .find(|case| case.0 == name)
+        .find(|(case, _)| *case == name)
         .expect("the name is that of a case");
     let columns = generate_history(config, 1);
     let options = CheckOptions {
@@ -154,6 +154,7 @@ fn check<const RECORDS_LINEARIZATIONS: bool>(bencher: Bencher, name: &str) {
         ..CheckOptions::default()
     };
     assert_eq!(check_columns(&columns, options).is_linearizable(), Some(!config.stale));
+
     bencher
         .counter(ItemsCount::new(columns.len()))
         .bench(|| check_columns(divan::black_box(&columns), options));

@@ -4,7 +4,7 @@
 //! of the two was executed, and a checker that trusted either one could miss a lost write.
 
 use super::edn_parser::Edn;
-use super::outcome_fields::{describes_failure, find_contradiction, reports_success};
+use super::outcome_fields::{ReportedFailure, check_no_failure, describes_failure, reports_success};
 use crate::history::columnar::CompletionType;
 use std::mem::discriminant;
 
@@ -20,20 +20,45 @@ pub(super) const UPDATE_OPS: [&str; 8] = [
     "enqueue",
 ];
 
-/// Returns an error message if the `result` of the operation `f` contradicts its `argument` or its `completion` type.
-pub(super) fn find_mismatch(f: &str, argument: &Edn, result: &Edn, completion: CompletionType) -> Option<String> {
+/// A completion that contradicts its invocation or its own type.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CompletionError {
+    #[error(
+        "this {f} was invoked with {} but completed with {}; a completion must repeat the arguments of its invocation",
+        .argument.abbreviate(),
+        .result.abbreviate()
+    )]
+    DifferentArguments { f: String, argument: Edn, result: Edn },
+    #[error(
+        "this {f} completed with :ok and the value {}; use :fail if the operation did not take effect, and otherwise \
+         remove the value",
+        .result.abbreviate()
+    )]
+    FailureAsValue { f: String, result: Edn },
+    #[error(transparent)]
+    FailureInField(#[from] ReportedFailure),
+}
+
+/// Checks that the `result` of the operation `f` contradicts neither its `argument` nor its `completion` type.
+pub(super) fn check_completion(
+    f: &str,
+    argument: &Edn,
+    result: &Edn,
+    completion: CompletionType,
+) -> Result<(), CompletionError> {
     let is_lock = matches!(f, "acquire" | "release");
-    if argument == result || !is_lock && !UPDATE_OPS.contains(&f) {
-        return None;
+    let is_update = is_lock || UPDATE_OPS.contains(&f);
+    if !is_update || argument == result {
+        return Ok(());
     }
-    let is_ok = completion == CompletionType::Ok;
+
     // An update without an argument reports the value that the client chose, which can be anything.
-    if is_ok
-        && (is_lock || *argument != Edn::Nil)
-        && let Some(reason) = find_reported_failure(f, result)
-    {
-        return Some(reason);
+    let reports_chosen_value = !is_lock && *argument == Edn::Nil;
+    let is_ok = completion == CompletionType::Ok;
+    if is_ok && !reports_chosen_value {
+        check_acknowledged_result(f, result)?;
     }
+
     let is_consistent = match (f, argument, result) {
         (_, Edn::Nil, _) | (_, _, Edn::Nil) => true,
         // Clients may report an error in place of the value.
@@ -41,32 +66,32 @@ pub(super) fn find_mismatch(f: &str, argument: &Edn, result: &Edn, completion: C
         // The models interpret a counter's total, a log's index and a lock's fencing token.
         ("add" | "append", _, Edn::Integer(_)) => true,
         ("append", _, Edn::Vector(pair)) if pair.len() == 2 && pair[0] == *argument => true,
-        _ if is_lock => argument.name().zip(result.name()).is_none() || is_acknowledgement(result),
+        _ if is_lock => argument.name().is_none() || result.name().is_none() || is_acknowledgement(result),
         _ => is_acknowledgement(result) || fills_in(argument, result),
     };
-    (!is_consistent).then(|| {
-        format!(
-            "this {f} was invoked with {} but completed with {}; a completion must repeat the arguments of its \
-             invocation",
-            argument.abbreviate(),
-            result.abbreviate()
-        )
-    })
+    if !is_consistent {
+        return Err(CompletionError::DifferentArguments {
+            f: f.to_owned(),
+            argument: argument.clone(),
+            result: result.clone(),
+        });
+    }
+    Ok(())
 }
 
-/// Returns an error message if the value of an `:ok` completion says that the update did not take effect.
-fn find_reported_failure(f: &str, result: &Edn) -> Option<String> {
-    match result {
-        Edn::Map(fields) => fields
-            .iter()
-            .find_map(|(name, value)| find_contradiction(name.name()?, value, false)),
-        _ if *result == Edn::Bool(false) || describes_failure(result) => Some(format!(
-            "this {f} completed with :ok and the value {}; use :fail if the operation did not take effect, and \
-             otherwise remove the value",
-            result.abbreviate()
-        )),
-        _ => None,
+/// Checks that the value of an `:ok` completion does not say that the update did not take effect.
+fn check_acknowledged_result(f: &str, result: &Edn) -> Result<(), CompletionError> {
+    if let Edn::Map(fields) = result {
+        for (name, value) in fields {
+            check_no_failure(name.name().unwrap_or_default(), value)?;
+        }
+    } else if *result == Edn::Bool(false) || describes_failure(result) {
+        return Err(CompletionError::FailureAsValue {
+            f: f.to_owned(),
+            result: result.clone(),
+        });
     }
+    Ok(())
 }
 
 /// Returns `true` for a result such as `true` or `"OK"`.

@@ -56,6 +56,8 @@ impl Edn {
 
     /// Formats the value as canonical EDN. Two values have the same output if and only if they are equal.
     pub fn to_edn_string(&self) -> String {
+        let join = |values: &[Edn]| values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ");
+
         match self {
             Edn::Nil => "nil".to_owned(),
             Edn::Bool(flag) => flag.to_string(),
@@ -63,14 +65,8 @@ impl Edn {
             Edn::Other(text) => text.clone(),
             Edn::Text(text) => format!("{text:?}"),
             Edn::Keyword(name) => format!(":{name}"),
-            Edn::Vector(values) => format!(
-                "[{}]",
-                values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")
-            ),
-            Edn::Set(values) => format!(
-                "#{{{}}}",
-                values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")
-            ),
+            Edn::Vector(values) => format!("[{}]", join(values)),
+            Edn::Set(values) => format!("#{{{}}}", join(values)),
             Edn::Map(entries) => {
                 let entries = entries
                     .iter()
@@ -116,6 +112,7 @@ const MAX_EXACT_DIGITS: usize = 15;
 const MAX_DEPTH: usize = 64;
 
 /// A streaming parser for EDN or JSON values.
+#[derive(Clone)]
 pub(super) struct EdnReader<'a> {
     text: &'a [u8],
     offset: usize,
@@ -142,6 +139,10 @@ impl<'a> EdnReader<'a> {
         }
     }
 
+    pub(crate) fn is_json(&self) -> bool {
+        self.is_json
+    }
+
     /// Skips whitespace and comments, and returns `true` if any input remains.
     pub(crate) fn has_more(&mut self) -> Result<bool, FormatError> {
         self.skip_whitespace(0)?;
@@ -157,26 +158,32 @@ impl<'a> EdnReader<'a> {
     /// next value is not a map.
     pub(crate) fn enter_map(&mut self) -> Result<bool, FormatError> {
         self.skip_whitespace(0)?;
-        let (at, line) = (self.offset, self.line);
-        if self.text.get(self.offset) == Some(&b'#') {
+        let start = self.clone();
+        let is_set = self.rest().starts_with(b"#{");
+        if self.peek() == Some(b'#') {
             self.offset += 1;
             self.token();
             self.skip_whitespace(0)?;
         }
-        let enters = self.text.get(self.offset) == Some(&b'{') && self.text.get(at..at + 2) != Some(b"#{");
-        if enters {
-            self.offset += 1;
-        } else {
-            (self.offset, self.line) = (at, line);
+
+        if is_set || self.peek() != Some(b'{') {
+            *self = start;
+            return Ok(false);
         }
-        Ok(enters)
+        self.offset += 1;
+        Ok(true)
+    }
+
+    /// Enters the first map of a history, which may be enclosed in a vector. Returns `false` if there is none.
+    pub(crate) fn enter_first_map(&mut self) -> bool {
+        self.enter_vector().and_then(|_| self.enter_map()) == Ok(true)
     }
 
     /// Reads the next key of the current map, or returns `None` at its end. A key that is neither a keyword nor a
     /// string yields an empty name.
     pub(crate) fn read_key(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
         self.skip_whitespace(0)?;
-        if self.text.get(self.offset) == Some(&b'}') {
+        if self.peek() == Some(b'}') {
             self.offset += 1;
             return Ok(None);
         }
@@ -186,12 +193,13 @@ impl<'a> EdnReader<'a> {
     /// Consumes the next value and returns its contents if it is a keyword or string.
     pub(crate) fn read_name(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
         self.skip_whitespace(0)?;
+
         // Fast path: almost all names have no escapes and can be borrowed.
-        if let (Some(b':'), false) = (self.text.get(self.offset), self.is_json) {
+        if self.peek() == Some(b':') && !self.is_json {
             self.offset += 1;
             return Ok(Some(String::from_utf8_lossy(self.token())));
         }
-        if self.text.get(self.offset) == Some(&b'"') {
+        if self.peek() == Some(b'"') {
             let start = self.offset + 1;
             let length = self.text[start..]
                 .iter()
@@ -202,6 +210,7 @@ impl<'a> EdnReader<'a> {
                 return Ok(Some(String::from_utf8_lossy(&self.text[start..start + length])));
             }
         }
+
         Ok(match self.value(0)? {
             Edn::Keyword(name) | Edn::Text(name) => Some(Cow::Owned(name)),
             _ => None,
@@ -225,6 +234,7 @@ impl<'a> EdnReader<'a> {
     ) -> Result<(), FormatError> {
         let is_enclosed = self.enter_vector()?;
         let start_line = self.line;
+
         while self.has_more()? {
             if is_enclosed && matches!(self.text[self.offset], b']' | b')') {
                 self.offset += 1;
@@ -236,6 +246,7 @@ impl<'a> EdnReader<'a> {
             }
             visit(self)?;
         }
+
         if is_enclosed {
             return Err(FormatError::new(
                 start_line,
@@ -248,8 +259,10 @@ impl<'a> EdnReader<'a> {
     /// Consumes the opening bracket of a vector or list. Returns `false` if there is none.
     pub(crate) fn enter_vector(&mut self) -> Result<bool, FormatError> {
         self.skip_whitespace(0)?;
-        let enters = matches!(self.text.get(self.offset), Some(b'[' | b'('));
-        self.offset += usize::from(enters);
+        let enters = matches!(self.peek(), Some(b'[' | b'('));
+        if enters {
+            self.offset += 1;
+        }
         Ok(enters)
     }
 
@@ -258,26 +271,32 @@ impl<'a> EdnReader<'a> {
         self.value(0)
     }
 
-    fn error<T>(&self, reason: impl Into<String>) -> Result<T, FormatError> {
+    fn error<T>(&self, reason: &str) -> Result<T, FormatError> {
         Err(FormatError::new(self.line, reason))
     }
 
+    fn peek(&self) -> Option<u8> {
+        self.text.get(self.offset).copied()
+    }
+
     fn next_byte(&mut self) -> Option<u8> {
-        let byte = *self.text.get(self.offset)?;
+        let byte = self.peek()?;
         self.offset += 1;
-        self.line += usize::from(byte == b'\n');
+        if byte == b'\n' {
+            self.line += 1;
+        }
         Some(byte)
     }
 
     /// Skips whitespace, commas, comments and discarded values.
     fn skip_whitespace(&mut self, depth: usize) -> Result<(), FormatError> {
         loop {
-            match self.text.get(self.offset) {
-                Some(byte) if byte.is_ascii_whitespace() || *byte == b',' || *byte == b':' && self.is_json => {
+            match self.peek() {
+                Some(byte) if byte.is_ascii_whitespace() || byte == b',' || (byte == b':' && self.is_json) => {
                     self.next_byte();
                 }
                 Some(b';') if !self.is_json => {
-                    while self.text.get(self.offset).is_some_and(|byte| *byte != b'\n') {
+                    while self.peek().is_some_and(|byte| byte != b'\n') {
                         self.offset += 1;
                     }
                 }
@@ -290,85 +309,101 @@ impl<'a> EdnReader<'a> {
         }
     }
 
+    /// Reads the next value, which is nested in `depth` others.
     fn value(&mut self, depth: usize) -> Result<Edn, FormatError> {
         if depth > MAX_DEPTH {
             return self.error("values are nested too deeply");
         }
         self.skip_whitespace(depth)?;
-        match self.text.get(self.offset) {
-            None => self.error("unexpected end of input in the middle of a value"),
-            Some(b'"') => self.string(),
-            Some(b'[' | b'(') => self.sequence(depth).map(Edn::Vector),
-            Some(b'{') => {
-                let entries = self.sequence(depth)?;
-                if entries.len() % 2 == 1 {
-                    return self.error("a map has a key without a value");
-                }
-                let mut entries = entries.into_iter();
-                let pair = || Some((entries.next()?, entries.next()?));
-                let mut entries: Vec<(Edn, Edn)> = std::iter::from_fn(pair).collect();
-                entries.sort();
-                Ok(Edn::Map(entries))
-            }
-            Some(b'#') if self.text.get(self.offset + 1) == Some(&b'{') => {
-                self.offset += 1;
-                let mut elements = self.sequence(depth)?;
-                elements.sort();
-                Ok(Edn::Set(elements))
-            }
+
+        match self.rest() {
+            [] => self.error("unexpected end of input in the middle of a value"),
+            [b'"', ..] => self.string(),
+            [b'[' | b'(', ..] => self.sequence(depth).map(Edn::Vector),
+            [b'{', ..] => self.map(depth),
+            [b'#', b'{', ..] => self.set(depth),
             // `##NaN`, or a var such as `#'name`.
-            Some(b'#') if matches!(self.text.get(self.offset + 1), Some(b'#' | b'\'')) => {
-                Ok(Edn::Other(String::from_utf8_lossy(self.token()).into_owned()))
-            }
-            // Old versions of Clojure print unreadable objects such as
-            // `#<Exception java.net.ConnectException: refused>`.
-            Some(b'#') if self.text.get(self.offset + 1) == Some(&b'<') => {
-                let length = self
-                    .rest()
-                    .iter()
-                    .take_while(|byte| !matches!(byte, b'>' | b'\n'))
-                    .count();
-                let object = String::from_utf8_lossy(&self.rest()[..length]).into_owned();
-                self.offset += length + usize::from(self.text.get(self.offset + length) == Some(&b'>'));
-                Ok(Edn::Other(object))
-            }
-            Some(b'#') => {
-                self.offset += 1;
-                let tag = String::from_utf8_lossy(self.token()).into_owned();
-                Ok(match self.value(depth + 1)? {
-                    // Ignore the tag of a record.
-                    record @ (Edn::Vector(_) | Edn::Set(_) | Edn::Map(_)) => record,
-                    value => Edn::Other(format!("#{tag} {}", value.to_edn_string())),
-                })
-            }
-            // A character literal, which may be a bracket.
-            Some(b'\\') => {
-                let start = self.offset;
-                self.offset = (start + 2).min(self.text.len());
-                self.token();
-                Ok(Edn::Other(
-                    String::from_utf8_lossy(&self.text[start..self.offset]).into_owned(),
-                ))
-            }
-            Some(b']' | b')' | b'}') => self.error("unmatched closing bracket"),
-            Some(b';') => self.error("expected a value, found `;`"),
-            Some(_) => self.atom(),
+            [b'#', b'#' | b'\'', ..] => Ok(Edn::Other(String::from_utf8_lossy(self.token()).into_owned())),
+            [b'#', b'<', ..] => Ok(self.unreadable_object()),
+            [b'#', ..] => self.tagged_value(depth),
+            [b'\\', ..] => Ok(self.character()),
+            [b']' | b')' | b'}', ..] => self.error("unmatched closing bracket"),
+            [b';', ..] => self.error("expected a value, found `;`"),
+            _ => self.atom(),
         }
     }
 
+    fn map(&mut self, depth: usize) -> Result<Edn, FormatError> {
+        let mut values = self.sequence(depth)?.into_iter();
+        let mut entries = Vec::new();
+        while let Some(key) = values.next() {
+            let Some(value) = values.next() else {
+                return self.error("a map has a key without a value");
+            };
+            entries.push((key, value));
+        }
+
+        entries.sort();
+        Ok(Edn::Map(entries))
+    }
+
+    fn set(&mut self, depth: usize) -> Result<Edn, FormatError> {
+        self.offset += 1;
+        let mut elements = self.sequence(depth)?;
+        elements.sort();
+        Ok(Edn::Set(elements))
+    }
+
+    /// Reads an object as old versions of Clojure print it, such as `#<Exception java.net.ConnectException: refused>`.
+    fn unreadable_object(&mut self) -> Edn {
+        let length = self
+            .rest()
+            .iter()
+            .take_while(|byte| !matches!(byte, b'>' | b'\n'))
+            .count();
+        let object = String::from_utf8_lossy(&self.rest()[..length]).into_owned();
+
+        self.offset += length;
+        if self.peek() == Some(b'>') {
+            self.offset += 1;
+        }
+        Edn::Other(object)
+    }
+
+    fn tagged_value(&mut self, depth: usize) -> Result<Edn, FormatError> {
+        self.offset += 1;
+        let tag = String::from_utf8_lossy(self.token()).into_owned();
+        Ok(match self.value(depth + 1)? {
+            // Ignore the tag of a record.
+            record @ (Edn::Vector(_) | Edn::Set(_) | Edn::Map(_)) => record,
+            value => Edn::Other(format!("#{tag} {}", value.to_edn_string())),
+        })
+    }
+
+    /// Reads a character literal, which may be a bracket.
+    fn character(&mut self) -> Edn {
+        let start = self.offset;
+        self.offset = (start + 2).min(self.text.len());
+        self.token();
+        Edn::Other(String::from_utf8_lossy(&self.text[start..self.offset]).into_owned())
+    }
+
+    /// Reads the values between the bracket at the current offset and its closing bracket.
     fn sequence(&mut self, depth: usize) -> Result<Vec<Edn>, FormatError> {
-        let (opened, line) = (self.next_byte(), self.line);
+        let opened = self.next_byte();
+        let line = self.line;
         let closing = match opened {
             Some(b'[') => b']',
             Some(b'(') => b')',
             _ => b'}',
         };
+
         // Most sequences are pairs, and a long history has millions of them.
         let mut values = Vec::with_capacity(2);
         loop {
             self.skip_whitespace(depth)?;
-            match self.text.get(self.offset) {
-                Some(byte) if *byte == closing => {
+            match self.peek() {
+                Some(byte) if byte == closing => {
                     self.offset += 1;
                     return Ok(values);
                 }
@@ -383,9 +418,11 @@ impl<'a> EdnReader<'a> {
         }
     }
 
+    /// Reads the string whose opening quote is at the current offset.
     fn string(&mut self) -> Result<Edn, FormatError> {
         let line = self.line;
         self.next_byte();
+
         let mut bytes = Vec::new();
         loop {
             match self.next_byte() {
@@ -409,6 +446,7 @@ impl<'a> EdnReader<'a> {
                 None => return Err(FormatError::new(line, "the string opened on this line is never closed")),
             }
         }
+
         match String::from_utf8(bytes) {
             Ok(text) => Ok(Edn::Text(text)),
             Err(_) => Err(FormatError::new(line, "a string is not valid UTF-8")),
@@ -417,18 +455,27 @@ impl<'a> EdnReader<'a> {
 
     /// Decodes an escape such as `\u00e9` after its `\u` prefix. Characters beyond 16 bits are UTF-16 surrogate pairs.
     fn unicode_escape(&mut self) -> Option<char> {
-        let digits = |text: &[u8]| {
-            let digits = text
-                .get(..4)
-                .filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
-            u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
-        };
-        let first = digits(self.rest())?;
+        const HIGH_SURROGATES: std::ops::Range<u16> = 0xd800..0xdc00;
+
+        let first = self.code_unit()?;
+        if !HIGH_SURROGATES.contains(&first) || !self.rest().starts_with(b"\\u") {
+            return char::from_u32(first.into());
+        }
+
+        self.offset += 2;
+        let second = self.code_unit()?;
+        char::decode_utf16([first, second]).next()?.ok()
+    }
+
+    /// Reads four hexadecimal digits.
+    fn code_unit(&mut self) -> Option<u16> {
+        let digits = self.rest().get(..4)?;
+        if !digits.iter().all(u8::is_ascii_hexdigit) {
+            return None;
+        }
+
         self.offset += 4;
-        let second = self.rest().strip_prefix(b"\\u").and_then(digits);
-        let second = second.filter(|_| (0xd800..0xdc00).contains(&first));
-        self.offset += if second.is_some() { 6 } else { 0 };
-        char::decode_utf16([first].into_iter().chain(second)).next()?.ok()
+        u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
     }
 
     fn token(&mut self) -> &'a [u8] {
@@ -452,6 +499,7 @@ impl<'a> EdnReader<'a> {
         let numeric = number
             .trim_start_matches('-')
             .starts_with(|first: char| first.is_ascii_digit());
+
         Ok(match token {
             "nil" => Edn::Nil,
             "null" if self.is_json => Edn::Nil,
@@ -473,6 +521,7 @@ impl<'a> EdnReader<'a> {
         let digits = number.split(['e', 'E']).next().unwrap_or(number).trim_end_matches('0');
         let is_exact = digits.bytes().filter(u8::is_ascii_digit).count() <= MAX_EXACT_DIGITS;
         let is_decimal = number.contains(['.', 'e', 'E']) && is_exact;
+
         match number.parse::<f64>() {
             Ok(value) if is_decimal && self.is_json && value.fract() == 0.0 && value.abs() < MAX_EXACT_INTEGER => {
                 Edn::Integer(value as i64)

@@ -9,7 +9,7 @@
 
 use super::FormatError;
 use super::edn_parser::Edn;
-use super::raw_history::EventType;
+use super::raw_history::{EventType, RawEvent};
 
 /// The fields of an event that indicate its position in the history.
 #[derive(Debug, Clone, Default)]
@@ -37,50 +37,69 @@ impl Timestamp {
             Edn::Other(text) | Edn::Text(text) => text.trim_start_matches("#inst").trim_matches([' ', '"']),
             _ => return None,
         };
+
         if let Ok(number) = text.parse::<f64>() {
             return number
                 .is_finite()
                 .then_some(Timestamp::Number((number * BILLION as f64) as i128));
         }
+
         let is_date =
             text.len() > 10 && text.as_bytes()[4] == b'-' && text.as_bytes()[..4].iter().all(u8::is_ascii_digit);
         is_date.then(|| Timestamp::Date(text.trim_end_matches('Z').to_owned()))
     }
 }
 
+/// The timestamp and the line of an event.
+struct TimedLine {
+    time: Timestamp,
+    line: usize,
+}
+
 /// Detects evidence that client events are listed out of order.
 #[derive(Default)]
 pub(super) struct OrderValidator {
     last_index: Option<i64>,
-    /// The line of the first event whose index is missing or does not increase.
-    first_unindexed: Option<usize>,
-    /// The line of the first event whose index is lower than an earlier one.
-    first_out_of_order: Option<usize>,
-    /// The latest invocation and the latest completion, each with its line.
-    latest: [Option<(Timestamp, usize)>; 2],
+    /// Whether the index of some event is missing or does not increase.
+    has_unindexed: bool,
+    /// Whether the index of some event is lower than an earlier one.
+    is_shuffled: bool,
+    latest_invocation: Option<TimedLine>,
+    latest_completion: Option<TimedLine>,
     time_conflict: Option<FormatError>,
 }
 
 impl OrderValidator {
     /// Records the next event.
     pub(crate) fn observe(&mut self, line: usize, kind: EventType, position: &EventPosition) {
-        match (position.index, self.last_index) {
-            (Some(index), last) if last.is_none_or(|last| last < index) => self.last_index = Some(index),
-            (index, last) => {
-                self.first_unindexed = self.first_unindexed.or(Some(line));
-                self.first_out_of_order = self
-                    .first_out_of_order
-                    .or((index.is_some() && index < last).then_some(line));
+        match position.index {
+            Some(index) if self.last_index.is_none_or(|last| last < index) => self.last_index = Some(index),
+            Some(index) => {
+                self.has_unindexed = true;
+                self.is_shuffled |= self.last_index.is_some_and(|last| index < last);
             }
+            None => self.has_unindexed = true,
         }
-        let Some(time) = Timestamp::parse(&position.time) else {
-            return;
-        };
+
+        if let Some(time) = Timestamp::parse(&position.time) {
+            self.observe_time(line, kind, time);
+        }
+    }
+
+    /// Records a conflict if an invocation is older than a completion on an earlier line, or the other way round.
+    fn observe_time(&mut self, line: usize, kind: EventType, time: Timestamp) {
         let is_completion = kind != EventType::Invoke;
-        let other = &self.latest[usize::from(!is_completion)];
-        if let (Some((_, other_line)), None) =
-            (other.as_ref().filter(|(latest, _)| *latest > time), &self.time_conflict)
+        let (own, other) = if is_completion {
+            (&mut self.latest_completion, &self.latest_invocation)
+        } else {
+            (&mut self.latest_invocation, &self.latest_completion)
+        };
+
+        if let Some(other) = other
+            && other.time > time
+            && self.time_conflict.is_none()
         {
+            let other_line = other.line;
             let (other_verb, verb) = if is_completion {
                 ("starts", "ends")
             } else {
@@ -94,54 +113,55 @@ impl OrderValidator {
             );
             self.time_conflict = Some(FormatError::new(line, reason));
         }
-        let own = &mut self.latest[usize::from(is_completion)];
-        if own.as_ref().is_none_or(|(latest, _)| *latest < time) {
-            *own = Some((time, line));
+
+        if own.as_ref().is_none_or(|latest| latest.time < time) {
+            *own = Some(TimedLine { time, line });
         }
     }
 
     /// Returns `true` if index order differs from line order.
     pub(crate) fn is_shuffled(&self) -> bool {
-        self.first_out_of_order.is_some()
+        self.is_shuffled
     }
 
     /// Returns an error if the timestamps contradict the line order and no index confirms that order.
-    pub(crate) fn into_error(self) -> Option<FormatError> {
-        self.time_conflict.filter(|_| self.first_unindexed.is_some())
+    pub(crate) fn finish(self) -> Result<(), FormatError> {
+        match self.time_conflict {
+            Some(conflict) if self.has_unindexed => Err(conflict),
+            _ => Ok(()),
+        }
     }
 }
 
 /// Sorts events by index. A nemesis event without an index stays after the event that precedes it.
-pub(super) fn sort<E>(
-    events: Vec<(EventPosition, E)>,
-    describe: impl Fn(&E) -> (usize, bool),
-) -> Result<Vec<E>, FormatError> {
-    let (mut last, mut sorted) = (i64::MIN, Vec::with_capacity(events.len()));
+pub(super) fn sort(events: Vec<(EventPosition, RawEvent<'_>)>) -> Result<Vec<RawEvent<'_>>, FormatError> {
+    let mut sorted = Vec::with_capacity(events.len());
+    let mut last = i64::MIN;
     for (position, event) in events {
-        let (line, is_nemesis) = describe(&event);
         last = match position.index {
             Some(index) => index,
-            None if is_nemesis => last,
+            None if event.is_nemesis() => last,
             None => {
                 let reason = "this event has no `index`, but other indices show that the lines are out of order; give \
                      every event an index";
-                return Err(FormatError::new(line, reason));
+                return Err(FormatError::new(event.line, reason));
             }
         };
         sorted.push((last, event));
     }
     sorted.sort_by_key(|(index, _)| *index);
-    let mut previous: Option<(i64, usize)> = None;
-    for (index, event) in &sorted {
-        let (line, is_nemesis) = describe(event);
-        if let Some((_, other)) = previous.filter(|(other, _)| other == index && !is_nemesis) {
+
+    let client_events = || sorted.iter().filter(|(_, event)| !event.is_nemesis());
+    for ((previous_index, previous), (index, event)) in client_events().zip(client_events().skip(1)) {
+        if previous_index == index {
+            let other = previous.line;
             let reason = format!(
                 "the event on line {other} has the same `index`, {index}, and the lines are out of order; number \
                  the events of all clients in a single chronological sequence"
             );
-            return Err(FormatError::new(line, reason));
+            return Err(FormatError::new(event.line, reason));
         }
-        previous = if is_nemesis { previous } else { Some((*index, line)) };
     }
+
     Ok(sorted.into_iter().map(|(_, event)| event).collect())
 }

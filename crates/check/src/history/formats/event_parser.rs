@@ -10,13 +10,16 @@ use super::outcome_fields::reports_success;
 use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory, locate_error};
 use std::borrow::Cow;
 
-/// Parses all events in `text`.
-pub(super) fn read(text: &[u8], is_json: bool) -> Result<RawHistory, FormatError> {
+/// Parses all events in the input of `reader`.
+pub(super) fn read(reader: EdnReader<'_>) -> Result<RawHistory, FormatError> {
+    let is_one_line = !reader.rest().trim_ascii_end().contains(&b'\n');
+    let locate = |error| locate_error(error, is_one_line);
+
     // Almost all histories are already in order, so pair events as they arrive instead of buffering them.
-    let is_one_line = !text.trim_ascii_end().contains(&b'\n');
-    let (mut builder, mut order) = (HistoryBuilder::new(is_one_line), OrderValidator::default());
+    let mut builder = HistoryBuilder::new(is_one_line);
+    let mut order = OrderValidator::default();
     let mut paired = Ok(());
-    for_each_event(text, is_json, is_one_line, |position, event| {
+    for_each_event(reader.clone(), is_one_line, |position, event| {
         if !event.is_nemesis() {
             order.observe(event.line, event.kind, &position);
         }
@@ -24,49 +27,37 @@ pub(super) fn read(text: &[u8], is_json: bool) -> Result<RawHistory, FormatError
             paired = builder.push(event);
         }
     })?;
-    let locate = |error| locate_error(error, is_one_line);
-    if order.is_shuffled() {
-        let mut events = Vec::new();
-        for_each_event(text, is_json, is_one_line, |position, event| {
-            events.push((position, event))
-        })?;
-        builder = HistoryBuilder::new(is_one_line);
-        let sorted = event_order_recovery::sort(events, |event| (event.line, event.is_nemesis())).map_err(locate)?;
-        sorted
-            .into_iter()
-            .try_for_each(|event| builder.push(event))
-            .map_err(locate)?;
-    } else {
-        order.into_error().map_or(paired, Err).map_err(locate)?;
+    if !order.is_shuffled() {
+        order.finish().map_err(locate)?;
+        paired.map_err(locate)?;
+        return builder.finish().map_err(locate);
+    }
+
+    // Read the events again, and pair them in the order of their indices.
+    let mut events = Vec::new();
+    for_each_event(reader, is_one_line, |position, event| events.push((position, event)))?;
+    builder = HistoryBuilder::new(is_one_line);
+    for event in event_order_recovery::sort(events).map_err(locate)? {
+        builder.push(event).map_err(locate)?;
     }
     builder.finish().map_err(locate)
 }
 
 /// Calls `visit` with each event and its position. If the input is a single line, event numbers replace line numbers.
 fn for_each_event<'a>(
-    text: &'a [u8],
-    is_json: bool,
+    mut reader: EdnReader<'a>,
     is_one_line: bool,
     mut visit: impl FnMut(EventPosition, RawEvent<'a>),
 ) -> Result<(), FormatError> {
-    let mut reader = if is_json {
-        EdnReader::json(text)
-    } else {
-        EdnReader::new(text)
-    };
     let mut number = 0;
     reader.for_each_value(|reader| {
         number += 1;
         let line = if is_one_line { number } else { reader.line };
-        let read = parse_event(reader, line, is_json);
-        let (position, event) = read.map_err(|error| {
-            if is_one_line {
-                locate_error(FormatError { line, ..error }, true)
-            } else {
-                error
-            }
-        })?;
-        visit(position, event);
+        match parse_event(reader, line) {
+            Ok((position, event)) => visit(position, event),
+            Err(error) if is_one_line => return Err(locate_error(FormatError { line, ..error }, is_one_line)),
+            Err(error) => return Err(error),
+        }
         Ok(())
     })
 }
@@ -74,92 +65,126 @@ fn for_each_event<'a>(
 /// Returns `true` if the first map in the EDN input could be an event.
 pub(super) fn starts_with_event(text: &[u8]) -> bool {
     let mut reader = EdnReader::new(text);
-    if let (Ok(_), Ok(true)) = (reader.enter_vector(), reader.enter_map()) {
-        while let Ok(Some(field)) = reader.read_key() {
-            if matches!(&*field, "process" | "type" | "f") || reader.read_value().is_err() {
-                return true;
-            }
-        }
-        return false;
+    if !reader.enter_first_map() {
+        return true;
     }
-    true
+
+    while let Ok(Some(field)) = reader.read_key() {
+        if matches!(&*field, "process" | "type" | "f") || reader.read_value().is_err() {
+            return true;
+        }
+    }
+    false
 }
 
-fn parse_event<'a>(
-    reader: &mut EdnReader<'a>,
-    line: usize,
-    is_json: bool,
-) -> Result<(EventPosition, RawEvent<'a>), FormatError> {
-    let invalid = |reason: &str| FormatError::new(line, reason);
-    if !reader.enter_map()? {
-        return Err(invalid(
+fn parse_event<'a>(reader: &mut EdnReader<'a>, line: usize) -> Result<(EventPosition, RawEvent<'a>), FormatError> {
+    let is_map = reader.enter_map()?;
+    if !is_map {
+        return Err(FormatError::new(
+            line,
             "expected an event map such as {:type :invoke, :f :read, :value nil, :process 0}",
         ));
     }
-    let (mut process, mut kind, mut f, mut key, mut value, mut time) = (Edn::Nil, None, None, None, None, Edn::Nil);
-    let (mut index, mut timestamp, mut failure) = (None, None, None);
-    while let Some(field) = reader.read_key()? {
-        match &*field {
-            "process" => process = reader.read_value()?,
-            "type" => kind = reader.read_name()?.as_deref().and_then(EventType::parse),
-            "f" => f = reader.read_name()?,
-            "key" => key = Some(reader.read_value()?),
-            "value" => value = Some(reader.read_value()?),
-            "time" => time = reader.read_value()?,
-            "index" => index = Some(reader.read_value()?),
-            // The unit is unknown, but these times can still order events.
-            "ts" | "timestamp" => timestamp = Some(reader.read_value()?),
-            _ => {
-                let value = reader.read_value()?;
-                if reports_success(&field, &value) == Some(false) {
-                    failure = Some((field, value));
+
+    let mut fields = EventFields::read(reader)?;
+    // JSON has no keywords.
+    if reader.is_json() && matches!(fields.process.name(), Some("nemesis" | ":nemesis")) {
+        fields.process = Edn::Keyword("nemesis".to_owned());
+    }
+    // Porcupine's key-value store represents an absent key as the empty string.
+    if fields.key.is_some() && matches!(&fields.value, Some(Edn::Text(text)) if text.is_empty()) {
+        fields.value = Some(Edn::Nil);
+    }
+
+    fields.into_event(line)
+}
+
+/// The fields of an event, before they are validated.
+#[derive(Default)]
+struct EventFields<'a> {
+    process: Edn,
+    kind: Option<EventType>,
+    f: Option<Cow<'a, str>>,
+    key: Option<Edn>,
+    value: Option<Edn>,
+    index: Edn,
+    time: Edn,
+    /// A time of unknown unit, which can still order events.
+    timestamp: Edn,
+    failure: Option<(Cow<'a, str>, Edn)>,
+}
+
+impl<'a> EventFields<'a> {
+    /// Reads the rest of the map that `reader` has entered.
+    fn read(reader: &mut EdnReader<'a>) -> Result<EventFields<'a>, FormatError> {
+        let mut fields = EventFields::default();
+        while let Some(field) = reader.read_key()? {
+            match &*field {
+                "process" => fields.process = reader.read_value()?,
+                "type" => fields.kind = reader.read_name()?.as_deref().and_then(EventType::parse),
+                "f" => fields.f = reader.read_name()?,
+                "key" => fields.key = Some(reader.read_value()?),
+                "value" => fields.value = Some(reader.read_value()?),
+                "time" => fields.time = reader.read_value()?,
+                "index" => fields.index = reader.read_value()?,
+                "ts" | "timestamp" => fields.timestamp = reader.read_value()?,
+                _ => {
+                    let value = reader.read_value()?;
+                    if reports_success(&field, &value) == Some(false) {
+                        fields.failure = Some((field, value));
+                    }
                 }
             }
         }
+        Ok(fields)
     }
-    // JSON has no keywords.
-    if is_json && matches!(process.name(), Some("nemesis" | ":nemesis")) {
-        process = Edn::Keyword("nemesis".to_owned());
-    }
-    // Porcupine's key-value store represents an absent key as the empty string.
-    if key.is_some() && matches!(&value, Some(Edn::Text(text)) if text.is_empty()) {
-        value = Some(Edn::Nil);
-    }
-    let is_nemesis = process.keyword() == Some("nemesis");
-    if process == Edn::Nil {
-        return Err(invalid(":process is missing"));
-    }
-    let kind = kind.or(is_nemesis.then_some(EventType::Info));
-    let kind = kind.ok_or_else(|| invalid(":type must be :invoke, :ok, :fail or :info"))?;
-    let time_ns = match &time {
-        Edn::Integer(-1) => None,
-        Edn::Integer(time) => Some(u64::try_from(*time).map_err(|_| invalid(":time is negative"))?),
-        _ => None,
-    };
-    let f = match f {
-        Some(f) if f.starts_with(':') => Cow::Owned(f[1..].to_owned()),
-        Some(f) => f,
-        // Elle histories that contain only transactions may omit `:f`.
-        None if matches!(value, Some(Edn::Vector(_))) => Cow::Borrowed("txn"),
-        None if is_nemesis => Cow::Borrowed("nemesis"),
-        None => return Err(invalid(":f is missing")),
-    };
-    let index = match index {
-        Some(Edn::Integer(index @ 0..)) => Some(index),
-        _ => None,
-    };
-    let time = timestamp.filter(|_| time == Edn::Nil).unwrap_or(time);
-    Ok((
-        EventPosition { index, time },
-        RawEvent {
+
+    /// Validates the fields, and fills in those that an event may omit.
+    fn into_event(self, line: usize) -> Result<(EventPosition, RawEvent<'a>), FormatError> {
+        let invalid = |reason: &str| FormatError::new(line, reason);
+        if self.process == Edn::Nil {
+            return Err(invalid(":process is missing"));
+        }
+
+        let is_nemesis = self.process.keyword() == Some("nemesis");
+        let kind = match self.kind {
+            Some(kind) => kind,
+            None if is_nemesis => EventType::Info,
+            None => return Err(invalid(":type must be :invoke, :ok, :fail or :info")),
+        };
+        let time_ns = match &self.time {
+            // Jepsen uses -1 for a missing time.
+            Edn::Integer(-1) => None,
+            Edn::Integer(time) => Some(u64::try_from(*time).map_err(|_| invalid(":time is negative"))?),
+            _ => None,
+        };
+        let f = match self.f {
+            Some(f) if f.starts_with(':') => Cow::Owned(f[1..].to_owned()),
+            Some(f) => f,
+            // Elle histories that contain only transactions may omit `:f`.
+            None if matches!(self.value, Some(Edn::Vector(_))) => Cow::Borrowed("txn"),
+            None if is_nemesis => Cow::Borrowed("nemesis"),
+            None => return Err(invalid(":f is missing")),
+        };
+        let event = RawEvent {
             line,
-            process,
+            process: self.process,
             kind,
             f,
-            key,
-            value,
+            key: self.key,
+            value: self.value,
             time_ns,
-            failure,
-        },
-    ))
+            failure: self.failure,
+        };
+
+        let index = match self.index {
+            Edn::Integer(index @ 0..) => Some(index),
+            _ => None,
+        };
+        let time = match self.time {
+            Edn::Nil => self.timestamp,
+            time => time,
+        };
+        Ok((EventPosition { index, time }, event))
+    }
 }

@@ -1,6 +1,6 @@
 //! Initial register values as given on the command line: `0`, `"text"`, `7=0` or `"x y"="text"`.
 
-use super::literal_number;
+use super::{literal_id, literal_number};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{InternTable, InternedValue};
 use std::collections::BTreeMap;
@@ -17,8 +17,39 @@ pub struct InitialValue {
 
 /// An error in the given initial values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct InitialValueError(pub String);
+pub enum InitialValueError {
+    /// Text follows a complete value.
+    #[error("unexpected `{rest}` after the value in `{text}`")]
+    TrailingInput {
+        /// The whole input.
+        text: String,
+        /// The part after the value.
+        rest: String,
+    },
+    /// The given text starts with a quote, but not with a complete string.
+    #[error("unterminated string in `{0}`")]
+    UnterminatedString(String),
+    /// The key or the value is empty.
+    #[error("a value is missing")]
+    MissingValue,
+    /// The key or the value is nil.
+    #[error("nil is not a valid initial value: keys are absent by default")]
+    Nil,
+    /// The given word is not a value of any type.
+    #[error(
+        "expected an integer, true, false or a keyword, found `{0}`; write a string in double quotes, as in '\"{0}\"'"
+    )]
+    InvalidWord(String),
+    /// The given key does not occur in the history.
+    #[error("no operation accesses the key {0}")]
+    UnknownKey(InternedValue),
+    /// The given key was named twice.
+    #[error("the key {0} has two initial values")]
+    RepeatedKey(InternedValue),
+    /// Several values have no key.
+    #[error("more than one default initial value was given")]
+    RepeatedDefault,
+}
 
 impl fmt::Display for InitialValue {
     /// Formats the value in the syntax that [`InitialValue::parse`] accepts.
@@ -48,19 +79,18 @@ impl InitialValue {
                 value: first,
             });
         }
-        let Some(value) = rest.strip_prefix('=') else {
-            return Err(InitialValueError(format!(
-                "unexpected `{rest}` after the value in `{text}`"
-            )));
+
+        let trailing = |rest: &str| InitialValueError::TrailingInput {
+            text: text.to_owned(),
+            rest: rest.to_owned(),
         };
+        let value = rest.strip_prefix('=').ok_or_else(|| trailing(rest))?;
         match parse_scalar(value)? {
             (value, "") => Ok(InitialValue {
                 key: Some(first),
                 value,
             }),
-            (_, rest) => Err(InitialValueError(format!(
-                "unexpected `{rest}` after the value in `{text}`"
-            ))),
+            (_, rest) => Err(trailing(rest)),
         }
     }
 
@@ -72,45 +102,43 @@ impl InitialValue {
         let mut keys = columns.keys.clone();
         keys.sort_unstable();
         keys.dedup();
+
         let mut by_key: BTreeMap<u32, u64> = BTreeMap::new();
-        for (initial, interned) in initial_values
-            .iter()
-            .filter_map(|initial| Some((initial, initial.key.as_ref()?)))
-        {
-            let key = literal_number(interned)
-                .and_then(|number| u32::try_from(number).ok())
-                .filter(|key| *key < 1 << 31);
-            let interned_key = || {
-                columns
-                    .interned
-                    .keys
-                    .iter()
-                    .find(|(_, known)| *known == interned)
-                    .map(|(key, _)| *key)
+        for initial in initial_values {
+            let Some(name) = &initial.key else { continue };
+            let Some(key) = key_id(&columns.interned, name).filter(|key| keys.binary_search(key).is_ok()) else {
+                return Err(InitialValueError::UnknownKey(name.clone()));
             };
-            let Some(key) = key.or_else(interned_key).filter(|key| keys.binary_search(key).is_ok()) else {
-                return Err(InitialValueError(format!("no operation accesses the key {interned}")));
-            };
+
             let value = value_id(&mut columns.interned, &initial.value);
-            if by_key.insert(key, value).is_some() {
-                return Err(InitialValueError(format!("the key {interned} has two initial values")));
+            let earlier = by_key.insert(key, value);
+            if earlier.is_some() {
+                return Err(InitialValueError::RepeatedKey(name.clone()));
             }
         }
+
         let mut defaults = initial_values.iter().filter(|initial| initial.key.is_none());
         if let Some(initial) = defaults.next() {
             let value = value_id(&mut columns.interned, &initial.value);
-            keys.iter().for_each(|key| {
-                by_key.entry(*key).or_insert(value);
-            });
+            for key in keys {
+                by_key.entry(key).or_insert(value);
+            }
         }
         if defaults.next().is_some() {
-            return Err(InitialValueError(
-                "more than one default initial value was given".to_owned(),
-            ));
+            return Err(InitialValueError::RepeatedDefault);
         }
+
         columns.add_initial_values(&by_key.into_iter().collect::<Vec<_>>());
         Ok(())
     }
+}
+
+fn key_id(table: &InternTable, name: &InternedValue) -> Option<u32> {
+    if let Some(id) = literal_id(name) {
+        return Some(id);
+    }
+    let (id, _) = table.keys.iter().find(|(_, known)| *known == name)?;
+    Some(*id)
 }
 
 fn value_id(table: &mut InternTable, interned: &InternedValue) -> u64 {
@@ -123,33 +151,32 @@ fn parse_scalar(text: &str) -> Result<(InternedValue, &str), InitialValueError> 
         let mut values = serde_json::Deserializer::from_str(text).into_iter::<String>();
         return match values.next() {
             Some(Ok(value)) => Ok((InternedValue::Text(value), &text[values.byte_offset()..])),
-            _ => Err(InitialValueError(format!("unterminated string in `{text}`"))),
+            _ => Err(InitialValueError::UnterminatedString(text.to_owned())),
         };
     }
+
     let (word, rest) = text.split_at(text.find('=').unwrap_or(text.len()));
-    let digits = word.strip_prefix('-').unwrap_or(word);
-    let is_integer = digits == "0" && word == digits
-        || digits.starts_with(|first: char| matches!(first, '1'..='9'))
-            && digits.bytes().all(|byte| byte.is_ascii_digit());
-    let is_keyword = word.strip_prefix(':').is_some_and(|name| {
-        !name.is_empty()
-            && name
-                .chars()
-                .all(|letter| letter.is_alphanumeric() || "-_.?!/".contains(letter))
-    });
     match word {
-        "" => Err(InitialValueError("a value is missing".to_owned())),
-        "nil" | "null" => Err(InitialValueError(
-            "nil is not a valid initial value: keys are absent by default".to_owned(),
-        )),
-        _ if is_integer || is_keyword || matches!(word, "true" | "false") => {
+        "" => Err(InitialValueError::MissingValue),
+        "nil" | "null" => Err(InitialValueError::Nil),
+        _ if is_integer(word) || is_keyword(word) || matches!(word, "true" | "false") => {
             Ok((InternedValue::Other(word.to_owned()), rest))
         }
-        _ => Err(InitialValueError(format!(
-            "expected an integer, true, false or a keyword, found `{word}`; write a string in double quotes, as \
-             in '\"{word}\"'"
-        ))),
+        _ => Err(InitialValueError::InvalidWord(word.to_owned())),
     }
+}
+
+/// Returns `true` if `word` is the canonical decimal form of an integer.
+fn is_integer(word: &str) -> bool {
+    let digits = word.strip_prefix('-').unwrap_or(word);
+    let starts_nonzero = digits.starts_with(|first: char| matches!(first, '1'..='9'));
+    word == "0" || (starts_nonzero && digits.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+fn is_keyword(word: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_alphanumeric() || "-_.?!/".contains(letter);
+    word.strip_prefix(':')
+        .is_some_and(|name| !name.is_empty() && name.chars().all(is_allowed))
 }
 
 #[cfg(test)]
@@ -161,17 +188,20 @@ mod tests {
         let other = |text: &str| InternedValue::Other(text.to_owned());
         let text = |text: &str| InternedValue::Text(text.to_owned());
         let parsed = |text: &str| InitialValue::parse(text).map(|initial| (initial.key, initial.value));
+
         assert_eq!(parsed("0"), Ok((None, other("0"))));
         assert_eq!(parsed("-3"), Ok((None, other("-3"))));
         assert_eq!(parsed("\"5\""), Ok((None, text("5"))));
         assert_eq!(parsed("\"a=b\""), Ok((None, text("a=b"))));
         assert_eq!(parsed("7=:idle"), Ok((Some(other("7")), other(":idle"))));
         assert_eq!(parsed("\"x y\"=\"z\""), Ok((Some(text("x y")), text("z"))));
+
         for invalid in [
             "", "zero", "1.5", "007", "-0", "nil", "7=", "=7", "\"x", "\"x\"y", "1=2=3", "5 6", ":", "- 3",
         ] {
             InitialValue::parse(invalid).expect_err(invalid);
         }
+
         for written in ["0", "-3", "\"5\"", "\"a b\"", "7=:idle", "\"x\"=\"z\""] {
             assert_eq!(InitialValue::parse(written).unwrap().to_string(), written);
         }

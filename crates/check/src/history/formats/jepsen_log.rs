@@ -24,7 +24,10 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
     let is_log = find(text, b"jepsen.").is_some();
     let mut filter = LogFilter::default();
     // Free text is an error or a message of another logger. It may quote requests and operations.
-    let (mut start, mut is_free_text, mut has_events) = (0, false, false);
+    let mut is_free_text = false;
+    let mut has_events = false;
+    let mut start = 0;
+
     for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
         let rest = &text[start..];
         start += line.len() + 1;
@@ -33,6 +36,7 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
         if at < filter.skip_until || line.trim_ascii().is_empty() {
             continue;
         }
+
         if let Some(event_line) = split_event(line) {
             if is_unfinished && may_be_truncated(event_line.rest) {
                 return invalid(
@@ -40,27 +44,34 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
                      a line break",
                 );
             }
-            (is_free_text, has_events) = (parse_event(at + 1, event_line, &mut builder)?, true);
+            let ends_with_error = parse_event(at + 1, event_line, &mut builder)?;
+            is_free_text = ends_with_error;
+            has_events = true;
             continue;
         }
+
         let (prefix, message) = line.split_at(line.len() - log_message(line).len());
         if is_log && names_logger(prefix) {
             is_free_text = find(prefix, LOGGER).is_none();
         }
-        if has_events && find(prefix, CORE_LOGGER).is_some() && message.starts_with(b"Running test") {
+        let starts_test = find(prefix, CORE_LOGGER).is_some() && message.starts_with(b"Running test");
+        if has_events && starts_test {
             return invalid("a second test starts here; check the log of each test separately");
         }
         if is_free_text && !is_acknowledged_operation(line) {
             continue;
         }
+
         if !is_log {
             return invalid("expected an event: a process, :invoke, :ok, :fail or :info, the operation and its value");
-        } else if let Some(reason) = filter.check_line(at, rest, |line| split_event(line).is_some(), &|f| {
-            builder.is_known_op(f)
-        }) {
-            return invalid(reason);
         }
+        let is_event = |line: &[u8]| split_event(line).is_some();
+        let is_name = |f: &str| builder.is_known_op(f);
+        filter
+            .check_line(at, rest, is_event, &is_name)
+            .map_err(|reason| FormatError::new(at + 1, reason))?;
     }
+
     builder.finish()
 }
 
@@ -101,10 +112,16 @@ struct EventLine<'a> {
 /// Returns `true` if the value of a completion may be truncated. A value is complete if it is `nil` or ends with a
 /// closing bracket or quote.
 fn may_be_truncated(rest: &[u8]) -> bool {
-    let mut words = rest.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-    let (kind, _, value) = (words.next(), words.next(), words.next());
-    let is_open = |value: &[u8]| value != b"nil" && !value.last().is_some_and(|last| b"])}\"".contains(last));
-    kind == Some(b":ok") && value.is_some_and(is_open) && words.next().is_none()
+    let words: Vec<&[u8]> = rest
+        .split(u8::is_ascii_whitespace)
+        .filter(|word| !word.is_empty())
+        .collect();
+    let [b":ok", _f, value] = words[..] else {
+        return false;
+    };
+
+    let is_closed = value.last().is_some_and(|last| b"])}\"".contains(last));
+    value != b"nil" && !is_closed
 }
 
 /// Returns the text after the logger name, keeping the colon of `:nemesis`.
@@ -115,60 +132,38 @@ fn after_logger(line: &[u8]) -> Option<&[u8]> {
         .strip_prefix(b"-")
         .filter(|rest| rest.first().is_none_or(u8::is_ascii_whitespace));
     let message = dashed.or(rest.strip_prefix(b":")).unwrap_or(rest).trim_ascii();
+
     // Some forks of Jepsen print the time before the process: `[ 1350999542 ] 2`.
-    let digits = message
-        .strip_prefix(b"[ ")
-        .map(|time| time.iter().take_while(|byte| byte.is_ascii_digit()).count());
-    Some(
-        digits
-            .and_then(|digits| message[2 + digits..].strip_prefix(b" ] "))
-            .unwrap_or(message),
-    )
+    let Some(time) = message.strip_prefix(b"[ ") else {
+        return Some(message);
+    };
+    let digits = time.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    Some(time[digits..].strip_prefix(b" ] ").unwrap_or(message))
 }
 
 /// Splits a line that looks like an event, meaning a process followed by a type.
 fn split_event(line: &[u8]) -> Option<EventLine<'_>> {
     let logged = after_logger(line);
     let message = logged.unwrap_or_else(|| log_message(line).trim_ascii());
+
     // A line that starts with a bracket or `#` is either an event in another format or not an event at all. If it is a
     // JSON object that wraps a log line, the wrapped text is escaped and cannot be parsed here.
     if matches!(message.first(), Some(b'{' | b'[' | b'(' | b'#')) || line.trim_ascii_start().starts_with(b"{") {
         return None;
     }
-    let is_jepsen_process =
-        |process: &[u8]| process == b":nemesis" || !process.is_empty() && process.iter().all(u8::is_ascii_digit);
-    let type_offset = type_offsets(message).next();
-    // Ordinary output may also contain a type such as `:ok`. On a line without a logger name, accept the type only if
-    // it follows a tab, a Jepsen process, or a line number and a tab.
-    let type_offset = type_offset.filter(|at| {
-        let before = &message[..*at];
-        let process = before.trim_ascii();
-        let numbered = process
-            .iter()
-            .position(|byte| *byte == b'\t')
-            .is_some_and(|tab| is_jepsen_process(&process[..tab]));
-        logged.is_some() || before.ends_with(b"\t") || numbered || is_jepsen_process(process)
-    });
-    // Any other line that starts with a Jepsen process is a malformed event.
-    let malformed = || {
-        let end = message
-            .iter()
-            .position(u8::is_ascii_whitespace)
-            .filter(|end| is_jepsen_process(&message[..*end]))?;
-        let next = message[end..]
-            .trim_ascii_start()
-            .split(u8::is_ascii_whitespace)
-            .next()
-            .unwrap_or_default();
-        let is_type = std::str::from_utf8(next).ok().and_then(EventType::parse).is_some();
-        (is_type || message[end] == b'\t' && (logged.is_some() || next.starts_with(b":"))).then_some(end)
+
+    let has_logger = logged.is_some();
+    let end = match type_offsets(message).next() {
+        Some(offset) if has_logger || may_precede_type(&message[..offset]) => offset,
+        _ => malformed_event_offset(message, has_logger)?,
     };
-    let end = type_offset.or_else(malformed)?;
+
+    // The process is the last field before the type. It may contain spaces if tabs separate the fields.
     let before = message[..end].trim_ascii_end();
     let is_spaced = !message[..end].ends_with(b"\t");
     let start = before
         .iter()
-        .rposition(|byte| *byte == b'\t' || is_spaced && *byte == b' ')
+        .rposition(|byte| *byte == b'\t' || (is_spaced && *byte == b' '))
         .map_or(0, |at| at + 1);
     Some(EventLine {
         process: &before[start..],
@@ -176,25 +171,59 @@ fn split_event(line: &[u8]) -> Option<EventLine<'_>> {
     })
 }
 
+fn is_jepsen_process(process: &[u8]) -> bool {
+    let is_number = !process.is_empty() && process.iter().all(u8::is_ascii_digit);
+    is_number || process == b":nemesis"
+}
+
+/// Returns `true` if a type such as `:ok` after `before` marks an event, on a line without a logger name. Ordinary
+/// output may also contain such a word, so it must follow a tab, a Jepsen process, or a line number and a tab.
+fn may_precede_type(before: &[u8]) -> bool {
+    let process = before.trim_ascii();
+    let numbered = process
+        .iter()
+        .position(|byte| *byte == b'\t')
+        .is_some_and(|tab| is_jepsen_process(&process[..tab]));
+    before.ends_with(b"\t") || numbered || is_jepsen_process(process)
+}
+
+/// Returns the offset after the process if `message` starts like an event, but has no valid type.
+fn malformed_event_offset(message: &[u8], has_logger: bool) -> Option<usize> {
+    let end = message.iter().position(u8::is_ascii_whitespace)?;
+    if !is_jepsen_process(&message[..end]) {
+        return None;
+    }
+
+    let next = first_word(message[end..].trim_ascii_start());
+    let is_next_field = message[end] == b'\t' && (has_logger || next.starts_with(b":"));
+    (EventType::is_name(next) || is_next_field).then_some(end)
+}
+
+fn first_word(text: &[u8]) -> &[u8] {
+    text.split(u8::is_ascii_whitespace).next().unwrap_or_default()
+}
+
 /// Returns the offsets of the words `:invoke`, `:ok`, `:fail` and `:info`, excluding offset 0.
 fn type_offsets(text: &[u8]) -> impl Iterator<Item = usize> {
     let keyword_starts = (1..text.len()).filter(|at| text[*at] == b':' && text[*at - 1].is_ascii_whitespace());
-    keyword_starts.filter(|at| {
-        let word = text[at + 1..].split(u8::is_ascii_whitespace).next().unwrap_or_default();
-        std::str::from_utf8(word).ok().and_then(EventType::parse).is_some()
-    })
+    keyword_starts.filter(|at| EventType::is_name(first_word(&text[at + 1..])))
 }
 
 /// Adds an event to `builder`. Returns `true` if the line ends with text that may continue on the next line.
 fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuilder) -> Result<bool, FormatError> {
     let at_line = |error: FormatError| FormatError { line, ..error };
     let invalid = |reason: &str| FormatError::new(line, reason);
-    let name = |text: &[u8]| Edn::Text(String::from_utf8_lossy(text.trim_ascii()).into_owned());
+    let as_text = |text: &[u8]| Edn::Text(String::from_utf8_lossy(text.trim_ascii()).into_owned());
+
     let mut reader = EdnReader::new(event_line.process);
-    let process = match (reader.next().map_err(at_line)?, reader.has_more().map_err(at_line)?) {
-        (Some(Edn::Other(_)), _) | (_, true) => name(event_line.process),
-        (process, false) => process.ok_or_else(|| invalid("the process is missing"))?,
+    let first_value = reader.next().map_err(at_line)?;
+    let has_more_values = reader.has_more().map_err(at_line)?;
+    let process = if has_more_values || matches!(first_value, Some(Edn::Other(_))) {
+        as_text(event_line.process)
+    } else {
+        first_value.ok_or_else(|| invalid("the process is missing"))?
     };
+
     let mut reader = EdnReader::new(event_line.rest);
     let kind = reader
         .read_name()
@@ -202,19 +231,22 @@ fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuil
         .as_deref()
         .and_then(EventType::parse);
     let kind = kind.ok_or_else(|| invalid("expected :invoke, :ok, :fail or :info after the process"))?;
+
     let f = if reader.has_more().map_err(at_line)? {
         reader.read_name().map_err(at_line)?
     } else {
         None
     };
     let f = f.ok_or_else(|| invalid("expected the operation's name after the type"))?;
+
     let (value, error) = match reader.next() {
         // Nemesis values do not have to be parseable.
         Err(_) if process.keyword() == Some("nemesis") => (None, event_line.rest),
         value => (value.map_err(at_line)?, reader.rest().trim_ascii()),
     };
     let has_error = !matches!(error, b"" | b"nil");
-    let failure = has_error.then(|| ("error".into(), name(error)));
+    let failure = has_error.then(|| ("error".into(), as_text(error)));
+
     builder.push(RawEvent {
         line,
         process,

@@ -1,7 +1,10 @@
 //! Writer for Jepsen's EDN format. The `event_parser` module reads it.
 
+use super::format_id;
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent, RegisterCall};
+use crate::history::columnar::{
+    CompletionType, InternTable, InternedValue, NEVER_NS, NemesisEvent, OperationRow, RegisterCall,
+};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -12,157 +15,174 @@ use std::fmt::Write;
 /// under `:cas`. If it did not report the value, it fails with Maelstrom's `:precondition-failed`. After an
 /// indeterminate outcome, a client continues as a new process.
 pub fn write(columns: &ColumnarHistory) -> String {
-    let format_interned = |interned: &InternedValue| match interned {
-        InternedValue::Text(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
-        InternedValue::Other(spelling) => spelling.clone(),
-    };
-    let value = |value: Option<u64>| match value {
-        None => "nil".to_owned(),
-        Some(value) => columns
-            .interned
-            .values
-            .get(&value)
-            .map_or(value.to_string(), format_interned),
-    };
-    // Invocations precede completions at equal times. Indeterminate completions go last.
-    let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(2 * columns.len());
-    for at in 0..columns.len() {
-        events.push((columns.starts[at], false, at));
-        events.push((columns.ends[at], true, at));
-    }
-    events.sort();
+    let events = sorted_events(columns);
     let last_ns = events
         .iter()
-        .rev()
-        .map(|event| event.0)
-        .find(|time| *time != NEVER_NS)
-        .unwrap_or(0);
-    let client_names = &columns.interned.clients;
-    let numbers = columns
-        .clients
-        .iter()
-        .copied()
-        .filter(|client| !client_names.contains_key(client));
-    let mut processes = ProcessPool {
-        next: numbers.max().map_or(0, |max| max + 1),
-        ..ProcessPool::default()
-    };
+        .rfind(|event| event.time_ns != NEVER_NS)
+        .map_or(0, |event| event.time_ns);
+
+    let mut processes = ProcessPool::new(columns);
     let mut process_of = vec![0; columns.len()];
     let mut text = String::with_capacity(160 * columns.len());
     let mut nemesis_events = columns.nemesis_events.iter().peekable();
-    for (index, (time_ns, completes, at)) in events.into_iter().enumerate() {
-        while let Some(event) = nemesis_events.next_if(|event| event.at_ns <= time_ns) {
-            text.push_str(&format_nemesis_event(event));
+    for (index, event) in events.into_iter().enumerate() {
+        while let Some(nemesis_event) = nemesis_events.next_if(|next| next.at_ns <= event.time_ns) {
+            text.push_str(&format_nemesis_event(nemesis_event));
         }
-        let row = columns.row(at);
-        let key = columns
-            .interned
-            .keys
-            .get(&row.key)
-            .map_or(row.key.to_string(), format_interned);
-        let has_result = completes && row.completion == CompletionType::Ok;
-        let (f, value, extra) = match row.call {
-            RegisterCall::Get(out) => (
-                "read",
-                if has_result { value(out) } else { "nil".to_owned() },
-                String::new(),
-            ),
-            RegisterCall::Put(new) => ("write", value(Some(new)), String::new()),
-            RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => {
-                ("write", "nil".to_owned(), String::new())
-            }
-            RegisterCall::DeleteWithResult { found: false } => ("read", "nil".to_owned(), String::new()),
-            RegisterCall::Cas { expected, new } => (
-                "cas",
-                format!("[{} {}]", value(expected), value(Some(new))),
-                String::new(),
-            ),
-            RegisterCall::CasMismatch {
-                expected,
-                new,
-                found: Some(found),
-            } => {
-                let arguments = format!(", :cas [{} {}]", value(expected), value(Some(new)));
-                (
-                    "read",
-                    if has_result { value(found) } else { "nil".to_owned() },
-                    arguments,
-                )
-            }
-            RegisterCall::CasMismatch {
-                expected,
-                new,
-                found: None,
-            } => {
-                let error = if has_result {
-                    ", :error :precondition-failed"
-                } else {
-                    ""
-                };
-                (
-                    "cas",
-                    format!("[{} {}]", value(expected), value(Some(new))),
-                    error.to_owned(),
-                )
-            }
-            RegisterCall::Append(new) => ("append", value(Some(new)), String::new()),
-        };
-        let kind = match (completes, row.completion) {
-            (false, _) => "invoke",
-            (true, CompletionType::Ok) if matches!(row.call, RegisterCall::CasMismatch { found: None, .. }) => "fail",
-            (true, CompletionType::Ok) => "ok",
-            (true, CompletionType::Fail) => "fail",
-            (true, CompletionType::Info) => "info",
-        };
-        if completes {
-            processes.release(row.client, process_of[at], row.completion != CompletionType::Info);
-        } else {
-            process_of[at] = processes.acquire(row.client);
+
+        let row = columns.row(event.row);
+        match event.phase {
+            Phase::Invocation => process_of[event.row] = processes.acquire(row.client),
+            Phase::Completion if row.completion == CompletionType::Info => {}
+            Phase::Completion => processes.release(row.client, process_of[event.row]),
         }
+
+        let kind = event_type(&row, event.phase);
+        let CallFields { f, value, extra } = call_fields(&columns.interned, &row, event.phase);
+        let key = format_id(&columns.interned.keys, row.key, format_interned);
+        let process = format_id(&columns.interned.clients, process_of[event.row], format_interned);
+        let time_ns = event.time_ns.min(last_ns);
         let _ = writeln!(
             text,
-            "{{:type :{kind}, :f :{f}, :value [{key} {value}], :process {}, :time {}, :index {index}{extra}}}",
-            client_names
-                .get(&process_of[at])
-                .map_or(process_of[at].to_string(), format_interned),
-            time_ns.min(last_ns),
+            "{{:type :{kind}, :f :{f}, :value [{key} {value}], :process {process}, :time {time_ns}, \
+             :index {index}{extra}}}"
         );
     }
     text
 }
 
+/// The invocation or the completion of the operation in a row.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Event {
+    time_ns: u64,
+    phase: Phase,
+    row: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Invocation,
+    Completion,
+}
+
+/// Returns all events. Invocations precede completions at equal times, and indeterminate completions go last.
+fn sorted_events(columns: &ColumnarHistory) -> Vec<Event> {
+    let mut events = Vec::with_capacity(2 * columns.len());
+    for row in 0..columns.len() {
+        for (phase, time_ns) in [
+            (Phase::Invocation, columns.starts[row]),
+            (Phase::Completion, columns.ends[row]),
+        ] {
+            events.push(Event { time_ns, phase, row });
+        }
+    }
+    events.sort();
+    events
+}
+
+fn event_type(row: &OperationRow, phase: Phase) -> &'static str {
+    if phase == Phase::Invocation {
+        return "invoke";
+    }
+
+    match row.completion {
+        CompletionType::Ok if matches!(row.call, RegisterCall::CasMismatch { found: None, .. }) => "fail",
+        CompletionType::Ok => "ok",
+        CompletionType::Fail => "fail",
+        CompletionType::Info => "info",
+    }
+}
+
+/// The formatted fields of an event that depend on its call.
+struct CallFields {
+    f: &'static str,
+    value: String,
+    /// Any further fields, each preceded by a comma.
+    extra: String,
+}
+
+fn call_fields(interned: &InternTable, row: &OperationRow, phase: Phase) -> CallFields {
+    let value = |value: Option<u64>| match value {
+        None => "nil".to_owned(),
+        Some(value) => format_id(&interned.values, value, format_interned),
+    };
+    let cas_arguments = |expected, new| format!("[{} {}]", value(expected), value(Some(new)));
+    let has_result = phase == Phase::Completion && row.completion == CompletionType::Ok;
+
+    let extra = match row.call {
+        RegisterCall::CasMismatch {
+            expected,
+            new,
+            found: Some(_),
+        } => format!(", :cas {}", cas_arguments(expected, new)),
+        RegisterCall::CasMismatch { found: None, .. } if has_result => ", :error :precondition-failed".to_owned(),
+        _ => String::new(),
+    };
+
+    let (f, value) = match row.call {
+        RegisterCall::Get(found) | RegisterCall::CasMismatch { found: Some(found), .. } => {
+            ("read", value(if has_result { found } else { None }))
+        }
+        RegisterCall::Put(new) => ("write", value(Some(new))),
+        RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => ("write", value(None)),
+        RegisterCall::DeleteWithResult { found: false } => ("read", value(None)),
+        RegisterCall::Cas { expected, new } | RegisterCall::CasMismatch { expected, new, .. } => {
+            ("cas", cas_arguments(expected, new))
+        }
+        RegisterCall::Append(new) => ("append", value(Some(new))),
+    };
+    CallFields { f, value, extra }
+}
+
+fn format_interned(interned: &InternedValue) -> String {
+    match interned {
+        InternedValue::Text(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
+        InternedValue::Other(spelling) => spelling.clone(),
+    }
+}
+
 /// Formats a nemesis action, which Jepsen logs twice: at its start and at its end.
-fn format_nemesis_event(
-    NemesisEvent {
-        at_ns,
-        name: description,
-    }: &NemesisEvent,
-) -> String {
-    let (f, value) = description.split_once(' ').unwrap_or((description, "nil"));
+fn format_nemesis_event(event: &NemesisEvent) -> String {
+    let NemesisEvent { at_ns, name } = event;
+    let (f, value) = name.split_once(' ').unwrap_or((name, "nil"));
     format!("{{:type :info, :f :{f}, :value {value}, :process :nemesis, :time {at_ns}}}\n").repeat(2)
 }
 
 /// The idle Jepsen processes of each client. A process runs one operation at a time and is retired after an
 /// indeterminate outcome.
-#[derive(Default)]
 struct ProcessPool {
     next: u32,
     free: BTreeMap<u32, Vec<u32>>,
 }
 
 impl ProcessPool {
+    /// Creates a pool whose new processes have higher numbers than all clients of `columns`.
+    fn new(columns: &ColumnarHistory) -> ProcessPool {
+        let client_names = &columns.interned.clients;
+        let numbers = columns
+            .clients
+            .iter()
+            .copied()
+            .filter(|client| !client_names.contains_key(client));
+        ProcessPool {
+            next: numbers.max().map_or(0, |max| max + 1),
+            free: BTreeMap::new(),
+        }
+    }
+
     fn acquire(&mut self, client: u32) -> u32 {
         // A client's first process has the client's own number.
         let free = self.free.entry(client).or_insert_with(|| vec![client]);
-        free.pop().unwrap_or_else(|| {
-            self.next += 1;
-            self.next - 1
-        })
+        if let Some(process) = free.pop() {
+            return process;
+        }
+
+        let process = self.next;
+        self.next += 1;
+        process
     }
 
-    fn release(&mut self, client: u32, process: u32, is_determinate: bool) {
-        if is_determinate {
-            self.free.entry(client).or_default().push(process);
-        }
+    fn release(&mut self, client: u32, process: u32) {
+        self.free.entry(client).or_default().push(process);
     }
 }

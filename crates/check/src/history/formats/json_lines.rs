@@ -16,8 +16,8 @@
 //! appear in any order. Unknown fields are ignored, unless they contradict an acknowledgement, as an `error` does.
 
 use super::edn_parser::{Edn, EdnReader};
-use super::outcome_fields::{describes_failure, find_contradiction};
-use super::{FormatError, Interner, check_time, sort_by_invocation};
+use super::outcome_fields::{ReportedFailure, check_no_failure, describes_failure};
+use super::{FIRST_NAME_ID, FormatError, Interner, check_time, format_id, sort_by_invocation};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
 use serde::Deserialize;
@@ -41,23 +41,78 @@ impl JsonSchema {
     /// Detects the schema from the fields of the first object. Returns `None` if no field is recognized.
     pub(crate) fn detect(text: &[u8]) -> Option<JsonSchema> {
         let mut reader = EdnReader::json(text);
-        if let (Ok(_), Ok(true)) = (reader.enter_vector(), reader.enter_map()) {
-            let mut schema = None;
-            while let Ok(Some(field)) = reader.read_key() {
-                match &*field {
-                    "op" | "status" => return Some(JsonSchema::Operations),
-                    "ClientId" | "Call" | "Return" => return Some(JsonSchema::Porcupine),
-                    "type" | "f" => schema = Some(JsonSchema::Events),
-                    _ => {}
-                }
-                if reader.read_value().is_err() {
-                    return Some(schema.unwrap_or(JsonSchema::Operations));
-                }
-            }
-            return schema;
+        if !reader.enter_first_map() {
+            return Some(JsonSchema::Events);
         }
-        Some(JsonSchema::Events)
+
+        let mut schema = None;
+        while let Ok(Some(field)) = reader.read_key() {
+            match &*field {
+                "op" | "status" => return Some(JsonSchema::Operations),
+                "ClientId" | "Call" | "Return" => return Some(JsonSchema::Porcupine),
+                "type" | "f" => schema = Some(JsonSchema::Events),
+                _ => {}
+            }
+            if reader.read_value().is_err() {
+                return Some(schema.unwrap_or(JsonSchema::Operations));
+            }
+        }
+        schema
     }
+}
+
+/// The reason that a line is not a valid operation. A `&str` is the name of a field.
+#[derive(Debug, thiserror::Error)]
+enum LineError {
+    #[error(transparent)]
+    Encoding(#[from] std::str::Utf8Error),
+    #[error("expected one operation per line, found an array; convert the file with `jq -c '.[]'`")]
+    Array,
+    #[error("{}", describe_json_error(.0))]
+    Json(serde_json::Error),
+    #[error("`{0}` is missing")]
+    Missing(&'static str),
+    #[error("`{0}` is null")]
+    Null(&'static str),
+    #[error("`{0}`: expected a non-negative integer")]
+    NotANumber(&'static str),
+    #[error("`{0}` must be a string")]
+    NotAString(&'static str),
+    #[error("`{0}` must be true or false")]
+    NotABoolean(&'static str),
+    #[error("`status` is \"{0}\", expected ok, info or fail")]
+    UnknownStatus(String),
+    #[error("`op` is \"{0}\", expected get, put, del, cas or append")]
+    UnknownOp(String),
+    #[error("`end` {end_ns} is before `start` {start_ns}")]
+    EndBeforeStart { start_ns: u64, end_ns: u64 },
+    #[error("an acknowledged operation needs an `end`")]
+    MissingEnd,
+    #[error("`id` {0} is too large")]
+    IdTooLarge(u64),
+    #[error("an appended value must be a string")]
+    AppendOfNonString,
+    #[error("`found` contradicts `out`, which must be null exactly if the key was absent")]
+    FoundContradictsOut,
+    #[error(
+        "this update is recorded as acknowledged, but its `out` reports a failure; record it as failed or \
+         indeterminate, or remove `out`"
+    )]
+    FailureInOut,
+    #[error(transparent)]
+    FailureInField(#[from] ReportedFailure),
+}
+
+fn describe_json_error(error: &serde_json::Error) -> String {
+    // Each line is parsed alone, so serde_json's own line number is always 1.
+    let message = error.to_string();
+    let reason = message.rsplit_once(" at line ").map_or(&*message, |(reason, _)| reason);
+    let remedy = if error.is_eof() {
+        "; each operation must be on one line: convert the file with `jq -c .`"
+    } else {
+        ""
+    };
+    format!("column {}: {reason}{remedy}", error.column())
 }
 
 /// Parses a JSON Lines history.
@@ -68,6 +123,7 @@ pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
         if line.trim_ascii().is_empty() {
             continue;
         }
+
         let row = JsonOperation::parse(line).and_then(|line| line.row(columns.len() as u64, &mut interner));
         let row = row.map_err(|reason| FormatError::new(at + 1, reason))?;
         check_time(at + 1, row.start_ns)?;
@@ -77,6 +133,7 @@ pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
         columns.push(row);
     }
     columns.interned = interner.into_table();
+
     if let Some(id) = find_duplicate(&columns.ids) {
         return Err(FormatError::new(
             last_line_of(text, id),
@@ -92,6 +149,7 @@ fn find_duplicate(ids: &[u32]) -> Option<u32> {
     if ids.windows(2).all(|pair| pair[0] < pair[1]) {
         return None;
     }
+
     let mut sorted = ids.to_vec();
     sorted.sort_unstable();
     sorted.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
@@ -131,49 +189,41 @@ struct JsonOperation<'a> {
 }
 
 impl<'a> JsonOperation<'a> {
-    fn parse(line: &'a [u8]) -> Result<JsonOperation<'a>, String> {
-        let line = std::str::from_utf8(line).map_err(|error| error.to_string())?;
+    fn parse(line: &'a [u8]) -> Result<JsonOperation<'a>, LineError> {
+        let line = std::str::from_utf8(line)?;
         if line.trim_ascii_start().starts_with('[') {
-            return Err(
-                "expected one operation per line, found an array; convert the file with `jq -c '.[]'`".to_owned(),
-            );
+            return Err(LineError::Array);
         }
-        serde_json::from_str(line).map_err(|error| {
-            // Each line is parsed alone, so serde_json's own line number is always 1.
-            let message = error.to_string();
-            let reason = message.rsplit_once(" at line ").map_or(&*message, |(reason, _)| reason);
-            let remedy = if error.is_eof() {
-                "; each operation must be on one line: convert the file with `jq -c .`"
-            } else {
-                ""
-            };
-            format!("column {}: {reason}{remedy}", error.column())
-        })
+        serde_json::from_str(line).map_err(LineError::Json)
     }
 
-    fn row(&self, next_id: u64, interner: &mut Interner) -> Result<OperationRow, String> {
+    /// Validates the fields and converts them to a row, whose ID is `next_id` unless the line has its own.
+    fn row(&self, next_id: u64, interner: &mut Interner) -> Result<OperationRow, LineError> {
         let completion = match self.status.text("status")? {
             "ok" => CompletionType::Ok,
             "info" => CompletionType::Info,
             "fail" => CompletionType::Fail,
-            other => return Err(format!("`status` is \"{other}\", expected ok, info or fail")),
+            other => return Err(LineError::UnknownStatus(other.to_owned())),
         };
-        let start_ns = self.start.number("start")?.ok_or_else(|| missing("start"))?;
+
+        let start_ns = self.start.number("start")?.ok_or(LineError::Missing("start"))?;
         let end_ns = match (completion, self.end.number("end")?) {
             (CompletionType::Info, _) => NEVER_NS,
-            (_, Some(end)) if end < start_ns => return Err(format!("`end` {end} is before `start` {start_ns}")),
-            (_, Some(end)) => end,
-            (CompletionType::Ok, None) => return Err("an acknowledged operation needs an `end`".to_owned()),
+            (_, Some(end_ns)) if end_ns < start_ns => return Err(LineError::EndBeforeStart { start_ns, end_ns }),
+            (_, Some(end_ns)) => end_ns,
+            (CompletionType::Ok, None) => return Err(LineError::MissingEnd),
             (CompletionType::Fail, None) => start_ns,
         };
+
         let call = self.call(completion, interner)?;
         if completion == CompletionType::Ok {
-            self.find_reported_failure(call).map_or(Ok(()), Err)?;
+            self.check_acknowledgement(call)?;
         }
+
         let key = self
             .key
             .index("key", |interned| interner.key(interned))?
-            .ok_or_else(|| missing("key"))?;
+            .ok_or(LineError::Missing("key"))?;
         let client = if self.client == FieldValue::Missing {
             &self.process
         } else {
@@ -183,7 +233,8 @@ impl<'a> JsonOperation<'a> {
             .index("client", |interned| interner.client(interned))?
             .unwrap_or(0);
         let id = self.id.number("id")?.unwrap_or(next_id);
-        let id = u32::try_from(id).map_err(|_| format!("`id` {id} is too large"))?;
+        let id = u32::try_from(id).map_err(|_| LineError::IdTooLarge(id))?;
+
         Ok(OperationRow {
             id,
             client,
@@ -195,69 +246,83 @@ impl<'a> JsonOperation<'a> {
         })
     }
 
-    /// Returns an error message if a field contradicts the acknowledgement of `call`.
-    fn find_reported_failure(&self, call: RegisterCall) -> Option<String> {
-        let is_absent = matches!(
-            call,
-            RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false }
-        );
-        match (call, &self.ok, &self.found) {
-            (RegisterCall::Get(out), _, FieldValue::Bool(found)) if *found != out.is_some() => {
-                return Some("`found` contradicts `out`, which must be null exactly if the key was absent".to_owned());
-            }
-            (RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { found: false }, ..) => {}
-            (_, FieldValue::Bool(false), _) => return find_contradiction("ok", &Edn::Bool(false), false),
-            _ => {}
+    /// Checks that no field contradicts the acknowledgement of `call`.
+    fn check_acknowledgement(&self, call: RegisterCall) -> Result<(), LineError> {
+        if let RegisterCall::Get(out) = call
+            && let FieldValue::Bool(found) = self.found
+            && found != out.is_some()
+        {
+            return Err(LineError::FoundContradictsOut);
         }
+
+        let ok_is_result = matches!(
+            call,
+            RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { found: false }
+        );
+        if self.ok == FieldValue::Bool(false) && !ok_is_result {
+            check_no_failure("ok", &Edn::Bool(false))?;
+        }
+
         let is_refused = match &self.out {
             FieldValue::Bool(has_succeeded) => !has_succeeded,
             FieldValue::Text(text) => describes_failure(&Edn::Text(text.to_string())),
             _ => false,
         };
         if is_refused && self.out != self.val && matches!(call, RegisterCall::Put(_) | RegisterCall::Append(_)) {
-            let remedy = "record it as failed or indeterminate, or remove `out`";
-            return Some(format!(
-                "this update is recorded as acknowledged, but its `out` reports a failure; {remedy}"
-            ));
+            return Err(LineError::FailureInOut);
         }
-        self.other.iter().find_map(|(name, value)| {
-            let value = EdnReader::json(value.to_string().as_bytes()).read_value().ok()?;
-            find_contradiction(name, &value, is_absent)
-        })
+
+        let is_absent = matches!(
+            call,
+            RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false }
+        );
+        for (name, value) in &self.other {
+            let Ok(value) = EdnReader::json(value.to_string().as_bytes()).read_value() else {
+                continue;
+            };
+            match check_no_failure(name, &value) {
+                Err(failure) if is_absent && failure.is_missing_key() => {}
+                result => result?,
+            }
+        }
+        Ok(())
     }
 
-    fn call(&self, completion: CompletionType, interner: &mut Interner) -> Result<RegisterCall, String> {
-        let [out, old, val, seen] = [&self.out, &self.old, &self.val, &self.seen].map(|field| field.value(interner));
-        let value = || val.flatten().ok_or_else(|| missing("val"));
-        let (ok, found) = (self.ok.flag("ok")?, self.found.flag("found")?);
+    /// Returns the call that the line describes, and interns its values.
+    fn call(&self, completion: CompletionType, interner: &mut Interner) -> Result<RegisterCall, LineError> {
+        let out = self.out.value(interner);
+        let old = self.old.value(interner);
+        let val = self.val.value(interner);
+        let seen = self.seen.value(interner);
+        let ok = self.ok.flag("ok")?;
+        let found = self.found.flag("found")?;
+        let value = || val.flatten().ok_or(LineError::Missing("val"));
+
         Ok(match self.op.text("op")? {
-            "get" if out.is_none() && completion == CompletionType::Ok => return Err(missing("out")),
+            "get" if out.is_none() && completion == CompletionType::Ok => return Err(LineError::Missing("out")),
             "get" => RegisterCall::Get(out.flatten()),
             "put" => RegisterCall::Put(value()?),
             "append" => match (value()?, &self.val) {
                 (text, FieldValue::Text(_)) => RegisterCall::Append(text),
-                _ => return Err("an appended value must be a string".to_owned()),
+                _ => return Err(LineError::AppendOfNonString),
             },
             "del" => found.map_or(RegisterCall::Delete, |found| RegisterCall::DeleteWithResult { found }),
             "cas" => {
-                let (expected, new) = (old.ok_or_else(|| missing("old"))?, value()?);
+                let expected = old.ok_or(LineError::Missing("old"))?;
+                let new = value()?;
                 match (ok, completion) {
                     (Some(false), CompletionType::Ok) => RegisterCall::CasMismatch {
                         expected,
                         new,
                         found: seen,
                     },
-                    (None, CompletionType::Ok) => return Err(missing("ok")),
+                    (None, CompletionType::Ok) => return Err(LineError::Missing("ok")),
                     _ => RegisterCall::Cas { expected, new },
                 }
             }
-            other => return Err(format!("`op` is \"{other}\", expected get, put, del, cas or append")),
+            other => return Err(LineError::UnknownOp(other.to_owned())),
         })
     }
-}
-
-fn missing(name: &str) -> String {
-    format!("`{name}` is missing")
 }
 
 /// The value of a field. Unlike `serde_json::Value`, this borrows strings and distinguishes a missing field from null.
@@ -274,35 +339,35 @@ enum FieldValue<'a> {
 }
 
 impl FieldValue<'_> {
-    fn number(&self, name: &str) -> Result<Option<u64>, String> {
+    fn number(&self, name: &'static str) -> Result<Option<u64>, LineError> {
         match self {
             FieldValue::Missing | FieldValue::Null => Ok(None),
             FieldValue::Number(number) => Ok(Some(*number)),
-            _ => Err(format!("`{name}`: expected a non-negative integer")),
+            _ => Err(LineError::NotANumber(name)),
         }
     }
 
-    fn text(&self, name: &str) -> Result<&str, String> {
+    fn text(&self, name: &'static str) -> Result<&str, LineError> {
         match self {
-            FieldValue::Missing => Err(missing(name)),
+            FieldValue::Missing => Err(LineError::Missing(name)),
             FieldValue::Text(text) => Ok(text),
-            _ => Err(format!("`{name}` must be a string")),
+            _ => Err(LineError::NotAString(name)),
         }
     }
 
-    fn flag(&self, name: &str) -> Result<Option<bool>, String> {
+    fn flag(&self, name: &'static str) -> Result<Option<bool>, LineError> {
         match self {
             FieldValue::Missing => Ok(None),
             FieldValue::Bool(flag) => Ok(Some(*flag)),
-            _ => Err(format!("`{name}` must be true or false")),
+            _ => Err(LineError::NotABoolean(name)),
         }
     }
 
     /// Returns the ID of a key or client, calling `intern` for anything other than a small non-negative integer.
-    fn index(&self, name: &str, intern: impl FnOnce(InternedValue) -> u32) -> Result<Option<u32>, String> {
+    fn index(&self, name: &'static str, intern: impl FnOnce(InternedValue) -> u32) -> Result<Option<u32>, LineError> {
         match self {
-            FieldValue::Null => Err(format!("`{name}` is null")),
-            FieldValue::Number(number) if *number < 1 << 31 => Ok(Some(*number as u32)),
+            FieldValue::Null => Err(LineError::Null(name)),
+            FieldValue::Number(number) if *number < u64::from(FIRST_NAME_ID) => Ok(Some(*number as u32)),
             other => Ok(other.to_interned().map(intern)),
         }
     }
@@ -372,6 +437,7 @@ impl<'de> Visitor<'de> for FieldVisitor {
             .next_entry::<String, String>()?
             .filter(|(name, _)| name == "edn")
             .ok_or_else(invalid)?;
+
         let mut reader = EdnReader::new(text.as_bytes());
         match (reader.next(), reader.next()) {
             (Ok(Some(Edn::Nil)), Ok(None)) => Ok(FieldValue::Null),
@@ -384,53 +450,11 @@ impl<'de> Visitor<'de> for FieldVisitor {
 /// Formats a history as JSON Lines.
 pub fn write(columns: &ColumnarHistory) -> String {
     let mut text = String::with_capacity(100 * columns.len());
-    let quoted = |text: &str| serde_json::Value::from(text).to_string();
-    let format_interned = |interned: &InternedValue| match interned {
-        InternedValue::Text(text) => quoted(text),
-        InternedValue::Other(other) if matches!(other.as_str(), "true" | "false") || other.parse::<i64>().is_ok() => {
-            other.clone()
-        }
-        InternedValue::Other(other) if other.parse::<u64>().is_ok() => other.clone(),
-        InternedValue::Other(other) => format!("{{\"edn\":{}}}", quoted(other)),
-    };
-    let value = |value: Option<u64>| match value {
-        None => "null".to_owned(),
-        Some(value) => columns
-            .interned
-            .values
-            .get(&value)
-            .map_or(value.to_string(), format_interned),
-    };
     for row in columns.rows() {
-        let key = columns
-            .interned
-            .keys
-            .get(&row.key)
-            .map_or(row.key.to_string(), format_interned);
-        let call = match row.call {
-            RegisterCall::Get(_) if row.completion != CompletionType::Ok => "\"get\"".to_owned(),
-            RegisterCall::Get(out) => format!("\"get\",\"out\":{}", value(out)),
-            RegisterCall::Put(new) => format!("\"put\",\"val\":{}", value(Some(new))),
-            RegisterCall::Delete => "\"del\"".to_owned(),
-            RegisterCall::DeleteWithResult { found } => format!("\"del\",\"found\":{found}"),
-            RegisterCall::Cas { expected, new } => {
-                let ok = if row.completion == CompletionType::Ok {
-                    ",\"ok\":true"
-                } else {
-                    ""
-                };
-                format!("\"cas\",\"old\":{},\"val\":{}{ok}", value(expected), value(Some(new)))
-            }
-            RegisterCall::CasMismatch { expected, new, found } => {
-                let seen = found.map_or(String::new(), |found| format!(",\"seen\":{}", value(found)));
-                format!(
-                    "\"cas\",\"old\":{},\"val\":{},\"ok\":false{seen}",
-                    value(expected),
-                    value(Some(new))
-                )
-            }
-            RegisterCall::Append(new) => format!("\"append\",\"val\":{}", value(Some(new))),
-        };
+        let OperationRow { id, start_ns, .. } = row;
+        let client = format_id(&columns.interned.clients, row.client, format_interned);
+        let key = format_id(&columns.interned.keys, row.key, format_interned);
+        let call = format_call(&columns.interned, &row);
         let end = if row.end_ns == NEVER_NS {
             "null".to_owned()
         } else {
@@ -441,16 +465,57 @@ pub fn write(columns: &ColumnarHistory) -> String {
             CompletionType::Fail => "fail",
             CompletionType::Info => "info",
         };
-        let OperationRow { id, start_ns, .. } = row;
-        let client = columns
-            .interned
-            .clients
-            .get(&row.client)
-            .map_or(row.client.to_string(), format_interned);
+
         let _ = writeln!(
             text,
-            "{{\"id\":{id},\"client\":{client},\"key\":{key},\"op\":{call},\"start\":{start_ns},\"end\":{end},\"status\":\"{status}\"}}"
+            "{{\"id\":{id},\"client\":{client},\"key\":{key},\"op\":{call},\"start\":{start_ns},\"end\":{end},\
+             \"status\":\"{status}\"}}"
         );
     }
     text
+}
+
+/// Formats the value of `op`, followed by the fields of that operation.
+fn format_call(interned: &InternTable, row: &OperationRow) -> String {
+    let value = |value: Option<u64>| match value {
+        None => "null".to_owned(),
+        Some(value) => format_id(&interned.values, value, format_interned),
+    };
+
+    match row.call {
+        RegisterCall::Get(_) if row.completion != CompletionType::Ok => "\"get\"".to_owned(),
+        RegisterCall::Get(out) => format!("\"get\",\"out\":{}", value(out)),
+        RegisterCall::Put(new) => format!("\"put\",\"val\":{}", value(Some(new))),
+        RegisterCall::Delete => "\"del\"".to_owned(),
+        RegisterCall::DeleteWithResult { found } => format!("\"del\",\"found\":{found}"),
+        RegisterCall::Cas { expected, new } => {
+            let ok = if row.completion == CompletionType::Ok {
+                ",\"ok\":true"
+            } else {
+                ""
+            };
+            format!("\"cas\",\"old\":{},\"val\":{}{ok}", value(expected), value(Some(new)))
+        }
+        RegisterCall::CasMismatch { expected, new, found } => {
+            let seen = found.map_or(String::new(), |found| format!(",\"seen\":{}", value(found)));
+            format!(
+                "\"cas\",\"old\":{},\"val\":{},\"ok\":false{seen}",
+                value(expected),
+                value(Some(new))
+            )
+        }
+        RegisterCall::Append(new) => format!("\"append\",\"val\":{}", value(Some(new))),
+    }
+}
+
+fn format_interned(interned: &InternedValue) -> String {
+    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let is_json =
+        |text: &str| matches!(text, "true" | "false") || text.parse::<i64>().is_ok() || text.parse::<u64>().is_ok();
+
+    match interned {
+        InternedValue::Text(text) => quoted(text),
+        InternedValue::Other(other) if is_json(other) => other.clone(),
+        InternedValue::Other(other) => format!("{{\"edn\":{}}}", quoted(other)),
+    }
 }

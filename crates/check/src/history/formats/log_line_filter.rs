@@ -18,10 +18,22 @@ const LABELS: [&str; 9] = [
     "process", "client", "type", "status", "f", "op", "index", "time", "value",
 ];
 
-/// Error messages for lines that cannot be skipped.
-const MIXED_FORMAT_ERROR: &str = "this line may be an event in a different format, and formats cannot be mixed; remove the line if it is not an event";
-const EMBEDDED_IN_JSON_ERROR: &str = "this line may be an event in a different format, embedded in a JSON string; convert Logstash output to a log \
- with `jq -r '.logger_name + \" \" + .message'`";
+/// The reason that a line cannot be skipped.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SkipError {
+    #[error(
+        "this line may be an event in a different format, and formats cannot be mixed; remove the line if it is not \
+         an event"
+    )]
+    MixedFormat,
+    #[error(
+        "this line may be an event in a different format, embedded in a JSON string; convert Logstash output to a log \
+         with `jq -r '.logger_name + \" \" + .message'`"
+    )]
+    EmbeddedInJson,
+    #[error("too many brackets in this log are never closed; remove the lines that are not events")]
+    UnclosedBrackets,
+}
 
 /// Checks that the non-event lines of a log are safe to skip.
 #[derive(Default)]
@@ -32,8 +44,9 @@ pub(super) struct LogFilter {
 }
 
 impl LogFilter {
-    /// Returns an error message if the line with index `at` may be an event in a different format. `rest` is the input
-    /// from the start of that line.
+    /// Returns an error if the line with index `at` may be an event in a different format. `rest` is the input from the
+    /// start of that line.
+    ///
     /// `is_event` recognizes events in the log's own format, and `is_name` recognizes operation names.
     pub(crate) fn check_line(
         &mut self,
@@ -41,76 +54,91 @@ impl LogFilter {
         rest: &[u8],
         is_event: fn(&[u8]) -> bool,
         is_name: &dyn Fn(&str) -> bool,
-    ) -> Option<&'static str> {
+    ) -> Result<(), SkipError> {
         let line = first_line(rest);
-        let describes_event = |text: &str| is_event(text.as_bytes()) || has_event_words(text.as_bytes(), is_name);
         if has_escaped_event(line) {
-            return Some(EMBEDDED_IN_JSON_ERROR);
+            return Err(SkipError::EmbeddedInJson);
         }
-        let body = log_message(line);
-        let mut remaining = &rest[line.len() - body.len()..];
-        let mut lines = 1;
-        while matches!(remaining.first(), Some(b'{' | b'[' | b'(' | b'#')) {
-            if self.wasted_bytes > MAX_WASTED_BYTES {
-                return Some("too many brackets in this log are never closed; remove the lines that are not events");
-            }
-            let mut reader = reader_for(remaining);
-            let value = reader.next();
-            let length = remaining.len() - reader.rest().len();
-            // An unclosed bracket must not swallow the events that follow it.
-            let spans_event = remaining[..length].split(|byte| *byte == b'\n').skip(1).any(is_event);
-            match value {
-                Ok(Some(value)) if is_operation(&value) => return Some(MIXED_FORMAT_ERROR),
-                Ok(Some(value)) if contains_event_string(&value, &describes_event) => {
-                    return Some(EMBEDDED_IN_JSON_ERROR);
-                }
-                Ok(Some(_)) if !spans_event => {
-                    lines += reader.line - 1;
-                    remaining = &remaining[length..];
-                    let blank = remaining
-                        .iter()
-                        .take_while(|byte| matches!(byte, b' ' | b'\t' | b','))
-                        .count();
-                    remaining = &remaining[blank..];
-                }
-                _ => {
-                    self.wasted_bytes += length;
-                    if has_operation_fields(&field_names(remaining)) {
-                        return Some(MIXED_FORMAT_ERROR);
-                    }
-                    break;
-                }
-            }
-        }
+
+        let describes_event = |text: &str| is_event(text.as_bytes()) || has_event_words(text.as_bytes(), is_name);
+        let message_start = line.len() - log_message(line).len();
+        let (remaining, line_breaks) = self.skip_values(&rest[message_start..], is_event, &describes_event)?;
         let trailing = first_line(remaining).trim_ascii();
+
         // A prefix may precede a map: `client 3: {"status": "ok", ...}`.
-        if let Some(offset) = trailing
-            .iter()
-            .position(|byte| *byte == b'{')
-            .filter(|offset| *offset > 0)
+        if let Some(offset @ 1..) = trailing.iter().position(|byte| *byte == b'{')
+            && let Ok(Some(value)) = reader_for(&trailing[offset..]).next()
         {
-            match reader_for(&trailing[offset..]).next() {
-                Ok(Some(value)) if is_operation(&value) => return Some(MIXED_FORMAT_ERROR),
-                Ok(Some(value)) if contains_event_string(&value, &describes_event) => {
-                    return Some(EMBEDDED_IN_JSON_ERROR);
-                }
-                _ => {}
-            }
+            check_value(&value, &describes_event)?;
         }
+
         // If the last line of a multi-line value has trailing text, examine that line again in full.
-        self.skip_until = at
-            + if lines > 1 && !trailing.is_empty() {
-                lines - 1
-            } else {
-                lines
-            };
-        // The fields of an unterminated map were already checked above.
+        let last_line = at + line_breaks;
+        let examines_again = line_breaks > 0 && !trailing.is_empty();
+        self.skip_until = if examines_again { last_line } else { last_line + 1 };
+
+        // `skip_values` has already checked the fields of an unterminated map.
         let is_map = trailing
             .iter()
             .find(|byte| !b" [(".contains(byte))
             .is_some_and(|first| b"{#".contains(first));
-        (!is_map && has_event_words(trailing, is_name)).then_some(MIXED_FORMAT_ERROR)
+        if !is_map && has_event_words(trailing, is_name) {
+            return Err(SkipError::MixedFormat);
+        }
+        Ok(())
     }
+
+    /// Checks and skips the complete bracketed values at the start of `text`. Returns the text after them, and the
+    /// number of line breaks in them.
+    fn skip_values<'a>(
+        &mut self,
+        mut text: &'a [u8],
+        is_event: fn(&[u8]) -> bool,
+        describes_event: &dyn Fn(&str) -> bool,
+    ) -> Result<(&'a [u8], usize), SkipError> {
+        let mut line_breaks = 0;
+        while matches!(text.first(), Some(b'{' | b'[' | b'(' | b'#')) {
+            if self.wasted_bytes > MAX_WASTED_BYTES {
+                return Err(SkipError::UnclosedBrackets);
+            }
+
+            let mut reader = reader_for(text);
+            let value = reader.next().unwrap_or(None);
+            let (scanned, after) = text.split_at(text.len() - reader.rest().len());
+            if let Some(value) = &value {
+                check_value(value, describes_event)?;
+            }
+
+            // An unclosed bracket must not swallow the events that follow it.
+            let spans_event = scanned.split(|byte| *byte == b'\n').skip(1).any(is_event);
+            if value.is_none() || spans_event {
+                self.wasted_bytes += scanned.len();
+                if has_operation_fields(&field_names(text)) {
+                    return Err(SkipError::MixedFormat);
+                }
+                break;
+            }
+
+            line_breaks += reader.line - 1;
+            let separators = after
+                .iter()
+                .take_while(|byte| matches!(byte, b' ' | b'\t' | b','))
+                .count();
+            text = &after[separators..];
+        }
+        Ok((text, line_breaks))
+    }
+}
+
+/// Returns an error if `value` contains an operation, or a string that describes an event.
+fn check_value(value: &Edn, describes_event: &dyn Fn(&str) -> bool) -> Result<(), SkipError> {
+    if is_operation(value) {
+        return Err(SkipError::MixedFormat);
+    }
+    if contains_event_string(value, describes_event) {
+        return Err(SkipError::EmbeddedInJson);
+    }
+    Ok(())
 }
 
 /// Returns `true` if `line` starts with a map that holds an acknowledged operation. Such a line is not skipped
@@ -130,11 +158,7 @@ fn has_escaped_event(line: &[u8]) -> bool {
     while let Some(at) = rest.windows(3).position(|bytes| bytes == b"\\t:") {
         rest = &rest[at + 3..];
         let word = rest.iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
-        if std::str::from_utf8(&rest[..word])
-            .ok()
-            .and_then(EventType::parse)
-            .is_some()
-        {
+        if EventType::is_name(&rest[..word]) {
             return true;
         }
     }
@@ -155,43 +179,47 @@ fn contains_event_string(value: &Edn, describes_event: &dyn Fn(&str) -> bool) ->
 ///
 /// Recognizes `INFO [time] thread - logger message`, `time INFO [thread] logger: message` and `INFO  logger - message`.
 pub(super) fn log_message(line: &[u8]) -> &[u8] {
-    let word_length = |text: &[u8]| text.iter().position(u8::is_ascii_whitespace).unwrap_or(text.len());
+    // Up to two words, a date and a time, may precede the level.
     let mut rest = line.trim_ascii_start();
-    let is_level = |word_length: &[u8]| {
-        matches!(
-            word_length,
-            b"TRACE" | b"DEBUG" | b"INFO" | b"WARN" | b"ERROR" | b"FATAL"
-        )
-    };
     for _ in 0..3 {
-        let (first, more) = rest.split_at(word_length(rest));
-        rest = more.trim_ascii_start();
-        if !is_level(first) {
-            continue;
+        let (word, after) = split_word(rest);
+        if matches!(word, b"TRACE" | b"DEBUG" | b"INFO" | b"WARN" | b"ERROR" | b"FATAL") {
+            return message_after_level(after);
         }
-        if let (Some(b'['), Some(end)) = (rest.first(), rest.iter().position(|byte| *byte == b']')) {
-            rest = rest[end + 1..].trim_ascii_start();
-        }
-        let (logger, more) = rest.split_at(word_length(rest));
-        if logger.ends_with(b":") {
-            return more.trim_ascii_start();
-        }
-        let Some(dash) = rest.windows(3).position(|bytes| bytes == b" - ") else {
-            return rest;
-        };
-        let body = rest[dash + 3..].trim_ascii_start();
-        let (logger, more) = body.split_at(word_length(body));
-        let is_logger = logger.contains(&b'.')
-            && logger
-                .iter()
-                .all(|byte| byte.is_ascii_alphanumeric() || b".-_$".contains(byte));
-        return if is_logger && logger[0].is_ascii_alphabetic() {
-            more.trim_ascii_start()
-        } else {
-            body
-        };
+        rest = after;
     }
     line.trim_ascii_start()
+}
+
+/// Removes the bracketed field, thread and logger from the part of a log line that follows its level.
+fn message_after_level(mut rest: &[u8]) -> &[u8] {
+    if rest.starts_with(b"[")
+        && let Some(end) = rest.iter().position(|byte| *byte == b']')
+    {
+        rest = rest[end + 1..].trim_ascii_start();
+    }
+
+    // `logger: message`
+    let (word, message) = split_word(rest);
+    if word.ends_with(b":") {
+        return message;
+    }
+
+    // `thread - logger message` or `logger - message`
+    let Some(dash) = rest.windows(3).position(|bytes| bytes == b" - ") else {
+        return rest;
+    };
+    let body = rest[dash + 3..].trim_ascii_start();
+    let (word, message) = split_word(body);
+    let is_name_part = |byte: &u8| byte.is_ascii_alphanumeric() || b".-_$".contains(byte);
+    let is_logger = word.contains(&b'.') && word[0].is_ascii_alphabetic() && word.iter().all(is_name_part);
+    if is_logger { message } else { body }
+}
+
+/// Splits `text` at its first run of whitespace.
+fn split_word(text: &[u8]) -> (&[u8], &[u8]) {
+    let length = text.iter().position(u8::is_ascii_whitespace).unwrap_or(text.len());
+    (&text[..length], text[length..].trim_ascii_start())
 }
 
 fn first_line(text: &[u8]) -> &[u8] {
@@ -200,11 +228,11 @@ fn first_line(text: &[u8]) -> &[u8] {
 
 /// Creates a JSON reader if `text` looks like JSON, and an EDN reader otherwise.
 fn reader_for(text: &[u8]) -> EdnReader<'_> {
-    let mut inner = text
+    let inner = text
         .iter()
         .filter(|byte| !byte.is_ascii_whitespace())
         .skip_while(|byte| b"[(".contains(byte));
-    if (inner.next(), inner.next()) == (Some(&b'{'), Some(&b'"')) {
+    if inner.take(2).eq(b"{\"") {
         EdnReader::json(text)
     } else {
         EdnReader::new(text)
@@ -215,7 +243,8 @@ fn reader_for(text: &[u8]) -> EdnReader<'_> {
 fn lowercase_name(value: &Edn) -> Option<String> {
     let quoted = match value {
         Edn::Other(symbol) => {
-            Some(symbol.trim_end_matches(':').trim_matches('\'')).filter(|name| name.len() < symbol.len())
+            let name = symbol.trim_end_matches(':').trim_matches('\'');
+            (name.len() < symbol.len()).then_some(name)
         }
         value => value.name(),
     };
@@ -225,12 +254,10 @@ fn lowercase_name(value: &Edn) -> Option<String> {
 /// Returns `true` if `value` is an operation, an event, or a collection that contains one.
 fn is_operation(value: &Edn) -> bool {
     match value {
-        Edn::Map(entries) => has_operation_fields(
-            &entries
-                .iter()
-                .filter_map(|(key, _)| lowercase_name(key))
-                .collect::<Vec<_>>(),
-        ),
+        Edn::Map(entries) => {
+            let names: Vec<String> = entries.iter().filter_map(|(key, _)| lowercase_name(key)).collect();
+            has_operation_fields(&names)
+        }
         // `[1 :ok :read 7]`, but not `[:ok :fail :info]`.
         Edn::Vector(values) => {
             let kind = |value: &Edn| lowercase_name(value).and_then(|name| EventType::parse(&name));
@@ -247,7 +274,11 @@ fn is_operation(value: &Edn) -> bool {
 /// Returns `true` if a map with these fields is an operation in any format.
 fn has_operation_fields(names: &[String]) -> bool {
     let has_client = has_any(names, &["process", "client", "clientid"]);
-    has_client && (has_outcome(names) || has_request(names)) || has_outcome(names) && has_request(names)
+    if has_client {
+        has_outcome(names) || has_request(names)
+    } else {
+        has_outcome(names) && has_request(names)
+    }
 }
 
 fn has_outcome(names: &[String]) -> bool {
@@ -265,14 +296,19 @@ fn has_any(names: &[String], wanted: &[&str]) -> bool {
 /// Returns the field names of the first map in `text`, as far as it can be parsed.
 fn field_names(text: &[u8]) -> Vec<String> {
     let mut reader = reader_for(text);
-    while matches!(reader.rest().first(), Some(b'[' | b'(')) && reader.enter_vector().is_ok_and(|enters| enters) {}
+    while matches!(reader.rest().first(), Some(b'[' | b'(')) {
+        // This cannot fail at a bracket.
+        let _ = reader.enter_vector();
+    }
+    let Ok(true) = reader.enter_map() else {
+        return Vec::new();
+    };
+
     let mut names = Vec::new();
-    if reader.enter_map().is_ok_and(|enters| enters) {
-        while let Ok(Some(name)) = reader.read_key() {
-            names.push(name.to_ascii_lowercase());
-            if reader.read_value().is_err() {
-                break;
-            }
+    while let Ok(Some(name)) = reader.read_key() {
+        names.push(name.to_ascii_lowercase());
+        if reader.read_value().is_err() {
+            break;
         }
     }
     names
@@ -285,16 +321,16 @@ fn strip_timestamps(message: &[u8]) -> &[u8] {
         .take(80)
         .position(|bytes| bytes == b"]: ")
         .map(|at| &message[at + 3..]);
+
     let mut rest = tagged.unwrap_or(message).trim_ascii_start();
     loop {
-        let length = rest.iter().take_while(|byte| !byte.is_ascii_whitespace()).count();
-        let word = &rest[..length];
+        let (word, after) = split_word(rest);
         let separators = word.iter().filter(|byte| b"-/:".contains(byte)).count();
         let is_time = |byte: &u8| byte.is_ascii_digit() || b"-/:.,+TZ[]".contains(byte);
         if separators < 2 || !word.iter().all(is_time) || !word.iter().any(u8::is_ascii_digit) {
             return rest;
         }
-        rest = rest[length..].trim_ascii_start();
+        rest = after;
     }
 }
 
@@ -303,29 +339,44 @@ fn strip_timestamps(message: &[u8]) -> &[u8] {
 fn has_event_words(message: &[u8], is_name: &dyn Fn(&str) -> bool) -> bool {
     let message = strip_timestamps(message);
     let text = String::from_utf8_lossy(message).to_ascii_lowercase();
+
     let fields: Vec<String> = text
         .split_whitespace()
-        .filter_map(|word| Some(word.split_once('=')?.0.to_owned()))
+        .filter_map(|word| word.split_once('='))
+        .map(|(name, _)| name.to_owned())
         .collect();
     if has_outcome(&fields) && has_request(&fields) {
         return true;
     }
+
     let text = text.replace(':', " :");
     let is_part = |character: char| character.is_alphanumeric() || ":_-?!.".contains(character);
     let words = text.split(|character| !is_part(character)).filter(|word| {
         let word = word.trim_start_matches(':');
         !word.is_empty() && !LABELS.contains(&word)
     });
+
     // Allow for a leading line number.
     let words: Vec<&str> = words.take(4).collect();
-    words.windows(3).any(|words| {
-        let [process, second, third] = [words[0], words[1], words[2]];
-        let is_keyword = |word: &str| word.starts_with(':');
-        let is_known = |word: &str| is_name(word.trim_start_matches(':'));
-        let is_kind = |word: &str| EventType::parse(word).is_some();
-        let is_number = process.bytes().all(|byte| byte.is_ascii_digit());
-        is_kind(second) && (is_known(third) || is_keyword(third) && !is_kind(third))
-            || is_keyword(second) && is_known(third)
-            || is_known(second) && is_kind(third) && (is_number || is_keyword(second) || is_keyword(third))
-    })
+    words
+        .windows(3)
+        .any(|words| starts_like_event(words[0], words[1], words[2], is_name))
+}
+
+/// Returns `true` if `second` and `third` could be the outcome and the operation of an event, in either order.
+fn starts_like_event(process: &str, second: &str, third: &str, is_name: &dyn Fn(&str) -> bool) -> bool {
+    let is_keyword = |word: &str| word.starts_with(':');
+    let is_known = |word: &str| is_name(word.trim_start_matches(':'));
+    let is_kind = |word: &str| EventType::parse(word).is_some();
+    let is_number = process.bytes().all(|byte| byte.is_ascii_digit());
+
+    // `1 ok read` or `alice :okay :read`
+    let ends_with_known_operation = (is_kind(second) || is_keyword(second)) && is_known(third);
+    // `1 ok :scan`
+    let ends_with_other_operation = is_kind(second) && is_keyword(third) && !is_kind(third);
+    // `1 read ok`
+    let ends_with_outcome =
+        is_known(second) && is_kind(third) && (is_number || is_keyword(second) || is_keyword(third));
+
+    ends_with_known_operation || ends_with_other_operation || ends_with_outcome
 }

@@ -2,8 +2,8 @@
 //! operations.
 //!
 //! Parsers take bytes, report errors with a line number and never panic. Events of any data type are parsed into a
-//! [`RawHistory`], which the `register_conversion` module converts to [`ColumnarHistory`]. Writers return text that other checkers
-//! can read. Compression and file I/O are left to the caller.
+//! [`RawHistory`], which the `register_conversion` module converts to [`ColumnarHistory`]. Writers return text that
+//! other checkers can read. Compression and file I/O are left to the caller.
 
 mod completion_check;
 mod edn_parser;
@@ -19,8 +19,17 @@ mod porcupine_json;
 mod raw_history;
 mod register_conversion;
 
+pub use edn_parser::Edn;
+pub use initial_values::{InitialValue, InitialValueError};
+pub use jepsen_writer::write as write_jepsen;
+pub use json_lines::write as write_json;
+pub use porcupine_json::write as write_porcupine;
+pub use raw_history::{RawHistory, RawOperation};
+
 use super::ColumnarHistory;
 use super::columnar::{InternTable, InternedValue, MAX_TIME_NS};
+use edn_parser::EdnReader;
+use json_lines::JsonSchema;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -56,10 +65,10 @@ pub struct FormatError {
 }
 
 impl FormatError {
-    fn new(line: usize, reason: impl Into<String>) -> FormatError {
+    fn new(line: usize, reason: impl fmt::Display) -> FormatError {
         FormatError {
             line,
-            reason: reason.into(),
+            reason: reason.to_string(),
         }
     }
 }
@@ -68,18 +77,19 @@ impl FormatError {
 pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
     let mut text = strip_byte_order_mark(text).trim_ascii_start();
     while text.starts_with(b";") {
-        text = text[text.iter().take_while(|byte| **byte != b'\n').count()..].trim_ascii_start();
+        let comment_length = text.iter().take_while(|byte| **byte != b'\n').count();
+        text = text[comment_length..].trim_ascii_start();
     }
+
     // Only the start of the input can identify EDN or JSON, because logs quote both. Skip the brackets that may enclose
     // a history.
     let first = text
         .iter()
         .position(|byte| !byte.is_ascii_whitespace() && !b"[(".contains(byte));
     let (format, is_certain) = match first.map(|at| &text[at..]) {
-        Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => (
-            Some(HistoryFormat::Json),
-            json_lines::JsonSchema::detect(text).is_some(),
-        ),
+        Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => {
+            (Some(HistoryFormat::Json), JsonSchema::detect(text).is_some())
+        }
         // A log may start with a map of test options.
         Some([b'{' | b'#', ..]) => (Some(HistoryFormat::Edn), event_parser::starts_with_event(text)),
         Some([b']' | b')' | b';', ..]) | None if matches!(text.first(), Some(b'[' | b'(')) => {
@@ -87,6 +97,7 @@ pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
         }
         _ => (None, false),
     };
+
     let is_log = !is_certain && text.split(|byte| *byte == b'\n').any(jepsen_log::is_log_line);
     if is_log { Some(HistoryFormat::Log) } else { format }
 }
@@ -113,17 +124,18 @@ pub enum HistoryFileContents {
 pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<HistoryFileContents, FormatError> {
     let unknown = "unrecognized format: expected JSON, Jepsen EDN, a Jepsen log or porcupine's key-value format";
     let text = strip_byte_order_mark(text);
+
     match format.or_else(|| detect_format(text)) {
-        Some(HistoryFormat::Json) => match json_lines::JsonSchema::detect(text) {
-            Some(json_lines::JsonSchema::Operations) => json_lines::read(text).map(HistoryFileContents::Register),
-            Some(json_lines::JsonSchema::Porcupine) => porcupine_json::read(text).map(HistoryFileContents::Register),
-            Some(json_lines::JsonSchema::Events) => event_parser::read(text, true).map(HistoryFileContents::Events),
+        Some(HistoryFormat::Json) => match JsonSchema::detect(text) {
+            Some(JsonSchema::Operations) => json_lines::read(text).map(HistoryFileContents::Register),
+            Some(JsonSchema::Porcupine) => porcupine_json::read(text).map(HistoryFileContents::Register),
+            Some(JsonSchema::Events) => event_parser::read(EdnReader::json(text)).map(HistoryFileContents::Events),
             None => Err(FormatError::new(
                 1,
                 "the JSON input contains neither events nor operations",
             )),
         },
-        Some(HistoryFormat::Edn) => event_parser::read(text, false).map(HistoryFileContents::Events),
+        Some(HistoryFormat::Edn) => event_parser::read(EdnReader::new(text)).map(HistoryFileContents::Events),
         Some(HistoryFormat::Log) => jepsen_log::read(text).map(HistoryFileContents::Events),
         None if text.trim_ascii().is_empty() => Err(FormatError::new(1, "the input is empty")),
         None => Err(FormatError::new(1, unknown)),
@@ -141,12 +153,8 @@ pub fn parse_register_history(text: &[u8], format: Option<HistoryFormat>) -> Res
     }
 }
 
-pub use edn_parser::Edn;
-pub use initial_values::{InitialValue, InitialValueError};
-pub use jepsen_writer::write as write_jepsen;
-pub use json_lines::write as write_json;
-pub use porcupine_json::write as write_porcupine;
-pub use raw_history::{RawHistory, RawOperation};
+/// The lowest ID of an interned key or client. A smaller number is its own ID.
+const FIRST_NAME_ID: u32 = 1 << 31;
 
 /// Assigns IDs to values, keys and clients. Small non-negative integers represent themselves, and everything else is
 /// interned.
@@ -170,25 +178,21 @@ impl Interner {
     /// Returns the ID of a key. A number below 2^31 is its own ID. All other keys are assigned IDs that count down from
     /// `u32::MAX`.
     fn key(&mut self, interned: InternedValue) -> u32 {
-        match literal_number(&interned) {
-            Some(number) if number < 1 << 31 => number as u32,
-            _ => {
-                let next = u32::MAX - self.keys.len() as u32;
-                *self.keys.entry(interned).or_insert(next)
-            }
+        if let Some(id) = literal_id(&interned) {
+            return id;
         }
+        let next = u32::MAX - self.keys.len() as u32;
+        *self.keys.entry(interned).or_insert(next)
     }
 
     /// Returns the ID of a client. A number below 2^31 is its own ID. All other clients are assigned IDs that count up
     /// from 2^31.
     fn client(&mut self, interned: InternedValue) -> u32 {
-        match literal_number(&interned) {
-            Some(number) if number < 1 << 31 => number as u32,
-            _ => {
-                let next = (1 << 31) + self.clients.len() as u32;
-                *self.clients.entry(interned).or_insert(next)
-            }
+        if let Some(id) = literal_id(&interned) {
+            return id;
         }
+        let next = FIRST_NAME_ID + self.clients.len() as u32;
+        *self.clients.entry(interned).or_insert(next)
     }
 
     fn into_table(self) -> InternTable {
@@ -198,6 +202,7 @@ impl Interner {
                 .map(|(interned, number)| (number, interned))
                 .collect()
         }
+
         InternTable {
             values: by_number(self.values),
             keys: by_number(self.keys),
@@ -212,6 +217,21 @@ fn literal_number(interned: &InternedValue) -> Option<u64> {
         InternedValue::Text(_) => None,
         InternedValue::Other(spelling) => InternTable::parse_number(spelling),
     }
+}
+
+/// Returns a key or client as an integer if it is small enough to be its own ID.
+fn literal_id(interned: &InternedValue) -> Option<u32> {
+    let id = u32::try_from(literal_number(interned)?).ok()?;
+    (id < FIRST_NAME_ID).then_some(id)
+}
+
+/// Formats the entry of `table` for `id`, or the number itself if it is not interned.
+fn format_id<N: Ord + ToString>(
+    table: &BTreeMap<N, InternedValue>,
+    id: N,
+    format_interned: fn(&InternedValue) -> String,
+) -> String {
+    table.get(&id).map_or_else(|| id.to_string(), format_interned)
 }
 
 /// Rejects timestamps that are too large for safe arithmetic.
@@ -231,10 +251,13 @@ fn sort_by_invocation(columns: ColumnarHistory) -> ColumnarHistory {
     if (1..columns.len()).all(|at| sort_key(at - 1) <= sort_key(at)) {
         return columns;
     }
+
     let mut order: Vec<usize> = (0..columns.len()).collect();
     order.sort_by_key(|at| sort_key(*at));
+
     let mut sorted: ColumnarHistory = order.into_iter().map(|at| columns.row(at)).collect();
-    (sorted.interned, sorted.nemesis_events) = (columns.interned, columns.nemesis_events);
+    sorted.interned = columns.interned;
+    sorted.nemesis_events = columns.nemesis_events;
     sorted
 }
 

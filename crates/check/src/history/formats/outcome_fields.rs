@@ -14,6 +14,7 @@ pub(super) fn reports_success(name: &str, value: &Edn) -> Option<bool> {
             .name()
             .is_some_and(|word| matches!(&*normalize(word), "ok" | "success" | "none"))
     };
+
     match &*normalize(name) {
         "ok" | "success" | "succeeded" | "applied" | "committed" | "swapped" => {
             Some(is_ok() || matches!(value, Edn::Nil | Edn::Bool(true) | Edn::Integer(1)))
@@ -46,24 +47,37 @@ pub(super) fn describes_failure(value: &Edn) -> bool {
     }
 }
 
-/// Returns the error message for a field that contradicts an acknowledgement, or `None` if the field does not.
-///
-/// `is_absent` is set if the operation returned nil, which is consistent with an error such as `:not-found`.
-pub(super) fn find_contradiction(name: &str, value: &Edn, is_absent: bool) -> Option<String> {
-    if reports_success(name, value) != Some(false) {
-        return None;
+/// A field that contradicts the acknowledgement of its operation.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this operation is recorded as acknowledged, but its `{name}` is {}; record it as failed if it certainly had no \
+     effect, as indeterminate if it may have had one, and otherwise remove `{name}`",
+    .value.abbreviate()
+)]
+pub(super) struct ReportedFailure {
+    name: String,
+    value: Edn,
+}
+
+impl ReportedFailure {
+    /// Returns `true` for an error such as `:not-found`, which is consistent with an operation that returned nil.
+    pub(super) fn is_missing_key(&self) -> bool {
+        let text = normalize(&self.value.to_edn_string());
+        ["notfound", "nokey", "notexist"]
+            .iter()
+            .any(|error| text.contains(error))
     }
-    let text = normalize(&value.to_edn_string());
-    let is_missing_key = ["notfound", "nokey", "notexist"]
-        .iter()
-        .any(|error| text.contains(error));
-    (!(is_absent && is_missing_key)).then(|| {
-        format!(
-            "this operation is recorded as acknowledged, but its `{name}` is {}; record it as failed if it \
-             certainly had no effect, as indeterminate if it may have had one, and otherwise remove `{name}`",
-            value.abbreviate()
-        )
-    })
+}
+
+/// Checks that a field of an acknowledged operation does not report a failure.
+pub(super) fn check_no_failure(name: &str, value: &Edn) -> Result<(), ReportedFailure> {
+    if reports_success(name, value) == Some(false) {
+        return Err(ReportedFailure {
+            name: name.to_owned(),
+            value: value.clone(),
+        });
+    }
+    Ok(())
 }
 
 /// An error that reports the state of a key, with the name and meaning that Maelstrom gives it.

@@ -10,64 +10,108 @@
 //! omitted.
 
 use super::edn_parser::{Edn, EdnReader};
-use super::outcome_fields::{find_contradiction, reports_success};
-use super::{FormatError, Interner, check_time, sort_by_invocation};
+use super::outcome_fields::{ReportedFailure, check_no_failure, reports_success};
+use super::{FIRST_NAME_ID, FormatError, Interner, check_time, sort_by_invocation};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, OperationRow, RegisterCall};
 use serde_json::json;
 use std::fmt::Write;
 
+// The values of `op`.
+const GET: i64 = 0;
+const PUT: i64 = 1;
+const CAS: i64 = 2;
+const DELETE: i64 = 3;
+const APPEND: i64 = 4;
+
 /// Formats a history as a JSON array of porcupine operations, one per line.
 pub fn write(columns: &ColumnarHistory) -> String {
-    let value = |value: Option<u64>| value.map(|value| columns.format_value(value));
     let mut text = String::from("[");
     let rows = columns.rows().filter(|row| row.completion != CompletionType::Fail);
     for (index, row) in rows.enumerate() {
-        let (op, new, expected, mut output) = match row.call {
-            RegisterCall::Get(out) => (0, None, None, json!({"value": value(out), "ok": true})),
-            RegisterCall::Put(new) => (1, value(Some(new)), None, json!({"value": null, "ok": true})),
-            RegisterCall::Cas { expected, new } => (
-                2,
-                value(Some(new)),
-                value(expected),
-                json!({"value": value(expected), "ok": true}),
-            ),
-            RegisterCall::CasMismatch { expected, new, found } => {
-                let output = found.map_or(
-                    json!({"ok": false}),
-                    |found| json!({"value": value(found), "ok": false}),
-                );
-                (2, value(Some(new)), value(expected), output)
-            }
-            RegisterCall::Delete => (3, None, None, json!({"value": null, "ok": true})),
-            RegisterCall::DeleteWithResult { found } => {
-                (3, None, None, json!({"value": null, "ok": found, "found": found}))
-            }
-            RegisterCall::Append(new) => (4, value(Some(new)), None, json!({"value": null, "ok": true})),
-        };
-        output["unknown"] = json!(row.completion == CompletionType::Info);
-        let OperationRow {
-            client,
-            start_ns,
-            end_ns,
-            ..
-        } = row;
         let operation = json!({
-            "ClientId": client,
-            "Input": {"op": op, "key": columns.format_key(row.key), "value": new, "expected": expected},
-            "Call": start_ns,
-            "Output": output,
-            "Return": end_ns.min(i64::MAX as u64),
+            "ClientId": row.client,
+            "Input": format_input(columns, &row),
+            "Call": row.start_ns,
+            "Output": format_output(columns, &row),
+            "Return": row.end_ns.min(i64::MAX as u64),
         });
-        let _ = write!(text, "{}{operation}", if index == 0 { "\n" } else { ",\n" });
+        let separator = if index == 0 { "\n" } else { ",\n" };
+        let _ = write!(text, "{separator}{operation}");
     }
     text.push_str("\n]\n");
     text
 }
 
+fn format_input(columns: &ColumnarHistory, row: &OperationRow) -> serde_json::Value {
+    let value = |value: Option<u64>| value.map(|value| columns.format_value(value));
+    let key = columns.format_key(row.key);
+    let input = |op, new, expected| json!({"op": op, "key": key, "value": value(new), "expected": value(expected)});
+
+    match row.call {
+        RegisterCall::Get(_) => input(GET, None, None),
+        RegisterCall::Put(new) => input(PUT, Some(new), None),
+        RegisterCall::Cas { expected, new } | RegisterCall::CasMismatch { expected, new, .. } => {
+            input(CAS, Some(new), expected)
+        }
+        RegisterCall::Delete | RegisterCall::DeleteWithResult { .. } => input(DELETE, None, None),
+        RegisterCall::Append(new) => input(APPEND, Some(new), None),
+    }
+}
+
+fn format_output(columns: &ColumnarHistory, row: &OperationRow) -> serde_json::Value {
+    let value = |value: Option<u64>| value.map(|value| columns.format_value(value));
+    let mut output = match row.call {
+        RegisterCall::Get(out) => json!({"value": value(out), "ok": true}),
+        RegisterCall::Put(_) | RegisterCall::Delete | RegisterCall::Append(_) => json!({"value": null, "ok": true}),
+        RegisterCall::Cas { expected, .. } => json!({"value": value(expected), "ok": true}),
+        RegisterCall::CasMismatch { found: Some(found), .. } => json!({"value": value(found), "ok": false}),
+        RegisterCall::CasMismatch { found: None, .. } => json!({"ok": false}),
+        RegisterCall::DeleteWithResult { found } => json!({"value": null, "ok": found, "found": found}),
+    };
+
+    output["unknown"] = json!(row.completion == CompletionType::Info);
+    output
+}
+
+/// The reason that a value is not a valid operation. A string is the name of a field.
+#[derive(Debug, thiserror::Error)]
+enum OperationError {
+    #[error(
+        "unsupported porcupine `Input`: only the format written by `schism export` can be read; convert the \
+         operations to events or to JSON Lines"
+    )]
+    UnsupportedInput,
+    #[error("`{0}` is missing")]
+    Missing(&'static str),
+    #[error("`{0}` is missing in `Output`")]
+    MissingResult(&'static str),
+    #[error("`{0}` is negative")]
+    Negative(&'static str),
+    #[error("`{0}` must be an integer")]
+    NotAnInteger(&'static str),
+    #[error("`{0}` must be a string or null")]
+    InvalidValue(&'static str),
+    #[error("`key` must be a string")]
+    InvalidKey,
+    #[error("`op` must be 0 (get), 1 (put), 2 (cas), 3 (delete) or 4 (append)")]
+    InvalidOp,
+    #[error("`Output` must be an object")]
+    InvalidOutput,
+    #[error("`ok` must be true or false")]
+    InvalidOk,
+    #[error("`Return` {end_ns} is before `Call` {start_ns}")]
+    ReturnBeforeCall { start_ns: u64, end_ns: u64 },
+    #[error("`{0}` in `Output` cannot be checked; remove it if it does not affect the outcome")]
+    UnknownResult(String),
+    #[error(transparent)]
+    FailureInField(#[from] ReportedFailure),
+}
+
 /// Parses the output of [`write()`], either as one array or with one operation per line.
 pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
-    let (mut interner, mut columns) = (Interner::default(), ColumnarHistory::default());
+    let mut interner = Interner::default();
+    let mut columns = ColumnarHistory::default();
     EdnReader::json(text).for_each_value(|reader| {
         let line = reader.line;
         let operation = reader.read_value()?;
@@ -77,101 +121,43 @@ pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
         columns.push(row);
         Ok(())
     })?;
+
     columns.interned = interner.into_table();
     Ok(sort_by_invocation(columns))
 }
 
-fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<OperationRow, String> {
-    let require = |map: &Edn, field: &str| map.get(field).cloned().ok_or_else(|| format!("`{field}` is missing"));
-    let time = |field: &str| match require(operation, field)? {
-        Edn::Integer(time) => u64::try_from(time).map_err(|_| format!("`{field}` is negative")),
-        _ => Err(format!("`{field}` must be an integer")),
-    };
+fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<OperationRow, OperationError> {
     // Go's `porcupine.Event` has an application-defined `Value`.
     if operation.get("Kind").is_some() || operation.get("Input").is_some_and(|input| input.get("op").is_none()) {
-        return Err(
-            "unsupported porcupine `Input`: only the format written by `schism export` can be read; convert the \
-         operations to events or to JSON Lines"
-                .to_owned(),
-        );
+        return Err(OperationError::UnsupportedInput);
     }
-    let (input, output) = (require(operation, "Input")?, require(operation, "Output")?);
-    let key = match require(&input, "key")?
-        .name()
-        .map(|key| (key.strip_prefix('k').and_then(|key| key.parse().ok()), key))
-    {
-        Some((Some(number @ 0..0x8000_0000), _)) => number,
-        Some((_, key)) => interner.key(parse_interned(key)),
-        None => return Err("`key` must be a string".to_owned()),
-    };
-    let mut value = |map: &Edn, field: &str| match map.get(field) {
-        None | Some(Edn::Nil) => Ok(None),
-        Some(Edn::Text(text)) => Ok(Some(interner.value(parse_interned(text)))),
-        Some(_) => Err(format!("`{field}` must be a string or null")),
-    };
-    let new = value(&input, "value")?;
-    let written = new.ok_or("`value` is missing");
-    let ok = output.get("ok").map(|ok| *ok == Edn::Bool(true));
+
+    let input = require(operation, "Input")?;
+    let output = require(operation, "Output")?;
+    let key = parse_key(input, interner)?;
     let completion = if output.get("unknown") == Some(&Edn::Bool(true)) {
         CompletionType::Info
     } else {
         CompletionType::Ok
     };
-    // A missing result is not the same as a null result.
-    let require_output = |field: &str| match output.get(field) {
-        None if completion == CompletionType::Ok => Err(format!("`{field}` is missing in `Output`")),
-        _ => Ok(()),
-    };
-    let call = match require(&input, "op")? {
-        Edn::Integer(0) => {
-            require_output("value")?;
-            RegisterCall::Get(value(&output, "value")?)
-        }
-        Edn::Integer(1) => RegisterCall::Put(written?),
-        Edn::Integer(2) => {
-            require_output("ok")?;
-            require(&input, "expected")?;
-            let (expected, new) = (value(&input, "expected")?, written?);
-            match output.get("value") {
-                _ if ok == Some(true) || completion == CompletionType::Info => RegisterCall::Cas { expected, new },
-                None => RegisterCall::CasMismatch {
-                    expected,
-                    new,
-                    found: None,
-                },
-                Some(_) => RegisterCall::CasMismatch {
-                    expected,
-                    new,
-                    found: Some(value(&output, "value")?),
-                },
-            }
-        }
-        Edn::Integer(3) => output
-            .get("found")
-            .map_or(RegisterCall::Delete, |found| RegisterCall::DeleteWithResult {
-                found: *found == Edn::Bool(true),
-            }),
-        Edn::Integer(4) => RegisterCall::Append(written?),
-        _ => return Err("`op` must be 0 (get), 1 (put), 2 (cas), 3 (delete) or 4 (append)".to_owned()),
-    };
+    let call = parse_call(input, output, completion, interner)?;
     if completion == CompletionType::Ok {
-        check_output(&output, call)?;
+        check_output(output, call)?;
     }
+
     let client = match require(operation, "ClientId")? {
-        Edn::Integer(client @ 0..0x1_0000_0000) => client as u32,
+        &Edn::Integer(client @ 0..0x1_0000_0000) => client as u32,
         client => interner.client(client.to_interned()),
     };
-    let (start_ns, end_ns) = (
-        time("Call")?,
-        if completion == CompletionType::Info {
-            NEVER_NS
-        } else {
-            time("Return")?
-        },
-    );
+    let start_ns = parse_time(operation, "Call")?;
+    let end_ns = match completion {
+        CompletionType::Info => NEVER_NS,
+        _ => parse_time(operation, "Return")?,
+    };
     if end_ns < start_ns {
-        return Err(format!("`Return` {end_ns} is before `Call` {start_ns}"));
+        return Err(OperationError::ReturnBeforeCall { start_ns, end_ns });
     }
+
     Ok(OperationRow {
         id,
         client,
@@ -183,40 +169,122 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
     })
 }
 
+fn require<'a>(map: &'a Edn, field: &'static str) -> Result<&'a Edn, OperationError> {
+    map.get(field).ok_or(OperationError::Missing(field))
+}
+
+fn parse_time(operation: &Edn, field: &'static str) -> Result<u64, OperationError> {
+    match require(operation, field)? {
+        Edn::Integer(time) => u64::try_from(*time).map_err(|_| OperationError::Negative(field)),
+        _ => Err(OperationError::NotAnInteger(field)),
+    }
+}
+
+/// Parses a key, where `k7` is the number 7.
+fn parse_key(input: &Edn, interner: &mut Interner) -> Result<u32, OperationError> {
+    let name = require(input, "key")?.name().ok_or(OperationError::InvalidKey)?;
+    match name.strip_prefix('k').and_then(|digits| digits.parse().ok()) {
+        Some(number @ 0..FIRST_NAME_ID) => Ok(number),
+        _ => Ok(interner.key(parse_interned(name))),
+    }
+}
+
+fn parse_value(map: &Edn, field: &'static str, interner: &mut Interner) -> Result<Option<u64>, OperationError> {
+    match map.get(field) {
+        None | Some(Edn::Nil) => Ok(None),
+        Some(Edn::Text(text)) => Ok(Some(interner.value(parse_interned(text)))),
+        Some(_) => Err(OperationError::InvalidValue(field)),
+    }
+}
+
+fn parse_call(
+    input: &Edn,
+    output: &Edn,
+    completion: CompletionType,
+    interner: &mut Interner,
+) -> Result<RegisterCall, OperationError> {
+    let written = parse_value(input, "value", interner)?.ok_or(OperationError::Missing("value"));
+    // A missing result is not the same as a null result.
+    let require_result = |field| match output.get(field) {
+        None if completion == CompletionType::Ok => Err(OperationError::MissingResult(field)),
+        _ => Ok(()),
+    };
+
+    match require(input, "op")? {
+        Edn::Integer(GET) => {
+            require_result("value")?;
+            Ok(RegisterCall::Get(parse_value(output, "value", interner)?))
+        }
+        Edn::Integer(PUT) => Ok(RegisterCall::Put(written?)),
+        Edn::Integer(CAS) => {
+            require_result("ok")?;
+            require(input, "expected")?;
+            let expected = parse_value(input, "expected", interner)?;
+            let new = written?;
+            if output.get("ok") == Some(&Edn::Bool(true)) || completion == CompletionType::Info {
+                return Ok(RegisterCall::Cas { expected, new });
+            }
+
+            let found = match output.get("value") {
+                Some(_) => Some(parse_value(output, "value", interner)?),
+                None => None,
+            };
+            Ok(RegisterCall::CasMismatch { expected, new, found })
+        }
+        Edn::Integer(DELETE) => match output.get("found") {
+            Some(found) => Ok(RegisterCall::DeleteWithResult {
+                found: *found == Edn::Bool(true),
+            }),
+            None => Ok(RegisterCall::Delete),
+        },
+        Edn::Integer(APPEND) => Ok(RegisterCall::Append(written?)),
+        _ => Err(OperationError::InvalidOp),
+    }
+}
+
 /// Returns an error if the output of an acknowledged operation holds anything that `call` does not account for.
-fn check_output(output: &Edn, call: RegisterCall) -> Result<(), String> {
+fn check_output(output: &Edn, call: RegisterCall) -> Result<(), OperationError> {
     let fields = match output {
         Edn::Map(fields) => &fields[..],
         Edn::Nil => &[],
-        _ => return Err("`Output` must be an object".to_owned()),
+        _ => return Err(OperationError::InvalidOutput),
     };
     let is_absent = matches!(
         call,
         RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false }
     );
+
     for (name, value) in fields {
         let name = name.name().unwrap_or_default();
-        match (name, value, call) {
-            ("value", ..)
-            | (
-                "ok",
-                Edn::Bool(false),
-                RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { found: false },
-            )
-            | ("found", Edn::Bool(_), RegisterCall::DeleteWithResult { .. }) => {}
-            ("found", Edn::Bool(found), RegisterCall::Get(out)) if *found == out.is_some() => {}
-            ("ok", ..) if !matches!(value, Edn::Bool(_)) => return Err("`ok` must be true or false".to_owned()),
-            _ if reports_success(name, value).is_some() => {
-                find_contradiction(name, value, is_absent).map_or(Ok(()), Err)?;
-            }
-            _ => {
-                return Err(format!(
-                    "`{name}` in `Output` cannot be checked; remove it if it does not affect the outcome"
-                ));
-            }
+        if is_part_of_result(name, value, call) {
+            continue;
+        }
+        if name == "ok" && !matches!(value, Edn::Bool(_)) {
+            return Err(OperationError::InvalidOk);
+        }
+        if reports_success(name, value).is_none() {
+            return Err(OperationError::UnknownResult(name.to_owned()));
+        }
+
+        match check_no_failure(name, value) {
+            Err(failure) if is_absent && failure.is_missing_key() => {}
+            result => result?,
         }
     }
     Ok(())
+}
+
+/// Returns `true` if `call` accounts for this field of its output.
+fn is_part_of_result(name: &str, value: &Edn, call: RegisterCall) -> bool {
+    match (name, call) {
+        ("value", _) => true,
+        ("ok", RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { found: false }) => {
+            *value == Edn::Bool(false)
+        }
+        ("found", RegisterCall::DeleteWithResult { .. }) => matches!(value, Edn::Bool(_)),
+        ("found", RegisterCall::Get(out)) => *value == Edn::Bool(out.is_some()),
+        _ => false,
+    }
 }
 
 /// Parses a key or value that [`write()`] has formatted.

@@ -3,9 +3,9 @@
 //! All event-based formats share this layer, which pairs invocations with completions. Other modules interpret the
 //! operations; for example, `register_conversion` converts them to register operations.
 
-use super::completion_check::{UPDATE_OPS, find_mismatch};
+use super::completion_check::{UPDATE_OPS, check_completion};
 use super::edn_parser::Edn;
-use super::outcome_fields::{StateError, find_contradiction};
+use super::outcome_fields::{StateError, check_no_failure};
 use super::{FormatError, Interner, check_time};
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent};
 use std::borrow::Cow;
@@ -40,9 +40,10 @@ impl RawHistory {
 }
 
 pub(super) fn locate_error(error: FormatError, is_one_line: bool) -> FormatError {
-    match is_one_line {
-        true => FormatError::new(1, format!("event {}: {}", error.line, error.reason)),
-        false => error,
+    if is_one_line {
+        FormatError::new(1, format!("event {}: {}", error.line, error.reason))
+    } else {
+        error
     }
 }
 
@@ -83,13 +84,21 @@ impl RawOperation {
     }
 
     /// Records the operation's completion event.
-    fn complete(&mut self, kind: EventType, result: Edn, error: Option<Edn>, now_ns: u64) {
-        self.result = result;
-        (self.completion, self.end_ns, self.state_error) = match kind {
-            EventType::Ok => (CompletionType::Ok, now_ns, None),
-            EventType::Fail => (CompletionType::Fail, now_ns, error.as_ref().and_then(StateError::parse)),
-            EventType::Info | EventType::Invoke => (CompletionType::Info, NEVER_NS, None),
-        };
+    fn complete(&mut self, event: RawEvent<'_>, now_ns: u64) {
+        self.result = event.value.unwrap_or_default();
+        match event.kind {
+            EventType::Ok => {
+                self.completion = CompletionType::Ok;
+                self.end_ns = now_ns;
+            }
+            EventType::Fail => {
+                self.completion = CompletionType::Fail;
+                self.end_ns = now_ns;
+                self.state_error = event.failure.and_then(|(_, error)| StateError::parse(&error));
+            }
+            // A pending operation is already indeterminate.
+            EventType::Info | EventType::Invoke => {}
+        }
     }
 
     /// Returns `true` if this is a transaction with a micro-operation of the given name, such as `[[:send 1 7]]`.
@@ -135,6 +144,11 @@ impl EventType {
             _ => None,
         }
     }
+
+    /// Returns `true` if `word` is the name of an event type.
+    pub(crate) fn is_name(word: &[u8]) -> bool {
+        std::str::from_utf8(word).ok().and_then(EventType::parse).is_some()
+    }
 }
 
 /// The invocation or completion of an operation by a process.
@@ -157,6 +171,11 @@ impl RawEvent<'_> {
         self.process.keyword() == Some("nemesis")
     }
 
+    /// Creates an error that names the process, followed by `problem`.
+    fn process_error(&self, problem: &str) -> FormatError {
+        FormatError::new(self.line, format!("process {} {problem}", self.process.to_edn_string()))
+    }
+
     /// Treats a completion whose value is `:timed-out`, possibly after a key, as indeterminate regardless of its type.
     /// Returns an error if a client's `:ok` also reports a failure.
     fn normalize_outcome(self) -> Result<Self, FormatError> {
@@ -171,14 +190,18 @@ impl RawEvent<'_> {
                 ..self
             });
         }
-        let failure = self
-            .failure
-            .as_ref()
-            .filter(|_| self.kind == EventType::Ok && !self.is_nemesis());
-        match failure.and_then(|(name, value)| find_contradiction(name, value, payload == Some(&Edn::Nil))) {
-            Some(reason) => Err(FormatError::new(self.line, reason)),
-            None => Ok(self),
+
+        let is_acknowledgement = self.kind == EventType::Ok && !self.is_nemesis();
+        if is_acknowledgement
+            && let Some((name, value)) = &self.failure
+            && let Err(failure) = check_no_failure(name, value)
+        {
+            let explains_nil = payload == Some(&Edn::Nil) && failure.is_missing_key();
+            if !explains_nil {
+                return Err(FormatError::new(self.line, failure));
+            }
         }
+        Ok(self)
     }
 }
 
@@ -219,101 +242,91 @@ impl HistoryBuilder {
 
     /// Adds the next event.
     pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
-        let (is_nemesis, unit) = (event.is_nemesis(), self.history.location_unit());
-        let RawEvent {
-            line,
-            process,
-            kind,
-            f,
-            key,
-            value,
-            time_ns,
-            failure,
-        } = event.normalize_outcome()?;
-        let invalid = |reason: String| Err(FormatError::new(line, reason));
-        let after = self.last_ns.map_or(0, |last| last + 1);
-        let now_ns = check_time(line, time_ns.map_or(after, |time| time.max(after)))?;
-        let f = self.intern(&f);
-        if is_nemesis {
-            self.push_nemesis(f, &value.unwrap_or_default(), now_ns);
+        let event = event.normalize_outcome()?;
+        let earliest_ns = self.last_ns.map_or(0, |last| last + 1);
+        let now_ns = check_time(event.line, event.time_ns.unwrap_or(0).max(earliest_ns))?;
+        let f = self.intern(&event.f);
+        if event.is_nemesis() {
+            self.push_nemesis(f, &event.value.unwrap_or_default(), now_ns);
             return Ok(());
         }
-        if kind == EventType::Ok && value.is_none() && QUERY_OPS.contains(&&*f) {
-            return invalid(format!(
-                "the completion of this {f} has no value; use nil for an absent value"
-            ));
+
+        if event.kind == EventType::Ok && event.value.is_none() && QUERY_OPS.contains(&&*f) {
+            let reason = format!("the completion of this {f} has no value; use nil for an absent value");
+            return Err(FormatError::new(event.line, reason));
         }
+
         self.last_ns = Some(now_ns);
-        let process_name = process.clone();
-        let process = match process {
-            Edn::Integer(number @ 0..0x8000_0000) => number as u32,
+        let process = match &event.process {
+            &Edn::Integer(number @ 0..0x8000_0000) => number as u32,
             other => self.processes.client(other.to_interned()),
         };
-        let open = self.pending.remove(&process);
-        let at = open.unwrap_or(self.history.operations.len());
-        let value = self.track_value(at, value, open.is_none() && UPDATE_OPS.contains(&&*f));
-        let pending = open.map(|at| &mut self.history.operations[at]);
-        match (kind, pending) {
-            (EventType::Invoke, None) => {
-                let (argument, result, completion, start_ns, end_ns, state_error) =
-                    (value, Edn::Nil, CompletionType::Info, now_ns, NEVER_NS, None);
-                self.pending.insert(process, at);
-                let operation = RawOperation {
-                    line,
-                    process,
-                    f,
-                    key,
-                    argument,
-                    result,
-                    completion,
-                    start_ns,
-                    end_ns,
-                    state_error,
-                };
-                self.history.operations.push(operation);
-            }
-            (EventType::Invoke, Some(open)) => {
-                return invalid(format!(
-                    "process {} invokes an operation while its operation at {unit} {} is still pending",
-                    process_name.to_edn_string(),
-                    open.line
-                ));
-            }
-            (_, None) => {
-                return invalid(format!(
-                    "process {} completes an operation that it did not invoke; part of the history is missing",
-                    process_name.to_edn_string()
-                ));
-            }
-            (_, Some(open)) if open.f != f => {
-                return invalid(format!(
-                    "process {} completes :{f}, but invoked :{} at {unit} {}",
-                    process_name.to_edn_string(),
-                    open.f,
-                    open.line
-                ));
-            }
-            (_, Some(open)) if key.is_some() && open.key != key => {
-                return invalid(format!(
-                    "process {} completes an operation whose key differs from that of its invocation at {unit} {}",
-                    process_name.to_edn_string(),
-                    open.line
-                ));
-            }
-            (_, Some(open)) => open.complete(kind, value, failure.map(|(_, error)| error), now_ns),
+        match event.kind {
+            EventType::Invoke => self.push_invocation(event, process, f, now_ns),
+            _ => self.push_completion(event, process, now_ns),
         }
+    }
+
+    /// Starts an operation, which is indeterminate until it completes.
+    fn push_invocation(
+        &mut self,
+        event: RawEvent<'_>,
+        process: u32,
+        f: Arc<str>,
+        now_ns: u64,
+    ) -> Result<(), FormatError> {
+        let at = self.history.operations.len();
+        let earlier = self.pending.insert(process, at);
+        if let Some(earlier) = earlier {
+            let unit = self.history.location_unit();
+            let line = self.history.operations[earlier].line;
+            let problem = format!("invokes an operation while its operation at {unit} {line} is still pending");
+            return Err(event.process_error(&problem));
+        }
+
+        if event.value.is_none() && UPDATE_OPS.contains(&&*f) {
+            self.missing_values.insert(at);
+        }
+        self.history.operations.push(RawOperation {
+            line: event.line,
+            process,
+            f,
+            key: event.key,
+            argument: event.value.unwrap_or_default(),
+            result: Edn::Nil,
+            completion: CompletionType::Info,
+            start_ns: now_ns,
+            end_ns: NEVER_NS,
+            state_error: None,
+        });
         Ok(())
     }
 
-    /// Returns `value`, or nil if it is missing, and tracks whether the operation at index `at` still needs a value. If
-    /// `value` is missing and `is_required` is set, a later event must supply the value.
-    fn track_value(&mut self, at: usize, value: Option<Edn>, is_required: bool) -> Edn {
-        if value.is_some() {
-            self.missing_values.remove(&at);
-        } else if is_required {
-            self.missing_values.insert(at);
+    /// Completes the pending operation of `process`, which must have the name and key of `event`.
+    fn push_completion(&mut self, event: RawEvent<'_>, process: u32, now_ns: u64) -> Result<(), FormatError> {
+        let Some(at) = self.pending.remove(&process) else {
+            let problem = "completes an operation that it did not invoke; part of the history is missing";
+            return Err(event.process_error(problem));
+        };
+
+        let unit = self.history.location_unit();
+        let operation = &mut self.history.operations[at];
+        let line = operation.line;
+        if *operation.f != *event.f {
+            let problem = format!("completes :{}, but invoked :{} at {unit} {line}", event.f, operation.f);
+            return Err(event.process_error(&problem));
         }
-        value.unwrap_or_default()
+        if event.key.is_some() && operation.key != event.key {
+            let problem =
+                format!("completes an operation whose key differs from that of its invocation at {unit} {line}");
+            return Err(event.process_error(&problem));
+        }
+
+        if event.value.is_some() {
+            self.missing_values.remove(&at);
+        }
+        operation.complete(event, now_ns);
+        Ok(())
     }
 
     /// Returns `true` if `f` is a well-known operation name or has occurred in an earlier event.
@@ -326,47 +339,42 @@ impl HistoryBuilder {
 
     /// Returns the history. Operations that are still pending are indeterminate.
     pub(crate) fn finish(mut self) -> Result<RawHistory, FormatError> {
-        if let Some(error) = self
-            .history
-            .operations
-            .iter()
-            .find_map(RawOperation::unsupported_workload_error)
-        {
-            return Err(error);
+        for operation in &self.history.operations {
+            if let Some(error) = operation.unsupported_workload_error() {
+                return Err(error);
+            }
         }
-        if let Some(at) = self.missing_values.iter().next() {
+        if let Some(at) = self.missing_values.first() {
             let RawOperation { line, f, .. } = &self.history.operations[*at];
             return Err(FormatError::new(
                 *line,
                 format!("this {f} has no value in either its invocation or its completion"),
             ));
         }
+
         self.history.processes = self.processes.into_table().clients;
         let unit = self.history.location_unit();
         separate_keys(&mut self.history.operations, unit)?;
-        if self
-            .names
-            .iter()
-            .any(|name| ALIASES.iter().any(|(alias, _)| **name == **alias))
-        {
+
+        let is_alias = |name: &Arc<str>| ALIASES.iter().any(|(alias, _)| **name == **alias);
+        if self.names.iter().any(is_alias) {
             let is_sum = |inc: &RawOperation| {
                 inc.f.starts_with("inc") && inc.argument == Edn::Nil && matches!(inc.result, Edn::Integer(_))
             };
             self.history.returns_totals = self.history.operations.iter().any(is_sum);
-            self.history.operations.iter_mut().for_each(canonicalize);
-        }
-        for RawOperation {
-            line,
-            f,
-            argument,
-            result,
-            completion,
-            ..
-        } in &self.history.operations
-        {
-            if let Some(reason) = find_mismatch(f, argument, result, *completion) {
-                return Err(FormatError::new(*line, reason));
+            for operation in &mut self.history.operations {
+                canonicalize(operation);
             }
+        }
+
+        for operation in &self.history.operations {
+            check_completion(
+                &operation.f,
+                &operation.argument,
+                &operation.result,
+                operation.completion,
+            )
+            .map_err(|reason| FormatError::new(operation.line, reason))?;
         }
         Ok(self.history)
     }
@@ -382,9 +390,11 @@ impl HistoryBuilder {
 
     /// Records a nemesis event. A second event with the same name completes the action.
     fn push_nemesis(&mut self, f: Arc<str>, value: &Edn, at_ns: u64) {
-        if self.pending_nemesis.take().is_some_and(|pending| pending == f) {
+        let pending = self.pending_nemesis.take();
+        if pending.as_ref() == Some(&f) {
             return;
         }
+
         let name = match value {
             Edn::Nil => f.to_string(),
             value if value.is_collection() => f.to_string(),
@@ -411,7 +421,9 @@ fn canonicalize(operation: &mut RawOperation) {
     let Some((alias, name)) = ALIASES.iter().find(|(alias, _)| *operation.f == **alias) else {
         return;
     };
-    if *name == "add" && *alias != "broadcast" {
+
+    let is_inc_or_dec = *name == "add" && *alias != "broadcast";
+    if is_inc_or_dec {
         let sign = if alias.starts_with("dec") { -1 } else { 1 };
         let amount = match &operation.argument {
             Edn::Nil => Edn::Integer(sign),
@@ -424,75 +436,107 @@ fn canonicalize(operation: &mut RawOperation) {
         }
         operation.argument = amount;
     }
+
     operation.f = Arc::from(*name);
 }
 
 /// Splits the keys off the values if every operation has one. For example, `[7 nil]` is a read of key 7.
-///
-/// The value of a cas is always a pair, so it has a key only if its second element is also a pair.
 fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), FormatError> {
-    // Detect keys that are themselves vectors: `[[:row 3] nil]` is a query of the key `[:row 3]`.
-    let has_vector_key = |operation: &RawOperation| {
-        let is_open =
-            matches!(&operation.argument, Edn::Vector(pair) if matches!(pair[..], [Edn::Vector(_), Edn::Nil]));
-        is_open && (QUERY_OPS.contains(&&*operation.f) || ["acquire", "lock"].contains(&&*operation.f))
-    };
-    let has_vectors = operations.iter().any(has_vector_key);
-    let is_key = |value: &Edn| match value {
-        Edn::Vector(_) => has_vectors,
-        value => !value.is_collection() && *value != Edn::Nil,
-    };
-    let keyed = |operation: &RawOperation| match &operation.argument {
-        Edn::Vector(pair) if pair.len() == 2 && is_key(&pair[0]) && operation.key.is_none() => {
-            !matches!(&*operation.f, "cas" | "compare-and-set") || matches!(pair[1], Edn::Vector(_))
+    let syntax = KeySyntax::detect(operations);
+    let Some(unkeyed) = operations.iter().find(|operation| !syntax.is_keyed(operation)) else {
+        for operation in operations {
+            syntax.split_key(operation)?;
         }
-        _ => false,
+        return Ok(());
     };
-    if let Some(unkeyed) = operations.iter().find(|operation| !keyed(operation)) {
-        // A query of the form `[key nil]` occurs only in histories with keys.
-        let is_keyed_query = |operation: &&RawOperation| {
-            let is_open = matches!(&operation.argument, Edn::Vector(pair) if pair.last() == Some(&Edn::Nil));
-            is_open && keyed(operation) && QUERY_OPS.contains(&&*operation.f)
+
+    // A query of the form `[key nil]` occurs only in histories with keys.
+    let is_keyed_query = |operation: &&RawOperation| {
+        let is_open = matches!(&operation.argument, Edn::Vector(pair) if pair.last() == Some(&Edn::Nil));
+        is_open && syntax.is_keyed(operation) && QUERY_OPS.contains(&&*operation.f)
+    };
+    let Some(other) = operations.iter().find(is_keyed_query) else {
+        return Ok(());
+    };
+
+    let reason = format!(
+        "this {} has no key, but the {} at {unit} {} has one: {}; give every operation a key, or remove those without \
+         one",
+        unkeyed.f,
+        other.f,
+        other.line,
+        other.argument.to_edn_string()
+    );
+    Err(FormatError::new(unkeyed.line, reason))
+}
+
+/// The values that can be the key in a `[key value]` pair of one history.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum KeySyntax {
+    Scalars,
+    ScalarsAndVectors,
+}
+
+impl KeySyntax {
+    fn detect(operations: &[RawOperation]) -> KeySyntax {
+        // `[[:row 3] nil]` is a query of the key `[:row 3]`.
+        let has_vector_key = |operation: &RawOperation| {
+            let is_open =
+                matches!(&operation.argument, Edn::Vector(pair) if matches!(pair[..], [Edn::Vector(_), Edn::Nil]));
+            is_open && (QUERY_OPS.contains(&&*operation.f) || ["acquire", "lock"].contains(&&*operation.f))
         };
-        let Some(other) = operations.iter().find(is_keyed_query) else {
-            return Ok(());
-        };
-        let reason = format!(
-            "this {} has no key, but the {} at {unit} {} has one: {}; give every operation a key, or remove \
-             those without one",
-            unkeyed.f,
-            other.f,
-            other.line,
-            other.argument.to_edn_string()
-        );
-        return Err(FormatError::new(unkeyed.line, reason));
+
+        if operations.iter().any(has_vector_key) {
+            KeySyntax::ScalarsAndVectors
+        } else {
+            KeySyntax::Scalars
+        }
     }
-    for operation in operations {
+
+    fn is_key(self, value: &Edn) -> bool {
+        match value {
+            Edn::Vector(_) => self == KeySyntax::ScalarsAndVectors,
+            value => !value.is_collection() && *value != Edn::Nil,
+        }
+    }
+
+    /// Returns `true` if the argument of `operation` is a `[key value]` pair.
+    ///
+    /// The value of a cas is always a pair, so it has a key only if its second element is also a pair.
+    fn is_keyed(self, operation: &RawOperation) -> bool {
+        match &operation.argument {
+            Edn::Vector(pair) if pair.len() == 2 && self.is_key(&pair[0]) && operation.key.is_none() => {
+                !matches!(&*operation.f, "cas" | "compare-and-set") || matches!(pair[1], Edn::Vector(_))
+            }
+            _ => false,
+        }
+    }
+
+    /// Moves the key out of the `[key value]` argument of `operation`, and out of its result if that repeats the key.
+    fn split_key(self, operation: &mut RawOperation) -> Result<(), FormatError> {
         let Edn::Vector(argument) = std::mem::take(&mut operation.argument) else {
-            continue;
+            return Ok(());
         };
         let mut argument = argument.into_iter();
         operation.key = argument.next();
         operation.argument = argument.next().unwrap_or_default();
-        match &mut operation.result {
-            Edn::Vector(pair) if pair.len() == 2 && Some(&pair[0]) == operation.key.as_ref() => {
-                operation.result = pair.swap_remove(1);
-            }
-            // Other completions may hold an error, such as `[:timeout "n1"]`.
-            Edn::Vector(pair)
-                if pair.len() == 2
-                    && is_key(&pair[0])
-                    && (operation.completion == CompletionType::Ok
-                        || matches!(pair[0], Edn::Integer(_)) && pair[1] == operation.argument) =>
-            {
-                let (line, key) = (operation.line, pair[0].to_edn_string());
-                return Err(FormatError::new(
-                    line,
-                    format!("the operation invoked here has a different key, {key}, in its completion"),
-                ));
-            }
-            _ => {}
+
+        let pair = match &mut operation.result {
+            Edn::Vector(pair) if pair.len() == 2 => pair,
+            _ => return Ok(()),
+        };
+        if Some(&pair[0]) == operation.key.as_ref() {
+            operation.result = pair.swap_remove(1);
+            return Ok(());
         }
+
+        // A completion other than `:ok` may hold an error, such as `[:timeout "n1"]`.
+        let repeats_value = matches!(pair[0], Edn::Integer(_)) && pair[1] == operation.argument;
+        if self.is_key(&pair[0]) && (operation.completion == CompletionType::Ok || repeats_value) {
+            let key = pair[0].to_edn_string();
+            let reason = format!("the operation invoked here has a different key, {key}, in its completion");
+            return Err(FormatError::new(operation.line, reason));
+        }
+        Ok(())
     }
-    Ok(())
 }

@@ -24,20 +24,21 @@ impl RawHistory {
     }
 
     fn into_columns(self, assume_register: bool) -> Result<ColumnarHistory, FormatError> {
-        if !assume_register && let Some(reason) = find_ambiguity(&self) {
-            return Err(reason);
+        if !assume_register {
+            check_unambiguous(&self.operations)?;
         }
-        if let Some(error) = find_write_of_unknown_value(&self.operations) {
-            return Err(error);
+        if let Some(write) = find_write_of_unknown_value(&self.operations) {
+            return Err(FormatError::new(write.line, ConversionError::UnknownValue));
         }
+
         let mut interner = Interner::default();
         let mut columns = ColumnarHistory::with_capacity(self.operations.len());
         for (at, operation) in self.operations.into_iter().enumerate() {
-            let line = operation.line;
-            let invalid = |reason: String| FormatError::new(line, reason);
-            let id = u32::try_from(at).map_err(|_| invalid("more than 2^32 operations".to_owned()))?;
-            columns.push(to_row(id, &operation, &mut interner).map_err(invalid)?);
+            let row =
+                to_row(at, &operation, &mut interner).map_err(|reason| FormatError::new(operation.line, reason))?;
+            columns.push(row);
         }
+
         columns.interned = InternTable {
             clients: self.processes,
             ..interner.into_table()
@@ -45,6 +46,43 @@ impl RawHistory {
         columns.nemesis_events = self.nemesis_events;
         Ok(columns)
     }
+}
+
+/// The reason that an operation is not, or may not be, an operation on a register.
+#[derive(Debug, thiserror::Error)]
+enum ConversionError {
+    #[error("more than 2^32 operations")]
+    TooManyOperations,
+    #[error("{}", unknown_op_message(.f))]
+    UnknownOp { f: String },
+    #[error("a value appended to a register must be a string")]
+    AppendOfNonString,
+    #[error("{}", invalid_cas_message(.0))]
+    InvalidCas(Edn),
+    #[error("a cas to nil is not supported")]
+    CasToNil,
+    #[error("the value of this indeterminate write is unknown, because this history reports values only on completion")]
+    UnknownValue,
+
+    // The history could belong to another model.
+    #[error(":f :{f} without a key could belong to a register or a queue; choose one with --model")]
+    AmbiguousName { f: String },
+    #[error("a value appended to a register must be a string; choose a model with --model")]
+    AmbiguousAppend,
+    #[error("{}", ambiguous_collection_message(.0))]
+    AmbiguousCollection(Edn),
+    #[error(
+        "an append of {} returned {}, but a register would not return that value; choose a model with --model",
+        .argument.abbreviate(),
+        .response.abbreviate()
+    )]
+    AmbiguousResponse { argument: Edn, response: Edn },
+    #[error(
+        "{} is read but nothing is ever written, so this could be a register, a counter or another model; choose one \
+         with --model",
+        .value.abbreviate()
+    )]
+    AmbiguousRead { value: Edn },
 }
 
 /// The kind of a register operation.
@@ -68,69 +106,77 @@ impl RegisterOpKind {
             _ => return None,
         })
     }
+
+    fn from_operation(operation: &RawOperation) -> Result<RegisterOpKind, ConversionError> {
+        let f = &operation.f;
+        RegisterOpKind::parse(f).ok_or_else(|| ConversionError::UnknownOp { f: f.to_string() })
+    }
 }
 
-fn to_row(id: u32, operation: &RawOperation, interner: &mut Interner) -> Result<OperationRow, String> {
-    let RawOperation {
-        process,
-        mut completion,
-        start_ns,
-        end_ns,
-        ref f,
-        ref key,
-        ref result,
-        ..
-    } = *operation;
-    let kind = RegisterOpKind::parse(f).ok_or_else(|| unknown_op_message(f))?;
-    let mut number = |value: &Edn| match value {
-        Edn::Nil => None,
-        Edn::Integer(number @ 0..) => Some(*number as u64),
-        value => Some(interner.value(value.to_interned())),
-    };
-    let request = operation.update_value();
-    let call = match kind {
-        RegisterOpKind::Read if completion == CompletionType::Ok => RegisterCall::Get(number(result)),
-        RegisterOpKind::Read => RegisterCall::Get(None),
-        RegisterOpKind::Write => number(request).map_or(RegisterCall::Delete, RegisterCall::Put),
-        RegisterOpKind::Append if !matches!(request, Edn::Nil | Edn::Text(_)) => {
-            return Err("a value appended to a register must be a string".to_owned());
-        }
+fn to_row(at: usize, operation: &RawOperation, interner: &mut Interner) -> Result<OperationRow, ConversionError> {
+    let id = u32::try_from(at).map_err(|_| ConversionError::TooManyOperations)?;
+    let kind = RegisterOpKind::from_operation(operation)?;
+    let mut call = to_call(kind, operation, interner)?;
+
+    let mut completion = operation.completion;
+    if let Some(observation) = operation.state_error.and_then(|error| to_observation(call, error)) {
+        call = observation;
+        completion = CompletionType::Ok;
+    } else if kind == RegisterOpKind::Append && *operation.update_value() == Edn::Nil {
         // Appending nil has no effect.
-        RegisterOpKind::Append if *request == Edn::Nil => {
-            completion = CompletionType::Fail;
-            RegisterCall::Get(None)
-        }
-        RegisterOpKind::Append => number(request).map_or(RegisterCall::Get(None), RegisterCall::Append),
-        RegisterOpKind::Delete => RegisterCall::Delete,
-        RegisterOpKind::Cas => {
-            let Edn::Vector(pair) = request else {
-                return Err(invalid_cas_message(request));
-            };
-            let [expected, new] = &pair[..] else {
-                return Err(invalid_cas_message(request));
-            };
-            let (expected, new) = (number(expected), number(new).ok_or("a cas to nil is not supported")?);
-            RegisterCall::Cas { expected, new }
-        }
-    };
-    let (call, completion) = match operation.state_error.and_then(|error| to_observation(call, error)) {
-        Some(observation) => (observation, CompletionType::Ok),
-        None => (call, completion),
-    };
-    let key = match key {
+        completion = CompletionType::Fail;
+    }
+
+    let key = match &operation.key {
         None => 0,
         Some(Edn::Integer(key @ 0..0x8000_0000)) => *key as u32,
         Some(key) => interner.key(key.to_interned()),
     };
     Ok(OperationRow {
         id,
-        client: process,
+        client: operation.process,
         key,
         call,
-        start_ns,
-        end_ns,
+        start_ns: operation.start_ns,
+        end_ns: operation.end_ns,
         completion,
     })
+}
+
+/// Returns the call of `operation`, and interns its values.
+fn to_call(
+    kind: RegisterOpKind,
+    operation: &RawOperation,
+    interner: &mut Interner,
+) -> Result<RegisterCall, ConversionError> {
+    let mut number = |value: &Edn| match value {
+        Edn::Nil => None,
+        Edn::Integer(number @ 0..) => Some(*number as u64),
+        value => Some(interner.value(value.to_interned())),
+    };
+
+    let request = operation.update_value();
+    let call = match kind {
+        RegisterOpKind::Read if operation.completion == CompletionType::Ok => {
+            RegisterCall::Get(number(&operation.result))
+        }
+        RegisterOpKind::Read => RegisterCall::Get(None),
+        RegisterOpKind::Write => number(request).map_or(RegisterCall::Delete, RegisterCall::Put),
+        RegisterOpKind::Append if !matches!(request, Edn::Nil | Edn::Text(_)) => {
+            return Err(ConversionError::AppendOfNonString);
+        }
+        RegisterOpKind::Append => number(request).map_or(RegisterCall::Get(None), RegisterCall::Append),
+        RegisterOpKind::Delete => RegisterCall::Delete,
+        RegisterOpKind::Cas => match request {
+            Edn::Vector(pair) if pair.len() == 2 => {
+                let expected = number(&pair[0]);
+                let new = number(&pair[1]).ok_or(ConversionError::CasToNil)?;
+                RegisterCall::Cas { expected, new }
+            }
+            _ => return Err(ConversionError::InvalidCas(request.clone())),
+        },
+    };
+    Ok(call)
 }
 
 /// Returns what a failed call observed, or `None` if `error` does not apply to the call.
@@ -172,22 +218,22 @@ fn invalid_cas_message(value: &Edn) -> String {
     )
 }
 
-/// Returns an error for an indeterminate write whose value is unknown.
+/// Returns an indeterminate write whose value is unknown.
 ///
 /// This happens when clients choose values and report them only on completion. In other histories, a write of nil is a
 /// delete.
-fn find_write_of_unknown_value(operations: &[RawOperation]) -> Option<FormatError> {
+fn find_write_of_unknown_value(operations: &[RawOperation]) -> Option<&RawOperation> {
     let mut valueless = operations
         .iter()
         .filter(|write| write.argument == Edn::Nil && RegisterOpKind::parse(&write.f) == Some(RegisterOpKind::Write));
     let is_chosen = |write: &RawOperation| {
         write.completion == CompletionType::Ok && !matches!(write.result, Edn::Nil | Edn::Bool(_))
     };
-    valueless.clone().find(|write| is_chosen(write))?;
-    let indeterminate = valueless.find(|write| write.completion == CompletionType::Info && write.result == Edn::Nil)?;
-    let reason =
-        "the value of this indeterminate write is unknown, because this history reports values only on completion";
-    Some(FormatError::new(indeterminate.line, reason))
+    if !valueless.clone().any(is_chosen) {
+        return None;
+    }
+
+    valueless.find(|write| write.completion == CompletionType::Info && write.result == Edn::Nil)
 }
 
 fn unknown_op_message(f: &str) -> String {
@@ -206,81 +252,72 @@ fn unknown_op_message(f: &str) -> String {
     format!(":f :{f} is an operation of {object}, not of a register; use schism check with --model {model}")
 }
 
+fn ambiguous_collection_message(collection: &Edn) -> String {
+    let models = match collection {
+        Edn::Map(_) => "a bank, which needs Elle",
+        _ => "versioned-register, set",
+    };
+    let hint = match collection {
+        Edn::Vector(pair) if pair.len() == 2 => {
+            let key = pair[0].to_edn_string();
+            format!("; if {key} is a key, every operation needs one, and a read must be invoked with [{key} nil]")
+        }
+        _ => String::new(),
+    };
+
+    let value = collection.abbreviate();
+    format!("{value} could be the value of a register or of another model ({models}); choose one with --model{hint}")
+}
+
 /// Returns an error if the history could belong to a model other than a register.
-fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
-    let mut has_writes = false;
-    let mut first_read = None;
-    for operation in &history.operations {
-        let RawOperation {
-            line,
-            f,
-            argument,
-            result,
-            completion,
-            ..
-        } = operation;
-        let reason = |reason: String| Some(FormatError::new(*line, reason));
-        let Some(kind) = RegisterOpKind::parse(f) else {
-            return reason(unknown_op_message(f));
-        };
-        if matches!(&**f, "put" | "get") && operation.key.is_none() {
-            return reason(format!(
-                ":f :{f} without a key could belong to a register or a queue; choose one with --model"
-            ));
-        }
-        if kind == RegisterOpKind::Append && !matches!(argument, Edn::Nil | Edn::Text(_)) {
-            return reason("a value appended to a register must be a string; choose a model with --model".to_owned());
-        }
-        has_writes |= kind != RegisterOpKind::Read;
-        let response = if *completion == CompletionType::Ok {
-            result
-        } else {
-            &Edn::Nil
-        };
-        let collection = match (kind, argument) {
-            (RegisterOpKind::Cas, Edn::Vector(pair)) => pair.iter().find(|value| value.is_collection()),
-            (RegisterOpKind::Cas, _) => None,
-            _ => [argument, response].into_iter().find(|value| value.is_collection()),
-        };
-        if let Some(collection) = collection {
-            let pair = match collection {
-                Edn::Vector(pair) if pair.len() == 2 => format!(
-                    "; if {} is a key, every operation needs one, and a read must be invoked with [{} nil]",
-                    pair[0].to_edn_string(),
-                    pair[0].to_edn_string()
-                ),
-                _ => String::new(),
-            };
-            return reason(format!(
-                "{} could be the value of a register or of another model ({}); choose one with --model{pair}",
-                collection.abbreviate(),
-                if matches!(collection, Edn::Map(_)) {
-                    "a bank, which needs Elle"
-                } else {
-                    "versioned-register, set"
-                },
-            ));
-        }
-        let echoes = [&Edn::Nil, argument, &Edn::Bool(true)].contains(&response) || *argument == Edn::Nil;
-        match kind {
-            RegisterOpKind::Read if *response != Edn::Nil => first_read = first_read.or(Some(operation)),
-            RegisterOpKind::Append if !echoes && response.name().is_none() => {
-                return reason(format!(
-                    "an append of {} returned {}, but a register would not return that value; choose a model with \
-                     --model",
-                    argument.abbreviate(),
-                    response.abbreviate()
-                ));
-            }
-            _ => {}
-        }
+fn check_unambiguous(operations: &[RawOperation]) -> Result<(), FormatError> {
+    for operation in operations {
+        check_operation(operation).map_err(|reason| FormatError::new(operation.line, reason))?;
     }
+
     // A value that is never written could also belong to a counter.
-    let read = first_read.filter(|read| !has_writes && read.key.is_none())?;
-    let reason = format!(
-        "{} is read but nothing is ever written, so this could be a register, a counter or another model; choose \
-         one with --model",
-        read.result.abbreviate()
-    );
-    Some(FormatError::new(read.line, reason))
+    let is_read = |operation: &RawOperation| RegisterOpKind::parse(&operation.f) == Some(RegisterOpKind::Read);
+    let returns_value = |read: &&RawOperation| read.completion == CompletionType::Ok && read.result != Edn::Nil;
+    if operations.iter().all(is_read)
+        && let Some(read) = operations.iter().find(returns_value)
+        && read.key.is_none()
+    {
+        let value = read.result.clone();
+        return Err(FormatError::new(read.line, ConversionError::AmbiguousRead { value }));
+    }
+    Ok(())
+}
+
+/// Returns an error if `operation` alone suggests a model other than a register.
+fn check_operation(operation: &RawOperation) -> Result<(), ConversionError> {
+    let RawOperation { f, argument, .. } = operation;
+    let kind = RegisterOpKind::from_operation(operation)?;
+    if matches!(&**f, "put" | "get") && operation.key.is_none() {
+        return Err(ConversionError::AmbiguousName { f: f.to_string() });
+    }
+    if kind == RegisterOpKind::Append && !matches!(argument, Edn::Nil | Edn::Text(_)) {
+        return Err(ConversionError::AmbiguousAppend);
+    }
+
+    let response = match operation.completion {
+        CompletionType::Ok => &operation.result,
+        _ => &Edn::Nil,
+    };
+    let collection = match (kind, argument) {
+        (RegisterOpKind::Cas, Edn::Vector(pair)) => pair.iter().find(|value| value.is_collection()),
+        (RegisterOpKind::Cas, _) => None,
+        _ => [argument, response].into_iter().find(|value| value.is_collection()),
+    };
+    if let Some(collection) = collection {
+        return Err(ConversionError::AmbiguousCollection(collection.clone()));
+    }
+
+    let echoes = [&Edn::Nil, argument, &Edn::Bool(true)].contains(&response) || *argument == Edn::Nil;
+    if kind == RegisterOpKind::Append && !echoes && response.name().is_none() {
+        return Err(ConversionError::AmbiguousResponse {
+            argument: argument.clone(),
+            response: response.clone(),
+        });
+    }
+    Ok(())
 }

@@ -26,6 +26,12 @@ fn verdict(columns: &ColumnarHistory) -> Option<bool> {
     check_columns(columns, CheckOptions::default()).is_linearizable()
 }
 
+/// Parses a register history in any format.
+#[track_caller]
+fn parse(text: &str) -> ColumnarHistory {
+    parse_register_history(text.as_bytes(), None).unwrap()
+}
+
 fn raw(text: &str) -> super::RawHistory {
     let Ok(HistoryFileContents::Events(history)) = parse_history(text.as_bytes(), None) else {
         panic!("expected events: {text}")
@@ -40,25 +46,17 @@ fn register(text: &str) -> ColumnarHistory {
 
 fn assert_rejected(text: &str, line: usize, reason: &str) {
     let error = parse_register_history(text.as_bytes(), None).expect_err(text);
-    assert!(
-        error.line == line && error.reason.contains(reason),
-        "{text:?} was rejected with: {error}"
-    );
+    assert_eq!(error.line, line, "{text:?} was rejected with: {error}");
+    assert!(error.reason.contains(reason), "{text:?} was rejected with: {error}");
 }
 
 #[test]
 fn json_lines_round_trip() {
-    for (seed, mix) in [OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes]
-        .into_iter()
-        .enumerate()
-    {
-        let columns = generate_history(GeneratorConfig { mix, ..CONFIG }, seed as u64);
+    for (seed, mix) in (0..).zip([OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes]) {
+        let columns = generate_history(GeneratorConfig { mix, ..CONFIG }, seed);
         let text = write_json(&columns);
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
-        assert!(
-            parse_register_history(text.as_bytes(), None).unwrap() == columns,
-            "seed {seed}"
-        );
+        assert!(parse(&text) == columns, "seed {seed}");
     }
 }
 
@@ -70,7 +68,8 @@ fn json_lines_allow_strings_unknown_fields_and_any_field_order() {
         {"key":"x y","op":"append","val":"!","start":13,"end":14,"status":"ok","client":4}
         {"key":"x y","op":"get","out":"seventeen!","start":15,"end":16,"status":"ok","client":4}
     "#;
-    let columns = parse_register_history(text.as_bytes(), None).unwrap();
+
+    let columns = parse(text);
     assert_eq!(columns.format_key(columns.keys[0]), "x y");
     assert_eq!(verdict(&columns), Some(true));
 }
@@ -95,32 +94,36 @@ fn values_of_different_types_stay_distinct_in_every_format() {
         "\"\"",
     ];
     let events = literals.iter().map(|value| {
-        format!("{{:type :invoke, :f :write, :value {value}, :process 0}} {{:type :ok, :f :write, :value {value}, :process 0}}")
+        format!(
+            "{{:type :invoke, :f :write, :value {value}, :process 0}} \
+             {{:type :ok, :f :write, :value {value}, :process 0}}"
+        )
     });
     let columns = register(&events.collect::<Vec<_>>().join("\n"));
+
     let distinct = |columns: &ColumnarHistory| {
         let texts = columns.written.iter().map(|value| columns.format_value(*value));
         texts.collect::<std::collections::BTreeSet<_>>().len()
     };
     assert_eq!(distinct(&columns), literals.len());
+
     let json = parse_register_history(write_json(&columns).as_bytes(), Some(HistoryFormat::Json)).unwrap();
+    assert_eq!(distinct(&json), literals.len(), "{}", write_json(&columns));
+
     let edn = register(&write_jepsen(&columns));
-    assert_eq!(
-        (distinct(&json), distinct(&edn)),
-        (literals.len(), literals.len()),
-        "{}",
-        write_json(&columns)
-    );
+    assert_eq!(distinct(&edn), literals.len(), "{}", write_jepsen(&columns));
+}
+
+#[test]
+fn json_lines_distinguish_a_number_from_its_string() {
     let text = |value: &str| format!(r#"{{"key":{value},"op":"put","val":{value},"start":5,"end":9,"status":"ok"}}"#);
-    let two = parse_register_history(format!("{}\n{}", text("5"), text("\"5\"")).as_bytes(), None).unwrap();
-    assert!(two.keys[0] != two.keys[1] && two.written[0] != two.written[1]);
-    assert_eq!(
-        (
-            two.format_key(two.keys[0]).as_str(),
-            two.format_key(two.keys[1]).as_str()
-        ),
-        ("k5", "\"5\"")
-    );
+    let two = parse(&format!("{}\n{}", text("5"), text("\"5\"")));
+
+    assert_ne!(two.keys[0], two.keys[1]);
+    assert_ne!(two.written[0], two.written[1]);
+    assert_eq!(two.format_key(two.keys[0]), "k5");
+    assert_eq!(two.format_key(two.keys[1]), "\"5\"");
+
     assert_rejected(
         r#"{"key":1,"op":"append","val":5,"start":5,"end":9,"status":"ok"}"#,
         1,
@@ -132,7 +135,8 @@ fn values_of_different_types_stay_distinct_in_every_format() {
 fn malformed_json_lines_are_rejected_with_line_and_reason() {
     let good = r#"{"id":0,"client":2,"key":12,"op":"put","val":1,"start":0,"end":9,"status":"ok"}"#;
     let with = |from: &str, to: &str| format!("{good}\n\n{}\n", good.replace("\"id\":0", "\"id\":1").replace(from, to));
-    parse_register_history(with("", "").as_bytes(), None).unwrap();
+    parse(&with("", ""));
+
     assert_rejected(&with("\"id\":1", "\"id\":0"), 3, "the id 0 is used twice");
     assert_rejected(&with("\"val\":1,", ""), 3, "`val` is missing");
     assert_rejected(
@@ -149,6 +153,7 @@ fn malformed_json_lines_are_rejected_with_line_and_reason() {
     );
     assert_rejected(&with("\"put\"", "\"shove\""), 3, "`op` is \"shove\"");
     assert_rejected(&with("\"ok\"", "\"fine\""), 3, "`status` is \"fine\"");
+
     assert_rejected(
         &with("\"start\":0", "\"start\":-1"),
         3,
@@ -157,11 +162,13 @@ fn malformed_json_lines_are_rejected_with_line_and_reason() {
     assert_rejected(&with("\"start\":0", "\"start\":0.5"), 3, "an integer");
     assert_rejected(&with("\"end\":9", "\"end\":99999999999999999999"), 3, "2^64");
     assert_rejected(&with("\"end\":9", "\"end\":9999999999999999999"), 3, "146 years");
+
     assert_rejected(&with("}", ""), 3, "EOF while parsing an object");
     assert_rejected(&with("}", "} x"), 3, "column 81: trailing characters");
     assert_rejected(&with("\"val\":1", "\"val\":1,\"val\":2"), 3, "duplicate field `val`");
     assert_rejected(&format!("[{good}]"), 1, "jq -c '.[]'");
     assert_rejected(&good.replace("{", "{\n"), 1, "jq -c .");
+
     assert_rejected("", 1, "empty");
     assert_rejected("hello", 1, "unrecognized format");
 }
@@ -180,29 +187,20 @@ fn jepsen_events_with_and_without_independent_keys() {
         {:type :info, :f :write, :value 9, :process 3, :time 44, :error :timeout}
         {:type :invoke, :f :read, :value nil, :process 0, :time 50}
         {:type :ok, :f :read, :value 2, :process 0, :time 60}";
-    let columns = parse_register_history(plain.as_bytes(), None).unwrap();
+    let columns = parse(plain);
+
     let calls: Vec<(RegisterCall, CompletionType)> = columns.rows().map(|row| (row.call, row.completion)).collect();
+    let cas_from_1 = |new| RegisterCall::Cas { expected: Some(1), new };
     let expected = [
         (RegisterCall::Put(1), CompletionType::Ok),
-        (
-            RegisterCall::Cas {
-                expected: Some(1),
-                new: 2,
-            },
-            CompletionType::Ok,
-        ),
-        (
-            RegisterCall::Cas {
-                expected: Some(1),
-                new: 3,
-            },
-            CompletionType::Fail,
-        ),
+        (cas_from_1(2), CompletionType::Ok),
+        (cas_from_1(3), CompletionType::Fail),
         (RegisterCall::Put(9), CompletionType::Info),
         (RegisterCall::Get(Some(2)), CompletionType::Ok),
     ];
     assert_eq!(calls, expected);
-    assert_eq!((columns.starts[1], columns.ends[1]), (30, 40));
+    assert_eq!(columns.starts[1], 30);
+    assert_eq!(columns.ends[1], 40);
     assert_eq!(verdict(&columns), Some(true));
 
     let keyed = "[{:type :invoke, :f :write, :value [3 1], :process 0}
@@ -211,7 +209,8 @@ fn jepsen_events_with_and_without_independent_keys() {
         {:type :fail, :f :cas, :value [4 [1 2]], :process 0}
         {:type :invoke, :f :read, :value [3 nil], :process 0}
         {:type :ok, :f :read, :value [3 nil], :process 0}]";
-    let columns = parse_register_history(keyed.as_bytes(), None).unwrap();
+    let columns = parse(keyed);
+
     assert_eq!(columns.keys, [3, 4, 3]);
     // Key 3 was written, and then read as absent.
     assert_eq!(verdict(&columns), Some(false));
@@ -230,15 +229,18 @@ fn malformed_events_are_rejected_with_line_and_reason() {
         2,
         "but invoked :read at line 1",
     );
+
     assert_rejected(&format!("{invoke}\n{{:type"), 2, "end of input in the middle");
     assert_rejected("[17]", 1, "unrecognized format");
     assert_rejected(&format!("[{invoke}] 3"), 1, "unexpected input after");
+
     // Errors in single-line input are located by event number.
     assert_rejected(
         &format!("[{invoke} {invoke}]"),
         1,
         "event 2: process 0 invokes an operation while its operation at event 1 is still pending",
     );
+
     assert_rejected(&format!("{{:type {}", "[".repeat(1_000)), 1, "nested too deeply");
     assert_rejected("INFO jepsen.util - 1\t:ok\t:read\t3\n", 1, "did not invoke");
     assert_rejected("INFO jepsen.util - 1\t:invoke\t:scan\t3", 1, ":scan");
@@ -261,23 +263,20 @@ INFO  jepsen.util - 4\t:invoke\t:read\tnil
 INFO  jepsen.util - 4\t:ok\t:read\t3
 ";
     assert_eq!(detect_format(log.as_bytes()), Some(HistoryFormat::Log));
-    let columns = parse_register_history(log.as_bytes(), None).unwrap();
+
+    let columns = parse(log);
     assert_eq!(columns.row(1).completion, CompletionType::Fail);
     assert_eq!(columns.row(2).completion, CompletionType::Info);
     assert_eq!(columns.row(3).completion, CompletionType::Info);
     assert_eq!(verdict(&columns), Some(true));
+
     // A cas can fail for several reasons, so a failure reveals nothing about the value.
     let failed = log.replace("[4 1]", "[1 4]");
-    assert_eq!(
-        verdict(&parse_register_history(failed.as_bytes(), None).unwrap()),
-        Some(true)
-    );
+    assert_eq!(verdict(&parse(&failed)), Some(true));
+
     // Other keywords are values.
     let named = log.replace("\t3\n", "\t:c\n");
-    assert_eq!(
-        verdict(&parse_register_history(named.as_bytes(), None).unwrap()),
-        Some(false)
-    );
+    assert_eq!(verdict(&parse(&named)), Some(false));
 }
 
 #[test]
@@ -294,13 +293,11 @@ fn porcupine_text_supports_appends() {
 {:process 0, :type :invoke, :f :put, :key "1", :value "7"}
 {:process 0, :type :ok, :f :put, :key "1", :value "7"}
 "#;
-    let columns = parse_register_history(text.as_bytes(), None).unwrap();
+    let columns = parse(text);
     assert_eq!(verdict(&columns), Some(true));
+
     let lost_append = text.replace("x 2 0 yx 1 0 y", "x 2 0 y");
-    assert_eq!(
-        verdict(&parse_register_history(lost_append.as_bytes(), None).unwrap()),
-        Some(false)
-    );
+    assert_eq!(verdict(&parse(&lost_append)), Some(false));
 }
 
 #[test]
@@ -315,7 +312,8 @@ fn jepsen_round_trip_preserves_verdict() {
         );
         let text = write_jepsen(&columns);
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Edn));
-        let reparsed = parse_register_history(text.as_bytes(), None).unwrap();
+
+        let reparsed = parse(&text);
         assert_eq!(reparsed.len(), columns.len());
         assert_eq!(verdict(&reparsed), verdict(&columns), "seed {seed}");
         assert_eq!(verdict(&columns), Some(seed % 2 == 0), "seed {seed}");
@@ -335,14 +333,18 @@ fn porcupine_operations_are_json() {
         completion: CompletionType::Fail,
     };
     columns.push(failed);
+
     let operations: Vec<serde_json::Value> = serde_json::from_str(&write_porcupine(&columns)).unwrap();
     assert_eq!(operations.len(), 300);
+
     let unknown = columns.ends[..300].iter().filter(|end| **end == NEVER_NS).count();
     let last = operations
         .iter()
         .filter(|operation| operation["Return"] == i64::MAX)
         .count();
-    assert!(unknown > 0 && last == unknown);
+    assert!(unknown > 0);
+    assert_eq!(last, unknown);
+
     assert!(
         operations
             .iter()
@@ -353,6 +355,7 @@ fn porcupine_operations_are_json() {
 /// Generates input from fragments of valid histories.
 fn history_fragments() -> impl Strategy<Value = Vec<u8>> {
     let brackets = prop::sample::select("{ } [ ] ( ) # #_ #{ \" \\ , ;".split(' ').collect::<Vec<_>>());
+
     let pieces = prop::sample::select(vec![
         ":type ",
         ":invoke ",
@@ -401,13 +404,14 @@ fn history_fragments() -> impl Strategy<Value = Vec<u8>> {
         "0\t:invoke\t:write\t1\n",
         "0\t:ok\t:write\t1\n",
         "{\"type\":\"invoke\",\"f\":\"read\",\"process\":0}",
-        "{\"ClientId\":1,\"Input\":{\"op\":1,\"key\":\"k1\",\"value\":\"5\"},\"Call\":1,\"Output\":{},\"Return\":9}",
+        r#"{"ClientId":1,"Input":{"op":1,"key":"k1","value":"5"},"Call":1,"Output":{},"Return":9}"#,
         "{\"client\":1,\"key\":1,\"op\":\"put\",\"val\":1,\"start\":0,\"end\":9,\"status\":\"ok\"}\n",
         "{:type :invoke, :f :read, :value nil, :process 0}\n",
         "{:type :ok, :f :read, :value 3, :process 0}\n",
         "{:type :invoke, :f :cas, :value [1 2], :process 1}\n",
         "{:type :info, :f :cas, :value nil, :process 1}\n",
     ]);
+
     let raw = prop::collection::vec(any::<u8>(), 0..4);
     let pieces = prop_oneof![brackets, pieces];
     let piece = prop_oneof![9 => pieces.prop_map(|text| text.as_bytes().to_vec()), 1 => raw];
@@ -429,6 +433,7 @@ proptest! {
             if let Ok(columns) = columns {
                 let reparsed = parse_register_history(write_json(&columns).as_bytes(), Some(HistoryFormat::Json));
                 prop_assert!(reparsed.is_ok_and(|reparsed| verdict(&reparsed) == verdict(&columns)));
+
                 write_jepsen(&columns);
                 let reparsed = parse_register_history(write_porcupine(&columns).as_bytes(), None);
                 prop_assert!(reparsed.is_ok_and(|reparsed| verdict(&reparsed) == verdict(&columns)));

@@ -6,7 +6,10 @@ use super::parse_history;
 fn assert_parsed(text: &str, reason: &str) {
     match parse_history(text.as_bytes(), None) {
         Ok(_) => assert!(reason.is_empty(), "accepted: {text}"),
-        Err(error) => assert!(!reason.is_empty() && error.reason.contains(reason), "{text}\n{error}"),
+        Err(error) => {
+            assert!(!reason.is_empty(), "{text}\n{error}");
+            assert!(error.reason.contains(reason), "{text}\n{error}");
+        }
     }
 }
 
@@ -55,6 +58,7 @@ fn acknowledged_event_must_not_report_a_failure() {
         assert_parsed(&operation(f, argument, "ok", result), reason);
         assert_parsed(&operation(f, argument, "fail", result), "");
     }
+
     assert_parsed("0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\t:timeout\n", "`error`");
 }
 

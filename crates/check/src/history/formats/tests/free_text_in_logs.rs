@@ -52,6 +52,7 @@ fn messages_of_other_loggers_are_skipped() {
             assert_read_is_checked(&(logged(WRITE) + &entry(logger, message)), logged);
         }
     }
+
     assert_read_is_checked(&entry("jepsen.print", "0\t:invoke\t:write\t1"), logged);
     assert_read_is_checked(&entry("jepsen.util", "[ 1350 ] 0\t:invoke\t:write\t1"), logged);
 }
@@ -63,7 +64,9 @@ fn errors_may_span_several_lines() {
         "indeterminate: assertion failed\n{:process 0, :type :invoke, :f :write, :value 1}",
         "indeterminate: jepsen.util: timeout [\n\tat jepsen.util$timeout.invoke(util.clj:1)",
     ] {
-        let (invoke, info) = ("0\t:invoke\t:write\t1", format!("0\t:info\t:write\t1\t{error}"));
+        let invoke = "0\t:invoke\t:write\t1";
+        let info = format!("0\t:info\t:write\t1\t{error}");
+
         assert_read_is_checked(&format!("{invoke}\n{info}\n"), str::to_owned);
         assert_read_is_checked(&(entry("jepsen.util", invoke) + &entry("jepsen.util", &info)), logged);
     }
@@ -90,12 +93,8 @@ fn log_of_two_tests_is_rejected() {
 #[test]
 fn log_with_too_many_unclosed_brackets_is_rejected() {
     let log = logged(WRITE) + &"[\n".repeat(60) + &" ".repeat(2 << 20);
-    assert!(
-        parse_history(log.as_bytes(), None)
-            .unwrap_err()
-            .reason
-            .contains("never closed")
-    );
+    let error = parse_history(log.as_bytes(), None).unwrap_err();
+    assert!(error.reason.contains("never closed"));
 }
 
 #[test]

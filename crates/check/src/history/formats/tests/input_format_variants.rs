@@ -4,7 +4,7 @@ use super::{
     ColumnarHistory, CompletionType, HistoryFormat, InternedValue, NEVER_NS, RegisterCall, assert_rejected,
     detect_format, parse_history, parse_register_history, verdict,
 };
-use super::{raw, register, write_jepsen, write_json, write_porcupine};
+use super::{parse, raw, register, write_jepsen, write_json, write_porcupine};
 use crate::history::formats::Edn;
 
 /// A write of 1 and a read that returns 7.
@@ -45,9 +45,10 @@ fn logs_are_parsed_with_any_line_prefix() {
             lines("INFO jepsen.util - ", "\t")
         ),
     ];
+
     for text in formats {
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Log), "{text}");
-        let columns = parse_register_history(text.as_bytes(), None).unwrap();
+        let columns = parse(&text);
         let calls: Vec<RegisterCall> = columns.rows().map(|row| row.call).collect();
         assert_eq!(calls, [RegisterCall::Put(1), RegisterCall::Get(Some(7))], "{text}");
         assert_eq!(verdict(&columns), Some(false));
@@ -59,13 +60,11 @@ fn logs_are_parsed_with_any_line_prefix() {
 fn nemesis_events_are_parsed_from_logs() {
     for logger in ["jepsen.util ", "jepsen.util: ", "jepsen.util - "] {
         let nemesis = format!("INFO {logger}:nemesis\t:info\t:start\tnil\n");
-        let columns =
-            parse_register_history((nemesis + &lines(&format!("INFO {logger}"), "\t")).as_bytes(), None).unwrap();
-        assert_eq!(
-            (columns.len(), columns.nemesis_events.len(), verdict(&columns)),
-            (2, 1, Some(false)),
-            "{logger}"
-        );
+        let columns = parse(&(nemesis + &lines(&format!("INFO {logger}"), "\t")));
+
+        assert_eq!(columns.len(), 2, "{logger}");
+        assert_eq!(columns.nemesis_events.len(), 1, "{logger}");
+        assert_eq!(verdict(&columns), Some(false), "{logger}");
     }
 }
 
@@ -74,6 +73,7 @@ fn nemesis_events_are_parsed_from_logs() {
 fn possibly_truncated_result_is_rejected() {
     let log = lines("", "\t");
     assert_rejected(log.trim_end(), 4, "may be truncated");
+
     for complete in ["nil", "[7]", "\"7\"", "7\tnil"] {
         let log = log.replace("read\t7", &format!("read\t{complete}"));
         let history = parse_history(log.trim_end().as_bytes(), None);
@@ -81,11 +81,14 @@ fn possibly_truncated_result_is_rejected() {
     }
 }
 
-/// A valid log is followed by a read of the unwritten value 7. Skipping that line would hide the violation.
+/// Returns a log of four lines without a violation.
+fn valid_log() -> String {
+    lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t").replace('7', "1")
+}
+
 #[test]
-fn possible_event_is_never_skipped() {
-    let log = lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t").replace('7', "1");
-    let entry = "INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.";
+fn malformed_event_in_a_log_is_rejected() {
+    let log = valid_log();
     assert_rejected(
         &format!("{log}INFO jepsen.util 1\t:begin\t:read\tnil\n"),
         5,
@@ -98,11 +101,19 @@ fn possible_event_is_never_skipped() {
     );
     assert_rejected(&format!("{log}INFO jepsen.util 1\t:invoke\n"), 5, "operation's name");
     assert_rejected(&format!("{log}1 invoke read nil\n"), 5, "expected :invoke");
+}
+
+/// A valid log is followed by a read of the unwritten value 7. Skipping that line would hide the violation.
+#[test]
+fn possible_event_is_never_skipped() {
+    let log = valid_log();
+    let entry = "INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.";
     let read = "{:process 1, :type :ok, :f :read, :value 7}";
     let json = r#"{"process": 1, "type": "ok", "f": "read", "value": 7}"#;
     let json_line = r#"{"client":1,"key":0,"op":"get","out":7,"start":5,"end":6,"status":"ok"}"#;
     let porcupine =
         r#"[{"ClientId":0,"Input":{"op":0,"key":"x"},"Call":0,"Output":{"value":"7","ok":true},"Return":1}]"#;
+
     for event in [
         read.to_owned(),
         format!("  {read}"),
@@ -146,18 +157,23 @@ fn possible_event_is_never_skipped() {
     ] {
         let text = format!("{log}{event}\n");
         let error = parse_history(text.as_bytes(), None).expect_err(&text);
-        assert!(
-            error.line > 4 && error.reason.contains("a different format"),
-            "{text}{error}"
-        );
+        assert!(error.line > 4, "{text}{error}");
+        assert!(error.reason.contains("a different format"), "{text}{error}");
     }
+}
+
+#[test]
+fn input_that_only_resembles_a_history_is_rejected() {
     assert_rejected(&format!("{}hello\n", lines("", "\t")), 5, "expected an event");
+
     let logstash = |event: &str| format!("{{\"message\":\"{event}\",\"logger_name\":\"jepsen.util\"}}\n");
     assert_rejected(
         &EVENTS.map(|event| logstash(&event.replace(' ', "\\t"))).concat(),
         1,
         "jq -r",
     );
+
+    let log = valid_log();
     assert_rejected(
         &format!("{{:process 1, :type :invoke, :f :read, :value 7}}\n{log}"),
         2,
@@ -206,8 +222,10 @@ INFO [2024-01-05 10:11:12,345] main - jepsen.core (an open bracket
 {\"message\": \"Everything looks good\", \"logger_name\": \"jepsen.core\", \"level\": \"INFO\"}
 Analysis invalid! (\u{ff89}\u{ca5}\u{76ca}\u{ca5}\u{ff09}\u{ff89} \u{253b}\u{2501}\u{253b}
 ";
-    let columns = parse_register_history(format!("{others}{log}{results}").as_bytes(), None).unwrap();
-    assert_eq!((columns.len(), verdict(&columns)), (2, Some(false)));
+
+    let columns = parse(&format!("{others}{log}{results}"));
+    assert_eq!(columns.len(), 2);
+    assert_eq!(verdict(&columns), Some(false));
 }
 
 /// A missing value is not the same as nil, because a log may end in the middle of a line.
@@ -215,6 +233,7 @@ Analysis invalid! (\u{ff89}\u{ca5}\u{76ca}\u{ca5}\u{ff09}\u{ff89} \u{253b}\u{250
 fn completion_without_value_is_rejected() {
     let event = |kind: &str, f: &str, rest: &str| format!("{{:process 1, :type :{kind}, :f :{f}{rest}}}\n");
     let write = event("invoke", "write", ", :value 1") + &event("ok", "write", "");
+
     assert_rejected(
         &(write.clone() + &event("invoke", "read", "") + &event("ok", "read", "")),
         4,
@@ -235,29 +254,31 @@ fn completion_without_value_is_rejected() {
         2,
         "has no value",
     );
-    assert_eq!(
-        parse_register_history((write + &event("invoke", "read", "")).as_bytes(), None)
-            .unwrap()
-            .len(),
-        2
-    );
+
+    assert_eq!(parse(&(write + &event("invoke", "read", ""))).len(), 2);
+
     let json = r#"{"process":0,"type":"invoke","f":"read"} {"process":0,"type":"ok","f":"read","output":7}"#;
     assert_rejected(json, 1, "has no value");
+
     for prefix in ["", "INFO jepsen.util ", "INFO jepsen.util - "] {
         let log = lines(prefix, "\t");
         assert_rejected(log.trim_end().strip_suffix("\t7").unwrap(), 4, "has no value");
         assert_rejected(log.trim_end().strip_suffix('7').unwrap(), 4, "has no value");
     }
+}
+
+#[test]
+fn porcupine_output_without_result_is_rejected() {
     let porcupine = |op: u32, output: &str| {
-        format!(
-            "[{{\"ClientId\":0,\"Input\":{{\"op\":{op},\"key\":\"x\",\"value\":\"1\",\"expected\":null}},\"Call\":0,\"Output\":{output},\
-             \"Return\":1}}]"
-        )
+        let input = format!(r#"{{"op":{op},"key":"x","value":"1","expected":null}}"#);
+        format!(r#"[{{"ClientId":0,"Input":{input},"Call":0,"Output":{output},"Return":1}}]"#)
     };
+
     for output in ["{\"Value\":\"7\"}", "null", "{}"] {
         assert_rejected(&porcupine(0, output), 1, "`value` is missing");
         assert_rejected(&porcupine(2, output), 1, "`ok` is missing");
     }
+
     assert!(parse_register_history(porcupine(0, "{\"unknown\":true}").as_bytes(), None).is_ok());
     assert!(parse_register_history(porcupine(1, "{}").as_bytes(), None).is_ok());
 }
@@ -287,11 +308,13 @@ fn unreadable_clojure_objects_are_skipped() {
                jepsen.util - :nemesis\t:info\t:start\t{:a\n\
                jepsen.util - 0\t:invoke\t:write\t1\n\
                jepsen.util - 0\t:info\t:write\t1\t#<Exception refused {>\n";
-    let columns = parse_register_history(log.as_bytes(), None).unwrap();
-    assert_eq!((columns.len(), columns.nemesis_events.len()), (1, 1));
+    let columns = parse(log);
+    assert_eq!(columns.len(), 1);
+    assert_eq!(columns.nemesis_events.len(), 1);
+
     let event =
         "{:type :invoke, :f :write, :value 1, :process 0, :error #<Exception no [route>, :cause ##NaN, :at \\]}";
-    assert_eq!(parse_register_history(event.as_bytes(), None).unwrap().len(), 1);
+    assert_eq!(parse(event).len(), 1);
 }
 
 /// elle-cli reads JSON events, either in an array or one per line.
@@ -302,14 +325,16 @@ fn json_events_are_parsed_as_json() {
         {"process":"nemesis","type":"info","f":"crash","value":null},
         {"process":1,"type":"invoke","f":"read","value":null},
         {"process":1,"type":"ok","f":"read","value":"\u0031\ud83d\ude00"}"#;
+
     for text in [
         format!("[{events}]"),
         format!("[\n  {events}\n]\n"),
         events.replace("},", "}"),
     ] {
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
-        let columns = parse_register_history(text.as_bytes(), None).unwrap();
-        assert_eq!((columns.len(), columns.nemesis_events[0].name.as_str()), (2, "crash"));
+        let columns = parse(&text);
+        assert_eq!(columns.len(), 2);
+        assert_eq!(columns.nemesis_events[0].name, "crash");
         assert_eq!(
             columns.interned.values.values().next(),
             Some(&InternedValue::Text("1\u{1f600}".to_owned()))
@@ -327,45 +352,36 @@ fn any_process_other_than_nemesis_is_a_client() {
     text += &event("\"alice\"", ":type :ok, :f :write, :value 1");
     text += &event(":nemesis", ":type :info, :f :start, :value [:cut {\"n1\" #{\"n2\"}}]");
     text += &event(":bob", ":type :ok, :f :read, :value 2");
-    let columns = parse_register_history(text.as_bytes(), None).unwrap();
+
+    let columns = parse(&text);
+
     let clients: Vec<String> = columns
         .clients
         .iter()
         .map(|client| columns.format_client(*client))
         .collect();
     assert_eq!(clients, ["client alice", "client :bob", "client -1"]);
-    assert_eq!(
-        columns
-            .nemesis_events
-            .iter()
-            .map(|mark| mark.name.as_str())
-            .collect::<Vec<_>>(),
-        ["start :majority"]
-    );
+    assert_eq!(columns.nemesis_events.len(), 1);
+    assert_eq!(columns.nemesis_events[0].name, "start :majority");
     assert_eq!(verdict(&columns), Some(false));
+
     // Client names and nemesis events survive a round trip.
-    assert_eq!(
-        parse_register_history(write_json(&columns).as_bytes(), None)
-            .unwrap()
-            .interned
-            .clients,
-        columns.interned.clients
-    );
-    let reparsed = parse_register_history(write_jepsen(&columns).as_bytes(), None).unwrap();
-    assert_eq!(
-        (reparsed.interned.clients, reparsed.nemesis_events.len()),
-        (columns.interned.clients, 1)
-    );
+    assert_eq!(parse(&write_json(&columns)).interned.clients, columns.interned.clients);
+    let reparsed = parse(&write_jepsen(&columns));
+    assert_eq!(reparsed.interned.clients, columns.interned.clients);
+    assert_eq!(reparsed.nemesis_events.len(), 1);
 }
 
 #[test]
 fn ambiguous_history_is_not_checked_as_a_register() {
     let events = |f: &str, argument: &str, result: &str| {
         format!(
-            "{{:process 0, :type :invoke, :f {f}, :value {argument}}}\n{{:process 0, :type :ok, :f {f}, :value {result}}}\n"
+            "{{:process 0, :type :invoke, :f {f}, :value {argument}}}\n\
+             {{:process 0, :type :ok, :f {f}, :value {result}}}\n"
         )
     };
     let write = events(":write", "1", "1");
+
     for (text, line, model) in [
         (events(":enqueue", "1", "1"), 1, "--model queue"),
         (
@@ -381,14 +397,13 @@ fn ambiguous_history_is_not_checked_as_a_register() {
         (events(":put", "3", "3"), 1, "queue"),
         (events(":append", "3", "3"), 1, "a string"),
     ] {
-        let error = parse_register_history(text.as_bytes(), None).expect_err(&text);
-        assert!(
-            error.line == line && error.reason.contains("--model") && error.reason.contains(model),
-            "{text}{error}"
-        );
+        assert_rejected(&text, line, "--model");
+        assert_rejected(&text, line, model);
     }
+
     // An explicit choice of the register model is trusted.
     assert_eq!(verdict(&register(&events(":read", "nil", "5"))), Some(false));
+
     // For an unknown operation, the error suggests renaming it instead of choosing a model.
     assert_rejected(&events(":push", "3", "3"), 1, "rename it");
     assert_rejected(
@@ -407,11 +422,12 @@ fn operation_without_key_is_reported() {
         + &event("invoke", "read", "[7 nil]")
         + &event("ok", "read", "[7 1]");
     assert_eq!(raw(&keyed).operations[1].result, Edn::Integer(1));
-    for plain in ["nil", "5"] {
-        let f = if plain == "nil" { "read" } else { "write" };
+
+    for (f, plain) in [("read", "nil"), ("write", "5")] {
         let text = keyed.clone() + &event("invoke", f, plain) + &event("fail", f, plain);
         assert_rejected(&text, 5, "has no key, but the read at line 3 has one: [7 nil]");
     }
+
     assert_rejected(
         &keyed.replace("[7 nil]", "nil"),
         1,
@@ -427,6 +443,7 @@ fn write_value_may_come_from_the_completion() {
     let chosen = event(0, "invoke", "write", "nil") + &event(0, "ok", "write", "17");
     let read = event(2, "invoke", "read", "nil") + &event(2, "ok", "read", "17");
     assert_eq!(verdict(&register(&(chosen.clone() + &read))), Some(true));
+
     // The completion that would report the value is missing.
     let lost = event(1, "invoke", "write", "nil") + &event(1, "info", "write", "nil");
     assert_rejected(&(chosen + &lost + &read), 3, "this indeterminate write is unknown");
@@ -439,7 +456,8 @@ fn update_that_returns_false_is_rejected() {
         let event = |kind: &str, value: &str| format!("{{:process 0, :type :{kind}, :f :{f}, :value {value}}}\n");
         let text = event("invoke", argument) + &event("ok", "false");
         let error = parse_history(text.as_bytes(), None).expect_err(&text);
-        assert!(error.line == 1 && error.reason.contains("use :fail"), "{text}{error}");
+        assert_eq!(error.line, 1, "{text}{error}");
+        assert!(error.reason.contains("use :fail"), "{text}{error}");
     }
 }
 
@@ -454,19 +472,19 @@ fn raw_history_keeps_arguments_and_results() {
     let [dequeue, enqueue] = &history.operations[..] else {
         panic!("{history:?}")
     };
-    assert_eq!((&*dequeue.f, dequeue.line, dequeue.process), ("dequeue", 1, 3));
-    assert_eq!(
-        (dequeue.key.as_ref(), &dequeue.argument),
-        (Some(&Edn::Keyword("q".to_owned())), &Edn::Nil)
-    );
-    assert_eq!(
-        (&dequeue.result, dequeue.start_ns, dequeue.end_ns),
-        (&Edn::Integer(8), 5, 9)
-    );
-    assert_eq!(
-        (&enqueue.argument, enqueue.completion, enqueue.end_ns),
-        (&Edn::Integer(8), CompletionType::Info, NEVER_NS)
-    );
+
+    assert_eq!(&*dequeue.f, "dequeue");
+    assert_eq!(dequeue.line, 1);
+    assert_eq!(dequeue.process, 3);
+    assert_eq!(dequeue.key, Some(Edn::Keyword("q".to_owned())));
+    assert_eq!(dequeue.argument, Edn::Nil);
+    assert_eq!(dequeue.result, Edn::Integer(8));
+    assert_eq!(dequeue.start_ns, 5);
+    assert_eq!(dequeue.end_ns, 9);
+
+    assert_eq!(enqueue.argument, Edn::Integer(8));
+    assert_eq!(enqueue.completion, CompletionType::Info);
+    assert_eq!(enqueue.end_ns, NEVER_NS);
 }
 
 #[test]
@@ -477,7 +495,8 @@ fn porcupine_round_trip_preserves_calls_and_verdict() {
             ..super::CONFIG
         };
         let columns = super::generate_history(config, seed);
-        let reparsed = parse_register_history(write_porcupine(&columns).as_bytes(), None).unwrap();
+        let reparsed = parse(&write_porcupine(&columns));
+
         let calls = |columns: &ColumnarHistory| {
             columns
                 .rows()
@@ -500,6 +519,7 @@ fn equal_numbers_are_the_same_value() {
              {{\"process\":0,\"type\":\"ok\",\"f\":\"read\",\"value\":{result}}}\n"
         )
     };
+
     for (written, result, is_same) in [
         ("0.10", "0.1", true),
         ("1.0", "1", true),
@@ -514,6 +534,7 @@ fn equal_numbers_are_the_same_value() {
             "{written} {result}"
         );
     }
+
     // EDN distinguishes 1.0 from 1.
     assert_ne!(
         raw("{:process 0, :type :invoke, :f :write, :value 1.0}").operations[0].argument,

@@ -1,6 +1,6 @@
 //! Tests of events that are listed out of order.
 
-use super::{assert_rejected, parse_register_history, verdict};
+use super::{assert_rejected, parse, verdict};
 
 /// Writes of 1 and 2 with a read of 1 between them. Each event is given as its actual position and its JSON fields.
 const EVENTS: [(u32, &str); 6] = [
@@ -22,15 +22,11 @@ fn merged(position: impl Fn(u32) -> String) -> String {
 #[test]
 fn index_determines_order() {
     let indexed = merged(|at| format!(r#","index":{at}"#));
-    assert_eq!(
-        verdict(&parse_register_history(indexed.as_bytes(), None).unwrap()),
-        Some(true)
-    );
+    assert_eq!(verdict(&parse(&indexed)), Some(true));
+
     let backwards: String = indexed.lines().rev().map(|line| format!("{line}\n")).collect();
-    assert_eq!(
-        verdict(&parse_register_history(backwards.as_bytes(), None).unwrap()),
-        Some(true)
-    );
+    assert_eq!(verdict(&parse(&backwards)), Some(true));
+
     // The read is stale in index order but not in line order.
     let stale = indexed
         .replace("\"index\":2", "\"index\":6")
@@ -38,20 +34,14 @@ fn index_determines_order() {
     let stale: String = [4, 5, 0, 1, 2, 3]
         .map(|at| stale.lines().nth(at).unwrap().to_owned() + "\n")
         .concat();
-    assert_eq!(
-        verdict(&parse_register_history(stale.as_bytes(), None).unwrap()),
-        Some(false)
-    );
+    assert_eq!(verdict(&parse(&stale)), Some(false));
+
     // Jepsen's timestamps may decrease while the index increases.
     let stepping = EVENTS[..4]
         .iter()
         .map(|(at, event)| format!("{{{event},\"index\":{at},\"time\":{}}}\n", 9 - at));
-    assert_eq!(
-        parse_register_history(stepping.collect::<String>().as_bytes(), None)
-            .unwrap()
-            .len(),
-        2
-    );
+    assert_eq!(parse(&stepping.collect::<String>()).len(), 2);
+
     assert_rejected(
         &indexed.replace("\"index\":2", "\"index\":0"),
         5,
@@ -64,11 +54,11 @@ fn index_determines_order() {
 fn nemesis_events_need_no_index() {
     let nemesis = "{\"process\":\"nemesis\",\"type\":\"info\",\"f\":\"cut\",\"value\":null}\n";
     let indexed = merged(|at| format!(r#","index":{at}"#));
-    let columns = parse_register_history((indexed + nemesis).as_bytes(), None).unwrap();
-    assert_eq!(
-        (columns.len(), columns.nemesis_events.len(), verdict(&columns)),
-        (3, 1, Some(true))
-    );
+    let columns = parse(&(indexed + nemesis));
+
+    assert_eq!(columns.len(), 3);
+    assert_eq!(columns.nemesis_events.len(), 1);
+    assert_eq!(verdict(&columns), Some(true));
 }
 
 /// The order is ambiguous, so neither source is trusted.
@@ -81,20 +71,18 @@ fn timestamps_that_contradict_line_order_are_rejected() {
         |at| format!(r#","timestamp":{at}"#),
     ] {
         assert_rejected(&merged(position), 5, "sort the events by time");
+
         let mut lines: Vec<(u32, String)> = EVENTS
             .iter()
             .map(|(at, event)| (*at, format!("{{{event}{}}}\n", position(*at))))
             .collect();
         lines.sort();
         let sorted: String = lines.into_iter().map(|(_, line)| line).collect();
-        assert_eq!(
-            verdict(&parse_register_history(sorted.as_bytes(), None).unwrap()),
-            Some(true),
-            "{sorted}"
-        );
+        assert_eq!(verdict(&parse(&sorted)), Some(true), "{sorted}");
     }
+
     // The relative order of two invocations does not matter.
     let both = r#"{"process":0,"type":"invoke","f":"write","value":1,"time":7}
         {"process":1,"type":"invoke","f":"write","value":2,"time":6}"#;
-    assert_eq!(parse_register_history(both.as_bytes(), None).unwrap().len(), 2);
+    assert_eq!(parse(both).len(), 2);
 }

@@ -7,18 +7,22 @@ use crate::linearizability::{CheckOptions, SearchBudget, check_columns};
 /// Asserts that it is the same for EDN, for a `history.txt`, and after an export.
 fn verdict_after_write(event: &str, error: &str) -> Option<bool> {
     let (kind, call) = event.split_once(' ').unwrap();
-    let (write, mut edn, mut text) = (":write [0 1]", String::new(), String::new());
+    let write = ":write [0 1]";
     let events = [
         (":invoke", write, "nil"),
         (":ok", write, "nil"),
         (":invoke", call, "nil"),
         (kind, call, error),
     ];
+
+    let mut edn = String::new();
+    let mut text = String::new();
     for (kind, call, error) in events {
         let (f, value) = call.split_once(' ').unwrap();
         edn += &format!("{{:process 0, :type {kind}, :f {f}, :value {value}, :error {error}}}\n");
         text += &format!("0\t{kind}\t{f}\t{value}\t{}\n", error.replace('"', ""));
     }
+
     let columns = register(&edn);
     for other in [text, write_jepsen(&columns)] {
         assert_eq!(verdict(&register(&other)), verdict(&columns), "{other}");
@@ -28,40 +32,21 @@ fn verdict_after_write(event: &str, error: &str) -> Option<bool> {
 
 #[test]
 fn error_must_agree_with_the_state_of_the_key() {
-    for (error, consistent, contradictory) in [
-        (
-            "[:precondition-failed \"no match\"]",
-            ":fail :cas [0 [3 2]]",
-            ":fail :cas [0 [1 2]]",
-        ),
-        (
-            ":precondition-failed",
-            ":fail :cas [0 [nil 2]]",
-            ":fail :cas [9 [nil 2]]",
-        ),
-        (
-            "[:key-does-not-exist \"no key\"]",
-            ":fail :cas [9 [3 2]]",
-            ":fail :cas [0 [3 2]]",
-        ),
-        (
-            "[:key-does-not-exist]",
-            ":fail :cas [9 [nil 2]]",
-            ":fail :cas [0 [nil 2]]",
-        ),
-        (":key-does-not-exist", ":fail :read [9 nil]", ":fail :read [0 nil]"),
-    ] {
-        assert_eq!(
-            verdict_after_write(consistent, error),
-            Some(true),
-            "{consistent} {error}"
-        );
-        assert_eq!(
-            verdict_after_write(contradictory, error),
-            Some(false),
-            "{contradictory} {error}"
-        );
-    }
+    let assert_verdicts = |error: &str, consistent: &str, contradictory: &str| {
+        let verdict_of = |call| verdict_after_write(&format!(":fail {call}"), error);
+        assert_eq!(verdict_of(consistent), Some(true), "{consistent} {error}");
+        assert_eq!(verdict_of(contradictory), Some(false), "{contradictory} {error}");
+    };
+
+    assert_verdicts(
+        "[:precondition-failed \"no match\"]",
+        ":cas [0 [3 2]]",
+        ":cas [0 [1 2]]",
+    );
+    assert_verdicts(":precondition-failed", ":cas [0 [nil 2]]", ":cas [9 [nil 2]]");
+    assert_verdicts("[:key-does-not-exist \"no key\"]", ":cas [9 [3 2]]", ":cas [0 [3 2]]");
+    assert_verdicts("[:key-does-not-exist]", ":cas [9 [nil 2]]", ":cas [0 [nil 2]]");
+    assert_verdicts(":key-does-not-exist", ":read [9 nil]", ":read [0 nil]");
 }
 
 #[test]
@@ -75,19 +60,15 @@ fn failed_cas_does_not_hide_a_violation_that_needs_no_search() {
             steps: 0,
             ..SearchBudget::default()
         };
-        check_columns(
-            &register(&text),
-            CheckOptions {
-                budget,
-                ..CheckOptions::default()
-            },
-        )
-        .is_linearizable()
+        let options = CheckOptions {
+            budget,
+            ..CheckOptions::default()
+        };
+        check_columns(&register(&text), options).is_linearizable()
     };
-    assert_eq!(
-        (verdict_without_search(1), verdict_without_search(2)),
-        (Some(false), None)
-    );
+
+    assert_eq!(verdict_without_search(1), Some(false));
+    assert_eq!(verdict_without_search(2), None);
 }
 
 #[test]
