@@ -5,7 +5,11 @@ use proc_macro2::TokenStream as Tokens;
 use quote::{quote, quote_spanned};
 use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
-use syn::{Error, Expr, FnArg, ItemFn, Lit, LitInt, MetaNameValue, ReturnType, Token, parse_macro_input};
+use syn::{Error, Expr, FnArg, ItemFn, Lit, LitInt, LitStr, MetaNameValue, ReturnType, Token, parse_macro_input};
+
+/// The number of nodes in a scripted test that sets neither `nodes` nor `scenario`.
+const DEFAULT_NODES: u16 = 3;
+const BYTES_PER_MB: usize = 1_000_000;
 
 /// Turns a function into a seeded fault-injection test.
 ///
@@ -38,81 +42,111 @@ pub fn test(arguments: TokenStream, item: TokenStream) -> TokenStream {
         .into()
 }
 
+#[derive(Default)]
 struct Arguments {
     scenario: Option<String>,
     /// The number of nodes. Like `service`, it is valid only for scripted tests.
     nodes: Option<LitInt>,
     service: Option<Expr>,
+    check_steps: Option<u64>,
+    check_memory_mb: Option<u32>,
     /// The fields of `TestSettings` that the arguments set.
     settings: Vec<Tokens>,
 }
 
 impl Parse for Arguments {
     fn parse(input: ParseStream<'_>) -> syn::Result<Arguments> {
-        let (mut scenario, mut settings) = (None, Vec::new());
-        let (mut nodes, mut service) = (None, None);
-        let (mut steps, mut memory_mb) = (None, None);
+        let mut arguments = Arguments::default();
         for argument in input.parse_terminated(MetaNameValue::parse, Token![,])? {
-            if argument.path.is_ident("service") {
-                service = Some(argument.value);
-                continue;
+            arguments.add(argument)?;
+        }
+        if let Some(budget) = arguments.budget_setting() {
+            arguments.settings.push(budget);
+        }
+        Ok(arguments)
+    }
+}
+
+impl Arguments {
+    /// Validates and stores one `name = value` argument of the attribute.
+    fn add(&mut self, argument: MetaNameValue) -> syn::Result<()> {
+        if argument.path.is_ident("service") {
+            self.service = Some(argument.value);
+            return Ok(());
+        }
+
+        let name = argument.path.get_ident().map(ToString::to_string).unwrap_or_default();
+        match (name.as_str(), literal(&argument.value)?) {
+            ("scenario", Lit::Str(text)) => self.scenario = Some(text.value()),
+            ("nodes", Lit::Int(number)) => self.nodes = Some(number),
+            ("seeds", Lit::Int(number)) => match number.base10_parse::<u64>()? {
+                0 => return Err(Error::new_spanned(number, "a test needs at least one seed")),
+                count => self.settings.push(quote!(seeds: #count)),
+            },
+            ("isolation", Lit::Str(text)) => {
+                let isolation = parse_isolation(&text)?;
+                self.settings.push(quote!(isolation: #isolation));
             }
-            let value = literal(&argument.value)?;
-            match (argument.path.get_ident().map(ToString::to_string).as_deref(), value) {
-                (Some("scenario"), Lit::Str(text)) => scenario = Some(text.value()),
-                (Some("nodes"), Lit::Int(number)) => nodes = Some(number),
-                (Some("seeds"), Lit::Int(number)) => match number.base10_parse::<u64>()? {
-                    0 => return Err(Error::new_spanned(number, "a test needs at least one seed")),
-                    count => settings.push(quote!(seeds: #count)),
-                },
-                (Some("isolation"), Lit::Str(text)) => {
-                    let isolation = match text.value().as_str() {
-                        "process" => quote!(Process),
-                        "thread" => quote!(Thread),
-                        _ => return Err(Error::new_spanned(text, "expected \"process\" or \"thread\"")),
-                    };
-                    settings.push(quote!(isolation: ::schism::harness::Isolation::#isolation));
-                }
-                (Some("inconclusive"), value) => {
-                    let percent = parse_inconclusive(&value)?;
-                    settings.push(quote!(inconclusive_percent: ::core::option::Option::Some(#percent)));
-                }
-                (Some("nemesis"), Lit::Str(text)) => settings.push(quote!(nemesis: #text)),
-                (Some("check_steps"), Lit::Int(number)) => steps = Some(number.base10_parse::<u64>()?),
-                (Some("check_memory_mb"), Lit::Int(number)) => memory_mb = Some(number.base10_parse::<u32>()?),
-                _ => {
-                    let help = "expected scenario = \"...\", seeds = 20, isolation = \"process\", inconclusive = 0.1, \
-                     nemesis = \"...\", check_steps = 5_000_000 or check_memory_mb = 512; async tests also \
-                     accept nodes = 3 and service = Log::new()";
-                    return Err(Error::new_spanned(argument, help));
-                }
+            ("inconclusive", value) => {
+                let percent = parse_inconclusive(&value)?;
+                self.settings
+                    .push(quote!(inconclusive_percent: ::core::option::Option::Some(#percent)));
+            }
+            ("nemesis", Lit::Str(text)) => self.settings.push(quote!(nemesis: #text)),
+            ("check_steps", Lit::Int(number)) => self.check_steps = Some(number.base10_parse()?),
+            ("check_memory_mb", Lit::Int(number)) => self.check_memory_mb = Some(number.base10_parse()?),
+            _ => {
+                let help = "expected scenario = \"...\", seeds = 20, isolation = \"process\", inconclusive = 0.1, \
+                            nemesis = \"...\", check_steps = 5_000_000 or check_memory_mb = 512; async tests also \
+                            accept nodes = 3 and service = Log::new()";
+                return Err(Error::new_spanned(argument, help));
             }
         }
-        if steps.is_some() || memory_mb.is_some() {
-            let steps = steps.map(|steps| quote!(budget.steps = #steps;));
-            let memory = memory_mb.map(|mb| quote!(budget.memory_bytes = #mb as usize * 1_000_000;));
-            let budget = quote!(::schism::check::linearizability::SearchBudget::default());
-            settings.push(quote!(budget: { let mut budget = #budget; #steps #memory budget }));
+        Ok(())
+    }
+
+    /// Returns the `budget` field of `TestSettings`, if an argument changes it.
+    fn budget_setting(&self) -> Option<Tokens> {
+        if self.check_steps.is_none() && self.check_memory_mb.is_none() {
+            return None;
         }
-        Ok(Arguments {
-            scenario,
-            nodes,
-            service,
-            settings,
+
+        let set_steps = self.check_steps.map(|steps| quote!(budget.steps = #steps;));
+        let set_memory = self
+            .check_memory_mb
+            .map(|mb| quote!(budget.memory_bytes = #mb as usize * #BYTES_PER_MB;));
+        Some(quote! {
+            budget: {
+                let mut budget = ::schism::check::linearizability::SearchBudget::default();
+                #set_steps
+                #set_memory
+                budget
+            }
         })
+    }
+}
+
+fn parse_isolation(text: &LitStr) -> syn::Result<Tokens> {
+    match text.value().as_str() {
+        "process" => Ok(quote!(::schism::harness::Isolation::Process)),
+        "thread" => Ok(quote!(::schism::harness::Isolation::Thread)),
+        _ => Err(Error::new_spanned(text, "expected \"process\" or \"thread\"")),
     }
 }
 
 /// Parses the value of `inconclusive = ...` into a percentage.
 fn parse_inconclusive(value: &Lit) -> syn::Result<u64> {
     let help = "expected \"allow\", or a fraction from 0.0 to 1.0";
-    match value {
-        Lit::Str(text) if text.value() == "allow" => Ok(100),
-        Lit::Float(limit) if (0.0..=1.0).contains(&limit.base10_parse::<f64>()?) => {
-            Ok((limit.base10_parse::<f64>()? * 100.0).round() as u64)
-        }
-        _ => Err(Error::new_spanned(value, help)),
+    let fraction: f64 = match value {
+        Lit::Str(text) if text.value() == "allow" => 1.0,
+        Lit::Float(fraction) => fraction.base10_parse()?,
+        _ => return Err(Error::new_spanned(value, help)),
+    };
+    if !(0.0..=1.0).contains(&fraction) {
+        return Err(Error::new_spanned(value, help));
     }
+
+    Ok((fraction * 100.0).round() as u64)
 }
 
 fn literal(value: &Expr) -> syn::Result<Lit> {
@@ -123,13 +157,15 @@ fn literal(value: &Expr) -> syn::Result<Lit> {
 }
 
 fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
-    let signature = &function.sig;
-    let (name, attributes, name_string) = (&signature.ident, &function.attrs, signature.ident.to_string());
-    let check = if signature.asyncness.is_some() {
+    let run_test = if function.sig.asyncness.is_some() {
         expand_scripted(arguments, function)?
     } else {
         expand_generated(arguments, function)?
     };
+
+    let name = &function.sig.ident;
+    let name_string = name.to_string();
+    let attributes = &function.attrs;
     let features = enabled_features();
     Ok(quote! {
         #(#attributes)*
@@ -143,7 +179,7 @@ fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
                 file: ::core::file!(),
                 features: &[#(#features),*],
             };
-            #check
+            #run_test
         }
     })
 }
@@ -159,51 +195,52 @@ fn enabled_features() -> Vec<String> {
 
 /// Expands a scripted (async) test.
 fn expand_scripted(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
-    let Arguments {
-        scenario,
-        nodes,
-        service,
-        settings,
-    } = arguments;
     let signature = &function.sig;
-    let (Some(FnArg::Typed(cluster)), 1) = (signature.inputs.first(), signature.inputs.len()) else {
-        let help = "an async test must take exactly one argument: async fn name(cluster: Cluster<MyService>)";
-        return Err(Error::new_spanned(signature, help));
+    let cluster = match signature.inputs.first() {
+        Some(FnArg::Typed(cluster)) if signature.inputs.len() == 1 => cluster,
+        _ => {
+            let help = "an async test must take exactly one argument: async fn name(cluster: Cluster<MyService>)";
+            return Err(Error::new_spanned(signature, help));
+        }
     };
-    if let (Some(_), Some(nodes)) = (scenario, nodes) {
+    if arguments.scenario.is_some()
+        && let Some(nodes) = &arguments.nodes
+    {
         return Err(Error::new_spanned(
             nodes,
             "`nodes` cannot be combined with `scenario`, which defines the nodes",
         ));
     }
-    let code = ItemFn {
+
+    let test_fn = ItemFn {
         attrs: Vec::new(),
         ..function.clone()
     };
-    let factory = match service {
+    let factory = match &arguments.service {
         Some(service) => quote!(|| #service),
         // Report a missing `Default` implementation at the type of the argument.
         None => quote_spanned!(cluster.ty.span()=> ::core::default::Default::default),
     };
-    let scenario = scenario.as_deref().unwrap_or_default();
-    let nodes = nodes.as_ref().map_or(Ok(3), LitInt::base10_parse::<u16>)?;
+    let scenario = arguments.scenario.as_deref().unwrap_or_default();
+    let nodes = match &arguments.nodes {
+        Some(nodes) => nodes.base10_parse()?,
+        None => DEFAULT_NODES,
+    };
+    let settings = &arguments.settings;
     let name = &signature.ident;
+
     Ok(quote! {
-        #code
+        #test_fn
         ::schism::harness::TestSettings {
-            #(#settings,)* ..::schism::harness::TestSettings::new_scripted(location, #scenario, #nodes)
-        }.run_scripted(#factory, #name);
+            #(#settings,)*
+            ..::schism::harness::TestSettings::new_scripted(location, #scenario, #nodes)
+        }
+        .run_scripted(#factory, #name);
     })
 }
 
 /// Expands a test whose function returns the system under test.
 fn expand_generated(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
-    let Arguments {
-        scenario,
-        nodes,
-        service,
-        settings,
-    } = arguments;
     let signature = &function.sig;
     if let Some(input) = signature.inputs.first() {
         return Err(Error::new_spanned(
@@ -211,20 +248,26 @@ fn expand_generated(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tok
             "the function must not take arguments; it creates a new service for each run",
         ));
     }
-    if nodes.is_some() || service.is_some() {
+    if arguments.nodes.is_some() || arguments.service.is_some() {
         let help = "`nodes` and `service` require an async test: async fn name(cluster: Cluster<MyService>)";
         return Err(Error::new_spanned(signature, help));
     }
-    let scenario = scenario.as_deref().unwrap_or("service");
     let ReturnType::Type(_, service) = &signature.output else {
         return Err(Error::new_spanned(
             signature,
             "the function must return the service under test",
         ));
     };
+
+    let scenario = arguments.scenario.as_deref().unwrap_or("service");
+    let settings = &arguments.settings;
     let body = &function.block;
     Ok(quote! {
         fn service() -> #service #body
-        ::schism::harness::TestSettings { #(#settings,)* ..::schism::harness::TestSettings::new(location, #scenario) }.run(service);
+        ::schism::harness::TestSettings {
+            #(#settings,)*
+            ..::schism::harness::TestSettings::new(location, #scenario)
+        }
+        .run(service);
     })
 }

@@ -59,7 +59,10 @@ impl ClientHosts for SimulatedHosts {
         program: &'a Program,
         timeout: Duration,
     ) -> LocalBoxFuture<'a, Result<(), String>> {
-        Box::pin(async move { program.run_once(&current_host(), timeout).await })
+        Box::pin(async move {
+            let result = program.run_once(&current_host(), timeout).await;
+            result.map_err(|error| error.to_string())
+        })
     }
 
     fn log(&self, node: HostId, line: &str) {

@@ -26,10 +26,55 @@ struct AttemptText {
     node: String,
     /// The start time, in simulated nanoseconds.
     start_ns: u64,
-    /// A description of the response and its arrival time, or `None` if the run ended first.
-    response: Option<(String, u64)>,
+    /// The response, or `None` if the run ended first.
+    response: Option<ResponseText>,
     /// Whether the attempt definitely had no effect.
     is_refused: bool,
+}
+
+/// A description of a response, and its arrival time.
+struct ResponseText {
+    text: String,
+    at_ns: u64,
+}
+
+impl OperationLog {
+    /// Returns `true` if more than one attempt may have taken effect.
+    fn may_be_duplicated(&self) -> bool {
+        let unrefused = self.attempts.iter().filter(|attempt| !attempt.is_refused);
+        unrefused.count() > 1
+    }
+}
+
+impl AttemptText {
+    /// Describes an attempt at `node`. `model_text` describes its operation, if the system has its own model.
+    fn new(attempt: &AttemptRecord, node: &str, model_text: Option<&OperationText>) -> AttemptText {
+        let response = attempt.reply.map(|(reply, at_ns)| {
+            let text = match (reply, model_text) {
+                (ClientReply::Ok { .. }, Some(text)) => text.response.clone().unwrap_or_else(|| "ok".into()),
+                _ => attempt.describe_reply().unwrap_or_default(),
+            };
+            ResponseText { text, at_ns }
+        });
+
+        AttemptText {
+            node: node.to_owned(),
+            start_ns: attempt.start_ns,
+            response,
+            is_refused: matches!(
+                attempt.reply,
+                Some((ClientReply::Refused { .. } | ClientReply::Failed, _))
+            ),
+        }
+    }
+
+    fn format(&self) -> String {
+        let response = match &self.response {
+            Some(ResponseText { text, at_ns }) => format!("{} at {}", abbreviate(text), format_seconds(*at_ns)),
+            None => "no response before the end of the run".into(),
+        };
+        format!("sent to {} at {}: {response}", self.node, format_seconds(self.start_ns))
+    }
 }
 
 /// The operations of a run, by ID.
@@ -37,47 +82,35 @@ pub(super) type OperationLogs = BTreeMap<u32, OperationLog>;
 
 /// Describes the operations of `run` that were attempted at least once.
 pub(super) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> OperationLogs {
-    let ops: BTreeMap<_, _> = run
+    let operations_by_id: BTreeMap<_, _> = run
         .history
         .operations
         .iter()
         .map(|operation| (operation.id, operation))
         .collect();
-    let name = |node| run.plan.spec.topology.host_name(node);
+
     let mut logs = OperationLogs::new();
-    for attempt @ &AttemptRecord {
-        operation,
-        node,
-        start_ns,
-        reply,
-        ..
-    } in &run.attempts
-    {
-        let (op, outcome) = (ops[&operation].op, ops[&operation].outcome());
-        let text = target
-            .checker
-            .as_ref()
-            .and_then(|_| target.cluster.describe_operation(operation, op, outcome));
-        let response = reply.map(|(reply, end_ns)| match (reply, &text) {
-            (ClientReply::Ok { .. }, Some(text)) => (text.response.clone().unwrap_or_else(|| "ok".into()), end_ns),
-            _ => (attempt.describe_reply().unwrap_or_default(), end_ns),
-        });
-        let is_refused = matches!(reply, Some((ClientReply::Refused { .. } | ClientReply::Failed, _)));
-        let (key, request) = match text {
+    for attempt in &run.attempts {
+        let operation = operations_by_id[&attempt.operation];
+        let op = operation.op;
+        let model_text = match target.checker {
+            Some(_) => target.cluster.describe_operation(operation.id, op, operation.outcome()),
+            None => None,
+        };
+
+        let node = run.plan.spec.topology.host_name(attempt.node);
+        let attempt_text = AttemptText::new(attempt, node, model_text.as_ref());
+
+        let (key, request) = match model_text {
             Some(OperationText { key, request, .. }) => (key, request),
             None => (op.key().0.into(), op.to_string()),
         };
-        let log = logs.entry(operation).or_insert(OperationLog {
+        let log = logs.entry(operation.id).or_insert(OperationLog {
             key,
             request,
             attempts: Vec::new(),
         });
-        log.attempts.push(AttemptText {
-            node: name(node).to_owned(),
-            start_ns,
-            response,
-            is_refused,
-        });
+        log.attempts.push(attempt_text);
     }
     logs
 }
@@ -89,25 +122,18 @@ pub(super) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> Ope
 fn format_attempts(operation: &Operation, attempts: &[AttemptText]) -> Option<String> {
     let (last, earlier) = attempts.split_last()?;
     let first = earlier.iter().find(|attempt| !attempt.is_refused).or(earlier.first())?;
-    let [first, last] = [first, last].map(|attempt| {
-        let response = match &attempt.response {
-            Some((response, at_ns)) => format!("{} at {}", abbreviate(response), format_seconds(*at_ns)),
-            None => "no response before the end of the run".into(),
-        };
-        format!(
-            "sent to {} at {}: {response}",
-            attempt.node,
-            format_seconds(attempt.start_ns)
-        )
-    });
+
     let count = if attempts.len() > 2 {
         format!(" ({} attempts)", attempts.len())
     } else {
         String::new()
     };
     Some(format!(
-        "client {}'s #{}{count} {first}; {last}",
-        operation.client, operation.id
+        "client {}'s #{}{count} {}; {}",
+        operation.client,
+        operation.id,
+        first.format(),
+        last.format()
     ))
 }
 
@@ -120,21 +146,27 @@ pub(super) fn format_retries(
     duplicate: Option<u32>,
 ) -> Vec<String> {
     let describe = |id: u32| {
-        let (operation, log) = (
-            history.operations.iter().find(|operation| operation.id == id)?,
-            attempts.get(&id)?,
-        );
+        let operation = history.operations.iter().find(|operation| operation.id == id)?;
+        let log = attempts.get(&id)?;
         let line = format_attempts(operation, &log.attempts)?;
-        Some(match duplicate == Some(id) {
-            true => format!(
-                "the history is explained if this retried write was applied twice: {}, {line}",
-                abbreviate(&log.request)
-            ),
-            false => line,
-        })
+        if duplicate != Some(id) {
+            return Some(line);
+        }
+
+        let request = abbreviate(&log.request);
+        Some(format!(
+            "the history is explained if this retried write was applied twice: {request}, {line}"
+        ))
     };
+
     let others = implicated.iter().copied().filter(|id| duplicate != Some(*id));
     duplicate.into_iter().chain(others).filter_map(describe).collect()
+}
+
+/// Returns the key of the first `implicated` operation that was attempted.
+fn implicated_key(attempts: &OperationLogs, implicated: &[u32]) -> Option<u64> {
+    let log = implicated.iter().find_map(|id| attempts.get(id))?;
+    Some(log.key)
 }
 
 /// Returns the operations on the key of the `implicated` ones, and those of its writes that more than one attempt may
@@ -144,23 +176,18 @@ pub(super) fn retried_writes(
     attempts: &OperationLogs,
     implicated: &[u32],
 ) -> (History, Vec<Operation>) {
-    let key = implicated.iter().find_map(|id| attempts.get(id)).map(|log| log.key);
+    let key = implicated_key(attempts, implicated);
     let mut on_key = history.clone();
     on_key
         .operations
         .retain(|operation| attempts.get(&operation.id).is_some_and(|log| Some(log.key) == key));
-    let unrefused = |id: u32| {
-        attempts[&id]
-            .attempts
-            .iter()
-            .filter(|attempt| !attempt.is_refused)
-            .count()
-    };
+
     let retried = on_key
         .operations
         .iter()
-        .filter(|operation| operation.op.is_write() && unrefused(operation.id) > 1);
-    let retried = retried.copied().collect();
+        .filter(|operation| operation.op.is_write() && attempts[&operation.id].may_be_duplicated())
+        .copied()
+        .collect();
     (on_key, retried)
 }
 
@@ -175,42 +202,51 @@ pub(super) fn format_table(
     implicated: &[u32],
     until_ns: u64,
 ) -> Vec<String> {
-    let Some(key) = implicated.iter().find_map(|id| attempts.get(id)).map(|log| log.key) else {
+    let Some(key) = implicated_key(attempts, implicated) else {
         return Vec::new();
     };
-    let started = history
-        .operations
-        .iter()
-        .filter(|operation| operation.start_ns <= until_ns);
-    let mut rows: Vec<(&Operation, &OperationLog)> = started
-        .filter_map(|operation| Some((operation, attempts.get(&operation.id)?)))
-        .collect();
-    rows.retain(|(operation, log)| log.key == key || implicated.contains(&operation.id));
-    rows.sort_by_key(|(operation, _)| std::cmp::Reverse((implicated.contains(&operation.id), operation.end_ns)));
+    let is_implicated = |operation: &Operation| implicated.contains(&operation.id);
+
+    let mut rows = Vec::new();
+    for operation in &history.operations {
+        let Some(log) = attempts.get(&operation.id) else {
+            continue;
+        };
+        let is_relevant = log.key == key || is_implicated(operation);
+        if is_relevant && operation.start_ns <= until_ns {
+            rows.push(operation);
+        }
+    }
+
+    // Prefer the implicated operations, and then those that ended last.
+    rows.sort_by_key(|operation| std::cmp::Reverse((is_implicated(operation), operation.end_ns)));
     rows.truncate(MAX_ROWS);
-    rows.sort_by_key(|(operation, _)| (operation.start_ns, operation.id));
-    let cells = rows.iter().map(|(operation, log)| {
-        let node = log.attempts.last().map_or("", |last| &last.node);
-        let response = operation
-            .outcome()
-            .and(log.attempts.last())
-            .and_then(|last| last.response.as_ref());
-        [
-            format!(
-                "{} client {}",
-                if implicated.contains(&operation.id) { ">" } else { " " },
-                operation.client
-            ),
-            abbreviate(&log.request),
-            response.map_or("unknown".to_owned(), |(response, _)| abbreviate(response)),
-            format!(
-                "{node}  {} to {}",
-                format_seconds(operation.start_ns),
-                format_seconds(operation.end_ns)
-            ),
-        ]
+    rows.sort_by_key(|operation| (operation.start_ns, operation.id));
+
+    let cells = rows.iter().map(|operation| {
+        let marker = if is_implicated(operation) { '>' } else { ' ' };
+        format_cells(marker, operation, &attempts[&operation.id])
     });
     format_rows(&[Column::Left], cells, TerminalStyle::PLAIN)
+}
+
+/// Returns a row of the table: the client, the request, the response, and the node with the times.
+fn format_cells(marker: char, operation: &Operation, log: &OperationLog) -> [String; 4] {
+    let last_attempt = log.attempts.last();
+    let node = last_attempt.map_or("", |last| &last.node);
+    let response = match last_attempt.and_then(|last| last.response.as_ref()) {
+        Some(response) if operation.outcome().is_some() => abbreviate(&response.text),
+        _ => "unknown".to_owned(),
+    };
+    let start = format_seconds(operation.start_ns);
+    let end = format_seconds(operation.end_ns);
+
+    [
+        format!("{marker} client {}", operation.client),
+        abbreviate(&log.request),
+        response,
+        format!("{node}  {start} to {end}"),
+    ]
 }
 
 /// Shortens `text` by removing the middle, because the end of a list is usually the most informative.
@@ -219,9 +255,8 @@ fn abbreviate(text: &str) -> String {
     if chars.len() <= MAX_CELL_WIDTH {
         return text.to_owned();
     }
-    let (head, tail) = (
-        &chars[..MAX_CELL_WIDTH / 2 - 2],
-        &chars[chars.len() - MAX_CELL_WIDTH / 2..],
-    );
+
+    let head = &chars[..MAX_CELL_WIDTH / 2 - 2];
+    let tail = &chars[chars.len() - MAX_CELL_WIDTH / 2..];
     head.iter().chain(&['.', '.']).chain(tail).collect()
 }

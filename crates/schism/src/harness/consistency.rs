@@ -7,6 +7,7 @@ use crate::run::ModelChecker;
 use crate::systems::PromisedConsistency;
 use crate::trace::HostId;
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ pub(super) type ExplainRead<M> = fn(
     &M,
     &[Update<'_, <M as Model>::Op, <M as Model>::Ret>],
     &<M as Model>::Ret,
-) -> Result<<M as Model>::State, String>;
+) -> Result<<M as Model>::State, Box<dyn Error>>;
 
 impl<M: Model> Consistency<M> {
     /// Each operation takes effect at one instant between its invocation and its completion.
@@ -82,7 +83,34 @@ pub trait ConvergentModel: Model {
         &self,
         updates: &[Update<'_, Self::Op, Self::Ret>],
         response: &Self::Ret,
-    ) -> Result<Self::State, String>;
+    ) -> Result<Self::State, Box<dyn Error>>;
+}
+
+/// The reason why a built-in model cannot explain a read.
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error("a read must return elements")]
+    NoElements,
+    #[error("an element occurs twice")]
+    RepeatedElement,
+    #[error("the acknowledged add of {0} is missing")]
+    MissingElement(u64),
+    #[error("{0} had not been added")]
+    UnknownElement(u64),
+    #[error("a read must return the total")]
+    NoTotal,
+    #[error("the acknowledged adds sum to {min}")]
+    TotalTooLow { min: u64 },
+    #[error("all adds so far sum to {max}")]
+    TotalTooHigh { max: u64 },
+    #[error("a get must return a value")]
+    NoValue,
+    #[error("the acknowledged `{0}` is missing")]
+    MissingWrite(Op),
+    #[error("no write of this value took effect")]
+    UnknownValue,
+    #[error("the node that acknowledged `{write}` later acknowledged `{later}`")]
+    Overwritten { write: Op, later: Op },
 }
 
 /// An update that a read may observe.
@@ -94,15 +122,18 @@ pub struct Update<'a, Op, Ret> {
     pub response: Option<&'a Ret>,
     /// The node that acknowledged the update, unless another node may also have applied it.
     pub(super) node: Option<HostId>,
-    /// The times of invocation and completion.
-    pub(super) times_ns: (u64, u64),
+    /// The time of invocation.
+    pub(super) start_ns: u64,
+    /// The time of completion.
+    pub(super) end_ns: u64,
 }
 
 impl<Op, Ret> Update<'_, Op, Ret> {
     /// Returns `true` if one node acknowledged this update and was then sent `later`, which it also acknowledged. No
     /// other order between updates is certain, because replicas may order them by logical clocks.
     pub fn precedes(&self, later: &Self) -> bool {
-        later.response.is_some() && self.node.is_some() && self.node == later.node && self.times_ns.1 < later.times_ns.0
+        let is_same_node = self.node.is_some() && self.node == later.node;
+        is_same_node && later.response.is_some() && self.end_ns < later.start_ns
     }
 }
 
@@ -112,47 +143,51 @@ impl ConvergentModel for Set {
         &self,
         updates: &[Update<'_, SetOp, SetResponse>],
         response: &SetResponse,
-    ) -> Result<BTreeSet<u64>, String> {
+    ) -> Result<BTreeSet<u64>, Box<dyn Error>> {
         let SetResponse::Elements(elements) = response else {
-            return Err("a read must return elements".into());
+            return Err(ReadError::NoElements.into());
         };
-        let set = BTreeSet::from_iter(elements.iter().copied());
+        let set: BTreeSet<u64> = elements.iter().copied().collect();
         if set.len() < elements.len() {
-            return Err("an element occurs twice".into());
+            return Err(ReadError::RepeatedElement.into());
         }
+
         let mut unexplained = set.clone();
         for update in updates {
             let SetOp::Add(element) = update.op else { continue };
             if update.response.is_some() && !set.contains(element) {
-                return Err(format!("the acknowledged add of {element} is missing"));
+                return Err(ReadError::MissingElement(*element).into());
             }
             unexplained.remove(element);
         }
-        unexplained
-            .first()
-            .map_or(Ok(set), |element| Err(format!("{element} had not been added")))
+
+        match unexplained.first() {
+            Some(element) => Err(ReadError::UnknownElement(*element).into()),
+            None => Ok(set),
+        }
     }
 }
 
 /// A grow-only counter. The totals that adds return are ignored.
 impl ConvergentModel for Counter {
-    fn explain_read(&self, updates: &[Update<'_, CounterOp, Option<u64>>], total: &Option<u64>) -> Result<u64, String> {
-        let amount = |update: &Update<'_, _, _>| {
-            if let CounterOp::Add(amount) = *update.op {
-                amount
-            } else {
-                0
+    fn explain_read(
+        &self,
+        updates: &[Update<'_, CounterOp, Option<u64>>],
+        total: &Option<u64>,
+    ) -> Result<u64, Box<dyn Error>> {
+        let mut min: u64 = 0;
+        let mut max: u64 = 0;
+        for update in updates {
+            let CounterOp::Add(amount) = *update.op else { continue };
+            max = max.saturating_add(amount);
+            if update.response.is_some() {
+                min = min.saturating_add(amount);
             }
-        };
-        let min = updates
-            .iter()
-            .filter(|update| update.response.is_some())
-            .map(amount)
-            .fold(0, u64::saturating_add);
-        let max = updates.iter().map(amount).fold(0, u64::saturating_add);
-        match total.ok_or("a read must return the total")? {
-            total if total < min => Err(format!("the acknowledged adds sum to {min}")),
-            total if total > max => Err(format!("all adds so far sum to {max}")),
+        }
+
+        match total.ok_or(ReadError::NoTotal)? {
+            total if total < min => Err(ReadError::TotalTooLow { min }.into()),
+            total if total > max => Err(ReadError::TotalTooHigh { max }.into()),
             total => Ok(total),
         }
     }
@@ -160,53 +195,74 @@ impl ConvergentModel for Counter {
 
 /// Last-writer-wins registers. Any write may win, unless it [precedes](Update::precedes) another.
 impl ConvergentModel for KeyValue {
-    fn explain_read(&self, updates: &[Update<'_, Op, Response>], response: &Response) -> Result<Option<Value>, String> {
+    fn explain_read(
+        &self,
+        updates: &[Update<'_, Op, Response>],
+        response: &Response,
+    ) -> Result<Option<Value>, Box<dyn Error>> {
         let Response::Value(value) = *response else {
-            return Err("a get must return a value".into());
+            return Err(ReadError::NoValue.into());
         };
-        let failed_cas = |response: &Response| matches!(response, Response::Mismatch { .. } | Response::Unmatched);
-        let writes = || updates.iter().filter(|update| !update.response.is_some_and(failed_cas));
-        let mut reason = match writes().rfind(|write| write.response.is_some()) {
-            None if value.is_none() => return Ok(None),
-            Some(write) if value.is_none() => format!("the acknowledged `{}` is missing", write.op),
-            _ => "no write of this value took effect".to_owned(),
+        let is_failed_cas = |response: &Response| matches!(response, Response::Mismatch { .. } | Response::Unmatched);
+        let writes = || {
+            updates
+                .iter()
+                .filter(|update| !update.response.is_some_and(is_failed_cas))
         };
+
+        // The initial state explains a missing value, unless a write has been acknowledged.
+        let mut error = ReadError::UnknownValue;
+        if value.is_none() {
+            match writes().rfind(|write| write.response.is_some()) {
+                Some(acknowledged) => error = ReadError::MissingWrite(*acknowledged.op),
+                None => return Ok(None),
+            }
+        }
+
+        // A write of the value explains it, unless that write has certainly been overwritten.
         for write in writes().filter(|write| write.op.written_value() == value) {
             let Some(later) = writes().find(|later| write.precedes(later)) else {
                 return Ok(value);
             };
-            reason = format!(
-                "the node that acknowledged `{}` later acknowledged `{}`",
-                write.op, later.op
-            );
+            error = ReadError::Overwritten {
+                write: *write.op,
+                later: *later.op,
+            };
         }
-        Err(reason)
+        Err(error.into())
     }
 }
 
 /// A last-writer-wins register, like one key of [`KeyValue`].
 impl ConvergentModel for Register {
-    fn explain_read(&self, updates: &[Update<'_, Op, Response>], response: &Response) -> Result<Option<Value>, String> {
+    fn explain_read(
+        &self,
+        updates: &[Update<'_, Op, Response>],
+        response: &Response,
+    ) -> Result<Option<Value>, Box<dyn Error>> {
         KeyValue.explain_read(updates, response)
     }
 }
 
 impl<M: ConvergentModel> ConvergentModel for PerKey<M> {
-    fn explain_read(&self, updates: &[Update<'_, Self::Op, M::Ret>], response: &M::Ret) -> Result<M::State, String> {
-        let without_keys = updates.iter().map(
-            |&Update {
-                 op: (_, op),
-                 response,
-                 node,
-                 times_ns,
-             }| Update {
+    fn explain_read(
+        &self,
+        updates: &[Update<'_, Self::Op, M::Ret>],
+        response: &M::Ret,
+    ) -> Result<M::State, Box<dyn Error>> {
+        let mut without_keys = Vec::with_capacity(updates.len());
+        for update in updates {
+            let (_key, op) = update.op;
+            without_keys.push(Update {
                 op,
-                response,
-                node,
-                times_ns,
-            },
-        );
-        self.0.explain_read(&without_keys.collect::<Vec<_>>(), response)
+                response: update.response,
+                node: update.node,
+                start_ns: update.start_ns,
+                end_ns: update.end_ns,
+            });
+        }
+
+        self.0.explain_read(&without_keys, response)
     }
 }
 
@@ -215,66 +271,104 @@ mod tests {
     use super::*;
     use crate::kv::Key;
 
-    /// Creates consecutive updates, each from its request, its response and the node that acknowledged it.
-    fn updates<O, R>(calls: &[(O, Option<R>, u16)]) -> Vec<Update<'_, O, R>> {
-        let updates = (0..).zip(calls).map(|(index, (op, response, node))| Update {
+    struct Call<O, R> {
+        op: O,
+        response: Option<R>,
+        node: Option<HostId>,
+    }
+
+    fn acknowledged_by<O, R>(node: u16, op: O, response: R) -> Call<O, R> {
+        Call {
             op,
-            response: response.as_ref(),
-            node: response.as_ref().map(|_| HostId(*node)),
-            times_ns: (2 * index, 2 * index + 1),
+            response: Some(response),
+            node: Some(HostId(node)),
+        }
+    }
+
+    fn unacknowledged<O, R>(op: O) -> Call<O, R> {
+        Call {
+            op,
+            response: None,
+            node: None,
+        }
+    }
+
+    /// Creates consecutive updates.
+    fn updates<O, R>(calls: &[Call<O, R>]) -> Vec<Update<'_, O, R>> {
+        let updates = (0..).zip(calls).map(|(index, call)| Update {
+            op: &call.op,
+            response: call.response.as_ref(),
+            node: call.node,
+            start_ns: 2 * index,
+            end_ns: 2 * index + 1,
         });
         updates.collect()
     }
 
     #[test]
     fn set_holds_acknowledged_adds_and_may_hold_unknown_ones() {
-        let calls = [(SetOp::Add(1), Some(SetResponse::Added), 1), (SetOp::Add(2), None, 1)];
+        let calls = [
+            acknowledged_by(1, SetOp::Add(1), SetResponse::Added),
+            unacknowledged(SetOp::Add(2)),
+        ];
         let allows = |read: &[u64]| {
             Set.explain_read(&updates(&calls), &SetResponse::Elements(read.into()))
                 .is_ok()
         };
-        assert!(allows(&[1]) && allows(&[2, 1]));
-        assert!(!allows(&[2]) && !allows(&[1, 3]) && !allows(&[1, 1]));
+
+        assert!(allows(&[1]));
+        assert!(allows(&[2, 1]));
+
+        assert!(!allows(&[2]));
+        assert!(!allows(&[1, 3]));
+        assert!(!allows(&[1, 1]));
     }
 
     #[test]
     fn counter_lies_between_acknowledged_and_all_adds() {
+        let key = 7;
         let calls = [
-            ((7, CounterOp::Add(1)), Some(None), 1),
-            ((7, CounterOp::Add(1)), None, 1),
+            acknowledged_by(1, (key, CounterOp::Add(1)), None),
+            unacknowledged((key, CounterOp::Add(1))),
         ];
         let allows = |total| PerKey(Counter).explain_read(&updates(&calls), &Some(total)).is_ok();
-        assert_eq!([0, 1, 2, 3].map(allows), [false, true, true, false]);
+
+        assert!(!allows(0));
+        assert!(allows(1));
+        assert!(allows(2));
+        assert!(!allows(3));
     }
 
     #[test]
     fn register_holds_the_last_write_of_some_node() {
-        let (key, done) = (Key(0), Some(Response::Done));
-        let calls = [
-            (Op::Put { key, value: 1 }, done, 1),
-            (Op::Put { key, value: 2 }, done, 2),
-            (Op::Put { key, value: 3 }, done, 1),
-            (Op::Put { key, value: 4 }, None, 1),
-            (
-                Op::Cas {
-                    key,
-                    expected: None,
-                    new: 5,
-                },
-                Some(Response::Unmatched),
-                1,
-            ),
-            (Op::Delete { key }, done, 3),
-        ];
-        let allows = |count, value| {
-            KeyValue
-                .explain_read(&updates(&calls[..count]), &Response::Value(value))
-                .is_ok()
+        let key = Key(0);
+        let cas = Op::Cas {
+            key,
+            expected: None,
+            new: 5,
         };
-        assert_eq!(
-            [1, 2, 3, 4, 5, 6].map(|value| allows(6, Some(value))),
-            [false, true, true, true, false, false]
-        );
-        assert_eq!([0, 5, 6].map(|count| allows(count, None)), [true, false, true]);
+        let calls = [
+            acknowledged_by(1, Op::Put { key, value: 1 }, Response::Done),
+            acknowledged_by(2, Op::Put { key, value: 2 }, Response::Done),
+            acknowledged_by(1, Op::Put { key, value: 3 }, Response::Done),
+            unacknowledged(Op::Put { key, value: 4 }),
+            acknowledged_by(1, cas, Response::Unmatched),
+            acknowledged_by(3, Op::Delete { key }, Response::Done),
+        ];
+        let allows = |calls: &[Call<Op, Response>], value| {
+            KeyValue.explain_read(&updates(calls), &Response::Value(value)).is_ok()
+        };
+
+        assert!(!allows(&calls, Some(1)), "the same node has overwritten it");
+        assert!(allows(&calls, Some(2)));
+        assert!(allows(&calls, Some(3)));
+        assert!(allows(&calls, Some(4)));
+        assert!(!allows(&calls, Some(5)), "the CAS failed");
+        assert!(!allows(&calls, Some(6)), "it was never written");
+
+        let before_delete = &calls[..5];
+        assert!(allows(&[], None));
+        assert!(!allows(before_delete, None));
+        assert!(allows(&calls, None));
     }
 }

@@ -11,6 +11,7 @@ use crate::host::lock;
 use crate::run::{ModelCheckResult, ModelChecker};
 use crate::trace::HostId;
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::{Arc, Mutex};
 
 /// The node that each final read is meant for, keyed by operation ID. A client repeats a read until that node responds.
@@ -27,31 +28,42 @@ pub(super) struct ConvergenceChecker<M: WorkloadModel> {
 /// An operation in the history, with its request and response.
 type Call<'a, M> = (&'a Operation, &'a CallRecord<M>);
 
+/// The updates that a read must include.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RequiredUpdates {
+    /// Before the replicas have converged, a read may be arbitrarily stale.
+    None,
+    /// All that were acknowledged before the read started.
+    Acknowledged,
+}
+
 impl<M: WorkloadModel> ModelChecker for ConvergenceChecker<M> {
     fn property(&self) -> CheckName {
         CheckName::Service
     }
 
     fn check(&self, history: &History, _: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
-        let (call_log, final_reads) = (lock(&self.calls), lock(&self.final_reads));
-        let mut keys: BTreeMap<u64, Vec<Call<'_, M>>> = BTreeMap::new();
-        for operation in history
-            .operations
-            .iter()
-            .filter(|operation| operation.status != OperationStatus::Fail)
-        {
-            let Some(record) = call_log.get(&operation.id) else {
-                continue;
-            };
-            keys.entry(self.model.key(&record.op))
-                .or_default()
-                .push((operation, record));
+        let call_log = lock(&self.calls);
+        let final_reads = lock(&self.final_reads);
+
+        let mut calls_by_key: BTreeMap<u64, Vec<Call<'_, M>>> = BTreeMap::new();
+        for operation in &history.operations {
+            if operation.status != OperationStatus::Fail
+                && let Some(record) = call_log.get(&operation.id)
+            {
+                let key = self.model.key(&record.op);
+                calls_by_key.entry(key).or_default().push((operation, record));
+            }
         }
-        let mut violations: Vec<Violation> = keys
+
+        let mut violations: Vec<Violation> = calls_by_key
             .values()
             .filter_map(|calls| self.check_key(calls, &final_reads))
             .collect();
-        violations.extend(find_unread_node(history, &final_reads));
+        if let Some(violation) = find_unread_node(history, &final_reads) {
+            violations.push(violation);
+        }
+
         Ok(ModelCheckResult {
             linearizable: Some(violations.is_empty()),
             violations,
@@ -64,37 +76,31 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
     fn check_key(&self, calls: &[Call<'_, M>], final_reads: &BTreeMap<u32, HostId>) -> Option<Violation> {
         let (reads, updates): (Vec<Call<'_, M>>, Vec<_>) =
             calls.iter().partition(|(_, record)| self.model.is_read(&record.op));
+
         let mut first_final = None;
         for (read, CallRecord { op, ret }) in reads {
             let (Some(response), Some(by)) = (ret, read.acknowledger()) else {
                 continue;
             };
-            let explain = |is_final: bool| {
-                let invoked = updates.iter().filter(|(update, _)| update.start_ns <= read.end_ns);
-                let updates = invoked.map(|(update, record)| Update {
-                    op: &record.op,
-                    response: record
-                        .ret
-                        .as_ref()
-                        .filter(|_| is_final && update.end_ns < read.start_ns),
-                    node: update.acknowledger().filter(|_| update.attempts == 1).map(|by| by.node),
-                    times_ns: (update.start_ns, update.end_ns),
-                });
-                (self.explain_read)(&self.model, &updates.collect::<Vec<_>>(), response)
-            };
             let node = by.node;
-            if let Err(reason) = explain(false) {
+
+            if let Err(reason) = self.explain(read, response, &updates, RequiredUpdates::None) {
                 let explanation = format!("{node} gave an impossible response: {reason}");
                 return Some(violation(CheckName::Service, explanation, &[read]));
             }
-            let state = match final_reads.contains_key(&read.id).then(|| explain(true)) {
-                None => continue,
-                Some(Ok(state)) => state,
-                Some(Err(reason)) => {
+            if !final_reads.contains_key(&read.id) {
+                continue;
+            }
+
+            let state = match self.explain(read, response, &updates, RequiredUpdates::Acknowledged) {
+                Ok(state) => state,
+                Err(reason) => {
                     let explanation = format!("the final read of {node} lacks an update: {reason}");
                     return Some(violation(CheckName::Convergence, explanation, &[read]));
                 }
             };
+
+            // Every final read must agree with the first.
             let (first_read, first_node, first_state) = &*first_final.get_or_insert((read, node, state));
             if self.model.step(first_state, op, Some(response)).is_none() {
                 let explanation =
@@ -104,34 +110,60 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
         }
         None
     }
+
+    /// Returns the state in which a replica gives `response` to `read`, or the reason why `updates` lead to no such state.
+    fn explain(
+        &self,
+        read: &Operation,
+        response: &M::Ret,
+        updates: &[Call<'_, M>],
+        required: RequiredUpdates,
+    ) -> Result<M::State, Box<dyn Error>> {
+        let mut observable = Vec::new();
+        for (update, record) in updates {
+            if update.start_ns > read.end_ns {
+                continue;
+            }
+
+            let is_required = required == RequiredUpdates::Acknowledged && update.end_ns < read.start_ns;
+            let only_node = match update.acknowledger() {
+                Some(by) if update.attempts == 1 => Some(by.node),
+                _ => None,
+            };
+            observable.push(Update {
+                op: &record.op,
+                response: if is_required { record.ret.as_ref() } else { None },
+                node: only_node,
+                start_ns: update.start_ns,
+                end_ns: update.end_ns,
+            });
+        }
+
+        (self.explain_read)(&self.model, &observable, response)
+    }
 }
 
 /// Returns a violation if the run ended while a client was still trying to read from a node.
 fn find_unread_node(history: &History, final_reads: &BTreeMap<u32, HostId>) -> Option<Violation> {
-    let last_reads: BTreeMap<HostId, &Operation> = history
-        .operations
-        .iter()
-        .filter_map(|read| Some((*final_reads.get(&read.id)?, read)))
-        .collect();
+    let mut last_reads = BTreeMap::new();
+    for operation in &history.operations {
+        if let Some(node) = final_reads.get(&operation.id) {
+            last_reads.insert(*node, operation);
+        }
+    }
+
     let (node, read) = last_reads.iter().find(|(_, read)| read.outcome().is_none())?;
-    Some(violation(
-        CheckName::Convergence,
-        format!("{node} did not respond to its final read"),
-        &[read],
-    ))
+    let explanation = format!("{node} did not respond to its final read");
+    Some(violation(CheckName::Convergence, explanation, &[read]))
 }
 
 fn violation(check: CheckName, explanation: String, reads: &[&Operation]) -> Violation {
-    let (operations, at_ns) = (
-        reads.iter().map(|read| read.id).collect(),
-        reads.iter().map(|read| read.start_ns).max(),
-    );
     Violation {
         check,
         certificate: Certificate {
             finding: explanation.into(),
-            operations,
-            at_ns,
+            operations: reads.iter().map(|read| read.id).collect(),
+            at_ns: reads.iter().map(|read| read.start_ns).max(),
             ..Certificate::default()
         },
     }

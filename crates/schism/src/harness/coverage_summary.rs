@@ -14,40 +14,51 @@ use std::io::Write;
 const MAX_LINES: usize = 4;
 const LINE_WIDTH: usize = 100;
 
-/// The coverage points reported for any service, each with a label and a hint on how to enable it.
-const REPORTED_POINTS: [(CoveragePoint, &str, &str); 7] = [
-    (CoveragePoint::LeaderReplaced, "leader change", DEFAULT_SCENARIO_HINT),
-    (
-        CoveragePoint::RequestToDeposedLeader,
-        "request to a deposed leader",
-        DEFAULT_SCENARIO_HINT,
-    ),
-    (
-        CoveragePoint::CrashWithRequestInFlight,
-        "crash with a request in flight",
-        DEFAULT_SCENARIO_HINT,
-    ),
-    (
-        CoveragePoint::ResponseAfterTimeout,
-        "response after client timeout",
-        DEFAULT_SCENARIO_HINT,
-    ),
-    (
-        CoveragePoint::TwoLeadersAtOnce,
-        "two concurrent leaders",
-        "host.record_role",
-    ),
+/// A coverage point that is reported for any service.
+struct ReportedPoint {
+    point: CoveragePoint,
+    label: &'static str,
+    /// What a test must use to reach the point.
+    hint: &'static str,
+}
+
+const REPORTED_POINTS: [ReportedPoint; 7] = [
+    ReportedPoint {
+        point: CoveragePoint::LeaderReplaced,
+        label: "leader change",
+        hint: DEFAULT_SCENARIO_HINT,
+    },
+    ReportedPoint {
+        point: CoveragePoint::RequestToDeposedLeader,
+        label: "request to a deposed leader",
+        hint: DEFAULT_SCENARIO_HINT,
+    },
+    ReportedPoint {
+        point: CoveragePoint::CrashWithRequestInFlight,
+        label: "crash with a request in flight",
+        hint: DEFAULT_SCENARIO_HINT,
+    },
+    ReportedPoint {
+        point: CoveragePoint::ResponseAfterTimeout,
+        label: "response after client timeout",
+        hint: DEFAULT_SCENARIO_HINT,
+    },
+    ReportedPoint {
+        point: CoveragePoint::TwoLeadersAtOnce,
+        label: "two concurrent leaders",
+        hint: "host.record_role",
+    },
     // Replication hides a power loss on a minority, even from a service that never syncs.
-    (
-        CoveragePoint::PowerLostOnMajority,
-        "power loss on a majority",
-        "host.data_dir",
-    ),
-    (
-        CoveragePoint::ClockWrongOnLeader,
-        "leader clock skew",
-        DEFAULT_SCENARIO_HINT,
-    ),
+    ReportedPoint {
+        point: CoveragePoint::PowerLostOnMajority,
+        label: "power loss on a majority",
+        hint: "host.data_dir",
+    },
+    ReportedPoint {
+        point: CoveragePoint::ClockWrongOnLeader,
+        label: "leader clock skew",
+        hint: DEFAULT_SCENARIO_HINT,
+    },
 ];
 const DEFAULT_SCENARIO_HINT: &str = "scenario `service`";
 const DEFAULT_SCENARIO: &str = "service";
@@ -75,72 +86,63 @@ impl CoverageSummary {
 
     fn add(&mut self, coverage: &BTreeMap<CoveragePoint, u64>) {
         self.seeds += 1;
-        coverage
-            .iter()
-            .for_each(|(point, count)| *self.covered.entry(*point).or_default() += count);
+        for (point, count) in coverage {
+            *self.covered.entry(*point).or_default() += count;
+        }
     }
 
     /// Prints the summary and `caveats`, such as tolerated seeds and untested checks. Without any, nothing is printed for a
     /// single seed. A scripted test covers what its author chose, so its summary lists only the sites that it reached.
     pub(crate) fn print_summary(&self, test: &TestSettings, caveats: &[String]) {
-        let mut notes = [caveats, &self.sites.format_summary(!test.is_scripted)].concat();
-        notes.extend(self.has_threads.then(|| THREADS_NOTE.to_owned()));
-        let mut lines = match test.is_scripted {
-            true if notes.is_empty() => return,
-            true => vec![format!("{}: {} seeds passed.", test.libtest_name(), self.seeds)],
-            false => self.format_lines(&test.libtest_name(), test.scenario),
-        };
-        lines.extend(
-            notes
-                .iter()
-                .map(|note| format!("  {}", wrap_text(note, LINE_WIDTH - 2, 4))),
-        );
-        if self.seeds > 1 || !caveats.is_empty() {
-            // Ignore write errors: the summary is informational.
-            let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
+        if self.seeds <= 1 && caveats.is_empty() {
+            return;
         }
+
+        let lists_unreached = !test.is_scripted;
+        let mut notes = caveats.to_vec();
+        notes.extend(self.sites.format_summary(lists_unreached));
+        if self.has_threads {
+            notes.push(THREADS_NOTE.to_owned());
+        }
+        if test.is_scripted && notes.is_empty() {
+            return;
+        }
+
+        let mut lines = if test.is_scripted {
+            vec![format!("{}: {} seeds passed.", test.libtest_name(), self.seeds)]
+        } else {
+            self.format_lines(&test.libtest_name(), test.scenario)
+        };
+        for note in &notes {
+            lines.push(format_note(note));
+        }
+
+        // Ignore write errors: the summary is informational.
+        let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
     }
 
     fn format_lines(&self, name: &str, scenario: &str) -> Vec<String> {
-        // Do not suggest the scenario that the test already uses.
-        let hint = |hint: &str| {
-            if hint == DEFAULT_SCENARIO_HINT && scenario == DEFAULT_SCENARIO {
-                String::new()
-            } else {
-                format!(" (use {hint})")
+        let mut covered = Vec::new();
+        let mut uncovered = Vec::new();
+        for reported in &REPORTED_POINTS {
+            match self.covered.get(&reported.point) {
+                None | Some(0) => uncovered.push(reported),
+                Some(count) => covered.push(format!("{} ({count})", reported.label)),
             }
-        };
-        let points = REPORTED_POINTS
-            .iter()
-            .map(|(point, label, remedy)| (self.covered.get(point).copied().unwrap_or(0), label, hint(remedy)));
-        let (covered, uncovered): (Vec<_>, Vec<_>) = points.partition(|(count, ..)| *count > 0);
-        let covered: Vec<String> = covered
-            .iter()
-            .map(|(count, label, _)| format!("{label} ({count})"))
-            .collect();
+        }
+
         let covered = if covered.is_empty() {
             "none".to_owned()
         } else {
             covered.join(", ")
         };
-        let uncovered = uncovered
-            .chunk_by(|(.., left), (.., right)| left == right)
-            .map(|group| {
-                let labels: Vec<&str> = group.iter().map(|(_, label, _)| **label).collect();
-                labels.join(", ") + &group[0].2
-            });
-        let uncovered: Vec<String> = uncovered.collect();
-        let mut text = wrap_text(
-            &format!("{name}: {} passed. Covered: {covered}", pluralize(self.seeds, "seed")),
-            LINE_WIDTH,
-            2,
-        );
+        let headline = format!("{name}: {} passed. Covered: {covered}", pluralize(self.seeds, "seed"));
+        let mut text = wrap_text(&headline, LINE_WIDTH, 2);
         if !uncovered.is_empty() {
-            text = format!(
-                "{text}\n  {}",
-                wrap_text(&format!("Not covered: {}", uncovered.join("; ")), LINE_WIDTH - 2, 4)
-            );
+            text.push('\n');
+            text.push_str(&format_note(&describe_uncovered(&uncovered, scenario)));
         }
+
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         if lines.len() > MAX_LINES {
             lines.truncate(MAX_LINES);
@@ -150,6 +152,29 @@ impl CoverageSummary {
     }
 }
 
+/// Lists `points`. Adjacent points with the same hint share it.
+fn describe_uncovered(points: &[&ReportedPoint], scenario: &str) -> String {
+    let mut groups = Vec::new();
+    for group in points.chunk_by(|left, right| left.hint == right.hint) {
+        let labels: Vec<&str> = group.iter().map(|point| point.label).collect();
+        let labels = labels.join(", ");
+
+        let hint = group[0].hint;
+        let already_follows_hint = hint == DEFAULT_SCENARIO_HINT && scenario == DEFAULT_SCENARIO;
+        if already_follows_hint {
+            groups.push(labels);
+        } else {
+            groups.push(format!("{labels} (use {hint})"));
+        }
+    }
+    format!("Not covered: {}", groups.join("; "))
+}
+
+/// Indents and wraps a paragraph below the headline.
+fn format_note(note: &str) -> String {
+    format!("  {}", wrap_text(note, LINE_WIDTH - 2, 4))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -157,47 +182,44 @@ mod tests {
     #[test]
     fn summary_counts_hits_and_suggests_how_to_cover_the_rest() {
         let mut summary = CoverageSummary::default();
-        summary.add(
-            &[
-                (CoveragePoint::LeaderReplaced, 2),
-                (CoveragePoint::CrashWithRequestInFlight, 0),
-            ]
-            .into(),
-        );
-        summary.add(
-            &[
-                (CoveragePoint::LeaderReplaced, 3),
-                (CoveragePoint::ResponseAfterTimeout, 1),
-            ]
-            .into(),
-        );
+        summary.add(&BTreeMap::from([
+            (CoveragePoint::LeaderReplaced, 2),
+            (CoveragePoint::CrashWithRequestInFlight, 0),
+        ]));
+        summary.add(&BTreeMap::from([
+            (CoveragePoint::LeaderReplaced, 3),
+            (CoveragePoint::ResponseAfterTimeout, 1),
+        ]));
+
         let lines = summary.format_lines("shop", "chaos");
         assert_eq!(
             lines[0],
             "shop: 2 seeds passed. Covered: leader change (5), response after client timeout (1)"
         );
-        let all: Vec<&str> = lines.iter().flat_map(|line| line.split_whitespace()).collect();
-        let uncovered = "Not covered: request to a deposed leader, crash with a request in flight (use scenario `service`); two \
-         concurrent leaders (use host.record_role); power loss on a majority (use host.data_dir); leader clock \
-         skew (use scenario `service`)";
-        assert!(
-            all.join(" ").ends_with(uncovered) && lines.len() <= MAX_LINES,
-            "{lines:#?}"
-        );
-        assert!(
-            summary
-                .format_lines("shop", "service")
-                .iter()
-                .all(|line| !line.contains("`service`"))
-        );
-        let all = REPORTED_POINTS.iter().map(|(point, ..)| (*point, 100_000)).collect();
-        summary.add(&all);
-        assert!(
-            summary
-                .format_lines("shop", "service")
-                .iter()
-                .all(|line| !line.contains("Not covered"))
-        );
-        assert!(CoverageSummary::default().format_lines("shop", "service")[0].ends_with("Covered: none"));
+        assert!(lines.len() <= MAX_LINES, "{lines:#?}");
+
+        let words: Vec<&str> = lines.iter().flat_map(|line| line.split_whitespace()).collect();
+        let uncovered = "Not covered: request to a deposed leader, crash with a request in flight (use scenario \
+                         `service`); two concurrent leaders (use host.record_role); power loss on a majority (use \
+                         host.data_dir); leader clock skew (use scenario `service`)";
+        assert!(words.join(" ").ends_with(uncovered), "{lines:#?}");
+
+        // The scenario that the test already uses is not suggested.
+        let lines = summary.format_lines("shop", "service");
+        assert!(lines.iter().all(|line| !line.contains("`service`")));
+
+        let all_points = REPORTED_POINTS
+            .iter()
+            .map(|reported| (reported.point, 100_000))
+            .collect();
+        summary.add(&all_points);
+        let lines = summary.format_lines("shop", "service");
+        assert!(lines.iter().all(|line| !line.contains("Not covered")));
+    }
+
+    #[test]
+    fn empty_summary_covers_nothing() {
+        let lines = CoverageSummary::default().format_lines("shop", "service");
+        assert!(lines[0].ends_with("Covered: none"));
     }
 }

@@ -14,33 +14,7 @@ pub(super) fn find_duplicate_write(
     target: &RunTarget,
     budget: SearchBudget,
 ) -> Result<Option<u32>, RunError> {
-    let explains = |duplicates: &[Operation]| -> Result<bool, RunError> {
-        let mut history = history.clone();
-        for (index, write) in (0..).zip(duplicates) {
-            // The checker of a user's model looks up requests by ID. The key-value checker needs unique IDs.
-            let id = if target.checker.is_some() {
-                write.id
-            } else {
-                u32::MAX - index
-            };
-            history.operations.push(Operation {
-                id,
-                status: OperationStatus::Info,
-                ..*write
-            });
-        }
-        history.operations.sort_by_key(|operation| operation.start_ns);
-        let linearizable = match &target.checker {
-            Some(checker) => {
-                checker
-                    .check(&history, budget)
-                    .map_err(RunError::invalid_witness)?
-                    .linearizable
-            }
-            None => linearizability::check(&history, budget).is_linearizable(),
-        };
-        Ok(linearizable == Some(true))
-    };
+    let explains = |duplicates: &[Operation]| is_linearizable_with(history, duplicates, target, budget);
     if candidates.is_empty() || !explains(candidates)? {
         return Ok(None);
     }
@@ -57,4 +31,37 @@ pub(super) fn find_duplicate_write(
         }
     }
     Ok(Some(candidates[sufficient - 1].id))
+}
+
+/// Returns whether `history` is linearizable if each of the `duplicates` may have taken effect a second time.
+fn is_linearizable_with(
+    history: &History,
+    duplicates: &[Operation],
+    target: &RunTarget,
+    budget: SearchBudget,
+) -> Result<bool, RunError> {
+    let mut history = history.clone();
+    for (index, write) in (0..).zip(duplicates) {
+        // The checker of a user's model looks up requests by ID. The key-value checker needs unique IDs.
+        let id = if target.checker.is_some() {
+            write.id
+        } else {
+            u32::MAX - index
+        };
+        history.operations.push(Operation {
+            id,
+            status: OperationStatus::Info,
+            ..*write
+        });
+    }
+    history.operations.sort_by_key(|operation| operation.start_ns);
+
+    let linearizable = match &target.checker {
+        Some(checker) => {
+            let result = checker.check(&history, budget).map_err(RunError::invalid_witness)?;
+            result.linearizable
+        }
+        None => linearizability::check(&history, budget).is_linearizable(),
+    };
+    Ok(linearizable == Some(true))
 }

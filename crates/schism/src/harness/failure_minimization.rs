@@ -2,7 +2,7 @@
 
 use super::isolated_runner::{RunDetails, TestRun, Visibility};
 use super::test_driver::{REGRESSIONS_DIR, TestDriver};
-use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
+use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, SaveError, TestFailure};
 use super::test_settings::{SAVE_VAR, SHRINK_VAR};
 use crate::run::RunError;
 use crate::scenario::recorded_inputs::hash_executable;
@@ -20,12 +20,15 @@ const MIN_SHRINK_BUDGET_MS: u64 = 2_000_000;
 const MIN_SHRINK_BUDGET_RUNS: u64 = 250;
 
 /// A runner that counts the shrinker's candidates in the progress line.
-struct CandidateRunner<'a>(&'a TestDriver);
+struct CandidateRunner<'a> {
+    driver: &'a TestDriver,
+}
 
 impl Runner for CandidateRunner<'_> {
     fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
-        self.0.progress.record_shrink_run(&self.0.settings().libtest_name());
-        self.0.run(spec, capture)
+        let name = self.driver.settings().libtest_name();
+        self.driver.progress.record_shrink_run(&name);
+        self.driver.run(spec, capture)
     }
 }
 
@@ -53,14 +56,11 @@ impl TestDriver {
 
         // Derive the name from the scenario so that the next invocation finds the file.
         let stem = format!("{}-{}", self.settings().location.function, spec.seed);
-        let file = self
-            .runner
-            .output_dir
-            .join(file_name_with_hash(&format!("{stem}-shrunk"), &self.input.to_toml()));
+        let file = self.output_file(&format!("{stem}-shrunk"), &self.input.to_toml());
 
         // Without the partial file, an interrupted search only starts over.
         let save_progress = |best: &Recording| _ = write_atomic(&partial_path(&file), best.to_toml());
-        let runner = CandidateRunner(self);
+        let runner = CandidateRunner { driver: self };
         let mut shrinker = Shrinker::from_trial(&runner, &self.settings().qualified_name(), spec, trial);
         shrinker.save_progress = &save_progress;
 
@@ -69,56 +69,64 @@ impl TestDriver {
             simulated_ms: shrink_budget_ms(&shrinker)?,
         };
         if let Some(minimized) = minimize(&shrinker, &file, &limits) {
-            // Rerun the minimized run to obtain its operations, which the shrinker does not keep.
-            let recording = &minimized.shrunk.recording;
-            if let Ok(rerun) = self
-                .runner
-                .run((&recording.spec).into(), Capture::default(), Visibility::Operations)
-            {
-                failing.details = RunDetails {
-                    html_report: failing.details.html_report,
-                    ..rerun.details
-                };
-            }
-
-            let text = format_recording(recording);
-            failing.saved = self.save_regression(&file, &text);
-            failing.minimized = write_atomic(&file, text).is_ok().then_some(minimized);
+            self.save_minimized(&mut failing, minimized);
         } else if shrinker.is_complete {
-            let file = self
-                .runner
-                .output_dir
-                .join(file_name_with_hash(&stem, &shrinker.recording.to_toml()));
-            let text = format_recording(&shrinker.recording);
-            failing.saved = self.save_regression(&file, &text);
-
-            // If the file cannot be written, the run can still be reproduced from its seed.
-            let _ = write_atomic(&file, text);
+            self.save_unminimized(&mut failing, &stem, &shrinker.recording);
         } else {
-            failing.saved = Some(Err(
-                "the run ended before the faults of its patterns were recorded".into()
-            ));
+            failing.saved = Some(Err(SaveError::IncompleteRecording));
         }
         Ok(failing)
     }
 
+    /// Returns the path in the output directory whose name consists of `stem` and a hash of `hashed_text`.
+    fn output_file(&self, stem: &str, hashed_text: &str) -> PathBuf {
+        self.runner.output_dir.join(file_name_with_hash(stem, hashed_text))
+    }
+
+    /// Writes the minimized run to its file, and makes `failing` describe it instead of the original run.
+    fn save_minimized(&self, failing: &mut FailingRun, minimized: MinimizedRun) {
+        // Rerun the minimized run to obtain its operations, which the shrinker does not keep.
+        let recording = &minimized.shrunk.recording;
+        let request = (&recording.spec).into();
+        if let Ok(rerun) = self.runner.run(request, Capture::default(), Visibility::Operations) {
+            failing.details = RunDetails {
+                html_report: failing.details.html_report.take(),
+                ..rerun.details
+            };
+        }
+
+        let text = format_recording(recording);
+        failing.saved = self.save_regression(&minimized.file, &text);
+        if write_atomic(&minimized.file, text).is_ok() {
+            failing.minimized = Some(minimized);
+        }
+    }
+
+    fn save_unminimized(&self, failing: &mut FailingRun, stem: &str, recording: &Recording) {
+        let file = self.output_file(stem, &recording.to_toml());
+        let text = format_recording(recording);
+        failing.saved = self.save_regression(&file, &text);
+
+        // If the file cannot be written, the run can still be reproduced from its seed.
+        let _ = write_atomic(&file, text);
+    }
+
     /// Saves a run as a regression if `SCHISM_SAVE` is set.
-    fn save_regression(&self, written: &Path, text: &str) -> Option<Result<PathBuf, String>> {
-        if std::env::var(SAVE_VAR).map_or(true, |value| value == "0") {
+    fn save_regression(&self, written: &Path, text: &str) -> Option<Result<PathBuf, SaveError>> {
+        let is_requested = std::env::var(SAVE_VAR).is_ok_and(|value| value != "0");
+        if !is_requested {
             return None;
         }
         if std::env::var_os("CI").is_some() {
-            return Some(Err(format!(
-                "{SAVE_VAR} writes to the source tree, which is disabled when CI is set"
-            )));
+            return Some(Err(SaveError::DisabledInCi));
         }
+
         let dir = Path::new(self.settings().location.manifest_dir).join(REGRESSIONS_DIR);
         let path = dir.join(written.file_name().expect("the path should have a file name"));
-        Some(
-            write_atomic(&path, text)
-                .map(|()| path)
-                .map_err(|error| error.to_string()),
-        )
+        match write_atomic(&path, text) {
+            Ok(()) => Some(Ok(path)),
+            Err(error) => Some(Err(error.into())),
+        }
     }
 }
 
@@ -147,15 +155,19 @@ fn minimize(shrinker: &Shrinker<'_>, file: &Path, limits: &ShrinkLimits) -> Opti
     }
 
     let partial_file = partial_path(file);
-    let resumed =
-        read_earlier_result(&partial_file).and_then(|partial| shrink(&partial, failure, shrinker, limits).ok());
+    let resumed = match read_earlier_result(&partial_file) {
+        Some(partial) => shrink(&partial, failure, shrinker, limits).ok(),
+        None => None,
+    };
     let shrunk = resumed.or_else(|| shrinker.minimize(failure, limits).ok());
 
     // The file does not exist if no candidate failed.
     let _ = std::fs::remove_file(partial_file);
+
+    let shrunk = shrunk?;
     Some(MinimizedRun {
         file: file.to_owned(),
-        shrunk: ShrinkResult { before, ..shrunk? },
+        shrunk: ShrinkResult { before, ..shrunk },
         is_cached: false,
         budget_s,
     })
@@ -171,7 +183,9 @@ fn read_earlier_result(file: &Path) -> Option<Recording> {
     if std::env::var_os(SHRINK_VAR).is_some() {
         return None;
     }
-    Recording::parse("the minimized run", &std::fs::read_to_string(file).ok()?).ok()
+
+    let text = std::fs::read_to_string(file).ok()?;
+    Recording::parse("the minimized run", &text).ok()
 }
 
 /// Returns the contents of the file for `recording`, which identifies this executable.
@@ -183,8 +197,12 @@ fn format_recording(recording: &Recording) -> String {
 
 /// Returns the budget in simulated milliseconds. A budget of 0 disables shrinking.
 fn shrink_budget_ms(shrinker: &Shrinker<'_>) -> Result<u64, TestFailure> {
-    let usual_ms = MIN_SHRINK_BUDGET_MS.max(shrinker.first_trial.simulated_ms.saturating_mul(MIN_SHRINK_BUDGET_RUNS));
-    Ok(shrink_budget_from_env()?.unwrap_or(shrinker.default_budget_ms(usual_ms)))
+    if let Some(budget_ms) = shrink_budget_from_env()? {
+        return Ok(budget_ms);
+    }
+
+    let scaled_ms = shrinker.first_trial.simulated_ms.saturating_mul(MIN_SHRINK_BUDGET_RUNS);
+    Ok(shrinker.default_budget_ms(scaled_ms.max(MIN_SHRINK_BUDGET_MS)))
 }
 
 /// Returns the budget that the user has set, in simulated milliseconds.
@@ -194,8 +212,8 @@ pub(super) fn shrink_budget_from_env() -> Result<Option<u64>, TestFailure> {
     };
     let Ok(seconds) = text.parse::<u64>() else {
         return Err(TestFailure::Harness(format!(
-            "invalid {SHRINK_VAR} value `{text}`: expected a budget in simulated seconds (default {}), or 0 to disable \
-             shrinking",
+            "invalid {SHRINK_VAR} value `{text}`: expected a budget in simulated seconds (default {}), or 0 to \
+             disable shrinking",
             MIN_SHRINK_BUDGET_MS / 1000
         )));
     };

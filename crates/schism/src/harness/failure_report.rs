@@ -7,7 +7,7 @@ use super::repro_command::repro_command;
 use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::test_settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::rng::seed_range::SEED_ENV_VAR;
-use crate::shrink::join_check_names;
+use crate::shrink::{ShrinkResult, join_check_names};
 use schism_viewer::terminal_style::wrap_text;
 use std::path::Path;
 
@@ -18,6 +18,8 @@ const MAX_EVIDENCE_LINES: usize = 4;
 const MAX_QUOTED_LINES: usize = 20;
 /// The maximum number of retried operations shown.
 const MAX_RETRIES: usize = 2;
+/// The lines after the listed faults: the number of omitted faults, two commands, and the note on saving.
+const CLOSING_LINES: usize = 4;
 
 /// Prints the failure report and fails the test.
 ///
@@ -42,89 +44,99 @@ fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
             let mut lines = vec![format!("{name} is inconclusive: no failures, but {summary}")];
             let Some(example) = example else { return lines };
             lines.extend(wrap_lines(&example.to_string(), MAX_EVIDENCE_LINES, 2));
-            lines.push(format!(
-                "reproduce: {}",
-                repro_command(test, SEED_ENV_VAR, &example.seed.to_string())
-            ));
+
+            let command = repro_command(test, SEED_ENV_VAR, &example.seed.to_string());
+            lines.push(format!("reproduce: {command}"));
             lines.push(
                 "to allow inconclusive seeds, set inconclusive = 0.1 (a fraction of the seeds) or \"allow\"".into(),
             );
             lines
         }
-        TestFailure::Violation(failing) => self::format_failing_run(test, failing),
+        TestFailure::Violation(failing) => format_failing_run(test, failing),
     }
 }
 
 fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
-    let (name, failed) = (test.libtest_name(), join_check_names(&failing.failed));
-    let mut lines = vec![match &failing.origin {
+    let mut lines = vec![format_headline(test, failing)];
+
+    // Prefer the evidence from the minimized run, which is free of irrelevant operations.
+    let minimized = failing.minimized.as_ref();
+    let minimized_evidence = minimized.and_then(|minimized| minimized.shrunk.explanation.as_deref());
+    if minimized_evidence.is_none_or(str::is_empty)
+        && let Some(failed) = failing.failed.first()
+    {
+        lines.extend(format_evidence(&failed.explanation));
+    }
+    if let Some(minimized) = minimized {
+        lines.push(format_reduction(minimized));
+    }
+    if let Some(evidence) = minimized_evidence {
+        lines.extend(format_evidence(evidence));
+    }
+
+    let details = &failing.details;
+    lines.extend_from_slice(&details.table);
+    for attempts in details.attempts.iter().take(MAX_RETRIES) {
+        lines.extend(wrap_lines(attempts, MAX_EVIDENCE_LINES, 2));
+    }
+    if let Some(fired) = details.sites.format_fired() {
+        lines.extend(wrap_lines(&fired, 1, 2));
+    }
+
+    if let Some(minimized) = minimized {
+        let html_lines = if details.html_report.is_some() { 1 } else { 0 };
+        let free_lines = MAX_LINES.saturating_sub(lines.len() + CLOSING_LINES + html_lines);
+        lines.extend(format_needed_faults(&minimized.shrunk, free_lines.max(1)));
+    }
+
+    lines.extend(format_next_steps(test, failing));
+    lines
+}
+
+fn format_headline(test: &TestSettings, failing: &FailingRun) -> String {
+    let name = test.libtest_name();
+    let failed = join_check_names(&failing.failed);
+    match &failing.origin {
         RunOrigin::Seed { seed, count, seeds } => {
             format!("{name} failed with seed {seed} ({count} of {seeds}): {failed}")
         }
         RunOrigin::Regression(file) => format!("{name} failed on regression {}: {failed}", display_path(test, file)),
         RunOrigin::Replay(file) => format!("{name} failed on replay of {}: {failed}", display_path(test, file)),
-    }];
-    let shrink_result = failing.minimized.as_ref().map(|minimized| &minimized.shrunk);
-    if shrink_result.is_none_or(|shrunk| shrunk.explanation.as_ref().is_none_or(String::is_empty)) {
-        lines.extend(
-            failing
-                .failed
-                .first()
-                .iter()
-                .flat_map(|failed| format_evidence(&failed.explanation)),
-        );
     }
-    if let Some(shrunk) = shrink_result {
-        let (before, after) = (&shrunk.before, &shrunk.after);
-        lines.push(format!(
-            "minimized to {} of {} faults, {} of {} operations, {} of {} nodes ({}):",
-            after.faults,
-            before.faults,
-            after.operations,
-            before.operations,
-            after.nodes,
-            before.nodes,
-            match (
-                failing.minimized.as_ref().is_some_and(|minimized| minimized.is_cached),
-                shrunk.finished
-            ) {
-                (true, _) => "cached from an earlier run; still fails".to_owned(),
-                (false, true) => format!("{} runs", shrunk.trials),
-                (false, false) => format!("{} runs{}", shrunk.trials, budget_hint(failing)),
-            },
-        ));
-        // Show the evidence from the minimized run, which is free of irrelevant operations.
-        lines.extend(shrunk.explanation.iter().flat_map(|message| format_evidence(message)));
+}
+
+/// Describes how much smaller the minimized run is, and how the search for it ended.
+fn format_reduction(minimized: &MinimizedRun) -> String {
+    let ShrinkResult {
+        before, after, trials, ..
+    } = &minimized.shrunk;
+    let search = if minimized.is_cached {
+        "cached from an earlier run; still fails".to_owned()
+    } else if minimized.shrunk.finished {
+        format!("{trials} runs")
+    } else {
+        let larger_budget_s = minimized.budget_s.saturating_mul(4);
+        format!("{trials} runs; budget exhausted, set {SHRINK_VAR}={larger_budget_s} to continue")
+    };
+
+    format!(
+        "minimized to {} of {} faults, {} of {} operations, {} of {} nodes ({search}):",
+        after.faults, before.faults, after.operations, before.operations, after.nodes, before.nodes,
+    )
+}
+
+/// Lists up to `limit` of the faults that the failure depends on, and counts the rest.
+fn format_needed_faults(shrunk: &ShrinkResult, limit: usize) -> Vec<String> {
+    let needed: Vec<_> = shrunk.necessity.iter().filter(|fault| fault.needed).collect();
+
+    let mut lines = Vec::new();
+    for fault in needed.iter().take(limit) {
+        let text = format!("{}; without it: {}", fault.description, fault.verdict_without);
+        lines.extend(wrap_lines(&text, 1, 2));
     }
-    lines.extend(failing.details.table.iter().cloned());
-    let attempts = failing.details.attempts.iter().take(MAX_RETRIES);
-    lines.extend(attempts.flat_map(|attempts| wrap_lines(attempts, MAX_EVIDENCE_LINES, 2)));
-    lines.extend(
-        failing
-            .details
-            .sites
-            .format_fired()
-            .iter()
-            .flat_map(|fired| wrap_lines(fired, 1, 2)),
-    );
-    if let Some(shrunk) = shrink_result {
-        let shown = (MAX_LINES - 4 - usize::from(failing.details.html_report.is_some()))
-            .saturating_sub(lines.len())
-            .max(1);
-        // List only the faults that the failure depends on.
-        let needed: Vec<_> = shrunk.necessity.iter().filter(|row| row.needed).collect();
-        for row in needed.iter().take(shown) {
-            lines.extend(wrap_lines(
-                &format!("{}; without it: {}", row.description, row.verdict_without),
-                1,
-                2,
-            ));
-        }
-        if needed.len() > shown {
-            lines.push(format!("  and {} more in the file", needed.len() - shown));
-        }
+    if needed.len() > limit {
+        lines.push(format!("  and {} more in the file", needed.len() - limit));
     }
-    lines.extend(format_next_steps(test, failing));
     lines
 }
 
@@ -133,12 +145,9 @@ fn format_evidence(explanation: &str) -> Vec<String> {
     let (summary, output) = explanation.split_once('\n').unwrap_or((explanation, ""));
     let mut lines = wrap_lines(summary, MAX_EVIDENCE_LINES, 2);
 
-    lines.extend(
-        output
-            .lines()
-            .take(MAX_QUOTED_LINES)
-            .flat_map(|line| wrap_lines(line, 1, 4)),
-    );
+    for line in output.lines().take(MAX_QUOTED_LINES) {
+        lines.extend(wrap_lines(line, 1, 4));
+    }
     if output.lines().count() > MAX_QUOTED_LINES {
         lines.push("    ...".into());
     }
@@ -147,27 +156,20 @@ fn format_evidence(explanation: &str) -> Vec<String> {
 
 /// Returns the commands that reproduce a failure, and the paths of the files that were written for it.
 fn format_next_steps(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
-    let mut lines = vec![format!(
-        "reproduce: {}",
-        match &failing.origin {
-            RunOrigin::Seed { seed, .. } => repro_command(test, SEED_ENV_VAR, &seed.to_string()),
-            RunOrigin::Regression(file) | RunOrigin::Replay(file) =>
-                repro_command(test, REPLAY_VAR, &display_path(test, file)),
-        }
-    )];
-    if let Some(MinimizedRun { file, .. }) = &failing.minimized {
-        lines.push(format!(
-            "minimized: {}",
-            repro_command(test, REPLAY_VAR, &display_path(test, file))
-        ));
+    let replay_command = |file: &Path| repro_command(test, REPLAY_VAR, &display_path(test, file));
+    let command = match &failing.origin {
+        RunOrigin::Seed { seed, .. } => repro_command(test, SEED_ENV_VAR, &seed.to_string()),
+        RunOrigin::Regression(file) | RunOrigin::Replay(file) => replay_command(file),
+    };
+
+    let mut lines = vec![format!("reproduce: {command}")];
+    if let Some(minimized) = &failing.minimized {
+        lines.push(format!("minimized: {}", replay_command(&minimized.file)));
     }
-    lines.extend(
-        failing
-            .details
-            .html_report
-            .iter()
-            .map(|page| format!("report:    {}", display_path(test, page))),
-    );
+    if let Some(page) = &failing.details.html_report {
+        lines.push(format!("report:    {}", display_path(test, page)));
+    }
+
     match &failing.saved {
         Some(Ok(file)) => lines.push(format!("saved:     {}", display_path(test, file))),
         Some(Err(error)) => lines.push(format!("not saved: {error}")),
@@ -179,15 +181,6 @@ fn format_next_steps(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
     lines
 }
 
-/// Returns a hint on how to continue shrinking after the budget has been exhausted.
-fn budget_hint(failing: &FailingRun) -> String {
-    let budget_s = failing.minimized.as_ref().map_or(0, |minimized| minimized.budget_s);
-    format!(
-        "; budget exhausted, set {SHRINK_VAR}={} to continue",
-        budget_s.saturating_mul(4)
-    )
-}
-
 /// Wraps and indents `text`, truncating the result to `max_lines` lines.
 fn wrap_lines(text: &str, max_lines: usize, indent: usize) -> Vec<String> {
     let wrapped = wrap_text(text, LINE_WIDTH - indent, 0);
@@ -195,6 +188,7 @@ fn wrap_lines(text: &str, max_lines: usize, indent: usize) -> Vec<String> {
         .lines()
         .map(|line| format!("{:indent$}{}", "", line.trim_start()))
         .collect();
+
     if lines.len() > max_lines {
         lines.truncate(max_lines);
         if let Some(last) = lines.last_mut() {

@@ -141,6 +141,7 @@ impl IsolatedRunner {
         }
 
         match self.run_in_child(&request) {
+            // A node has requested a data directory. Repeat this run, and start all later ones, in a mount namespace.
             Err(error) if error.class == ErrorClass::NoMountNamespace && request.data_dirs.is_none() => {
                 check_can_mount().map_err(|reason| RunError::new(ErrorClass::MissingRequirement, reason))?;
                 self.needs_mounts.store(true, Ordering::Relaxed);
@@ -163,10 +164,7 @@ impl IsolatedRunner {
         if request.visibility == Visibility::Output {
             output_attribution::enable_output_tags();
         }
-        interpose::reject_lookups(|name| {
-            name.strip_prefix('n')
-                .is_some_and(|number| number.parse::<u16>().is_ok())
-        });
+        interpose::reject_lookups(is_node_name);
 
         let mut result = self.run_on_thread(request);
         if let Some(name) = interpose::rejected_lookup() {
@@ -198,13 +196,18 @@ impl IsolatedRunner {
         let watched_progress = Arc::<StepCounter>::default();
         let progress = watched_progress.clone();
         let job = move || {
-            let _logs = (visibility == Visibility::Output).then(node_logs::install_subscriber);
+            let _log_guard = if visibility == Visibility::Output {
+                Some(node_logs::install_subscriber())
+            } else {
+                None
+            };
             let _interpose_guard = interpose::start_interposition(spec.seed);
             data_dir::init_run(data_dirs);
             progress.install();
 
+            let result = runner.execute(&spec, capture, visibility);
             // The receiver is gone if the watchdog has abandoned the run.
-            let _ = sender.send(runner.execute(&spec, capture, visibility));
+            let _ = sender.send(result);
         };
         std::thread::Builder::new()
             .name("schism run".into())
@@ -212,10 +215,13 @@ impl IsolatedRunner {
             .map_err(internal_error)?;
 
         let limit = watchdog::DEFAULT_LIMIT;
-        watchdog::wait(&receiver, limit, || watched_progress.current_step()).map_err(|error| match error {
-            RecvTimeoutError::Timeout => watchdog::hang_error(limit, RUNS_PROGRAMS.load(Ordering::Relaxed)),
-            RecvTimeoutError::Disconnected => internal_error("the thread of the run panicked after its checks"),
-        })?
+        match watchdog::wait(&receiver, limit, || watched_progress.current_step()) {
+            Ok(result) => result,
+            Err(RecvTimeoutError::Timeout) => Err(watchdog::hang_error(limit, RUNS_PROGRAMS.load(Ordering::Relaxed))),
+            Err(RecvTimeoutError::Disconnected) => {
+                Err(internal_error("the thread of the run panicked after its checks"))
+            }
+        }
     }
 
     fn execute(&self, spec: &RunSpec, capture: Capture, visibility: Visibility) -> Result<TestRun, RunError> {
@@ -231,8 +237,15 @@ impl IsolatedRunner {
         };
 
         // Capture panics silently. They are reported as results, and shrinking can cause hundreds.
-        let (run, target) = panic_capture::catch_panic(simulate)
-            .map_err(|panic| RunError::new(ErrorClass::Panicked, format!("a node panicked at {panic}")))??;
+        let (run, target) = match panic_capture::catch_panic(simulate) {
+            Ok(result) => result?,
+            Err(panic) => {
+                return Err(RunError::new(
+                    ErrorClass::Panicked,
+                    format!("a node panicked at {panic}"),
+                ));
+            }
+        };
 
         let details = self.describe(&run, &target, visibility)?;
         Ok(TestRun {
@@ -269,30 +282,21 @@ impl IsolatedRunner {
 
     /// Writes the HTML report for a run. Returns its path, or `None` if writing failed.
     fn write_html_report(&self, run: &CompletedRun) -> Option<PathBuf> {
-        let path = self
-            .output_dir
-            .join(format!("{}-{}.html", self.settings.location.function, run.outcome.seed));
-        let command = repro_command::repro_command(&self.settings, SEED_ENV_VAR, &run.outcome.seed.to_string());
+        let seed = run.outcome.seed.to_string();
+        let command = repro_command::repro_command(&self.settings, SEED_ENV_VAR, &seed);
         let html = render_html_report(std::slice::from_ref(run), None, &command);
-        write_atomic(&path, html).is_ok().then_some(path)
+
+        let name = format!("{}-{seed}.html", self.settings.location.function);
+        let path = self.output_dir.join(name);
+        write_atomic(&path, html).ok()?;
+        Some(path)
     }
 
     /// Executes a run in a new process, which has its own hang watchdog.
     fn run_in_child(&self, request: &IsolatedRequest) -> Result<TestRun, RunError> {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        // Use a fixed-length name. The path is passed in the environment, and the size of the environment affects the
-        // child's initial memory addresses.
-        let name = format!(
-            "{:010}-{:010}.json",
-            std::process::id(),
-            COUNT.fetch_add(1, Ordering::Relaxed)
-        );
-        let path = self.output_dir.join("children").join(name);
-        let json = serde_json::to_vec(request).map_err(internal_error)?;
-        let written =
-            std::fs::create_dir_all(self.output_dir.join("children")).and_then(|()| std::fs::write(&path, json));
-        written.map_err(|error| internal_error(format!("{}: {error}", path.display())))?;
+        let path = self.write_request(request)?;
         let result = self.spawn_and_wait(request, &path);
+
         for path in [path.with_extension(REPLY_EXTENSION), path] {
             // The reply is missing if the child crashed.
             let _ = std::fs::remove_file(path);
@@ -300,31 +304,64 @@ impl IsolatedRunner {
         result
     }
 
-    fn spawn_and_wait(&self, request: &IsolatedRequest, path: &Path) -> Result<TestRun, RunError> {
+    /// Writes `request` to a new file, and returns its path.
+    fn write_request(&self, request: &IsolatedRequest) -> Result<PathBuf, RunError> {
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        let number = COUNT.fetch_add(1, Ordering::Relaxed);
+
+        // Use a fixed-length name. The path is passed in the environment, and the size of the environment affects the
+        // child's initial memory addresses.
+        let dir = self.output_dir.join("children");
+        let path = dir.join(format!("{:010}-{number:010}.json", std::process::id()));
+
+        let json = serde_json::to_vec(request).map_err(internal_error)?;
+        let with_path = |error| internal_error(format!("{}: {error}", path.display()));
+        std::fs::create_dir_all(&dir).map_err(with_path)?;
+        std::fs::write(&path, json).map_err(with_path)?;
+        Ok(path)
+    }
+
+    /// Returns the command that runs only this test, as the child that executes the request in the file at `path`.
+    fn child_command(&self, request: &IsolatedRequest, path: &Path) -> Result<Command, RunError> {
         let program = std::env::current_exe().map_err(internal_error)?;
         let mut command = if request.data_dirs.is_some() {
             mount_namespace_command(&program)
         } else {
             Command::new(program)
         };
+
         command
             .arg(self.settings.libtest_name())
-            .args(["--exact", "--nocapture", "--include-ignored"]);
-        let echoes = request.visibility == Visibility::Output;
-        let stderr = Arc::new(Mutex::new(String::new()));
-        command
+            .args(["--exact", "--nocapture", "--include-ignored"])
             .env(CHILD_VAR, path)
-            .stdin(Stdio::null())
-            .stdout(if echoes { Stdio::piped() } else { Stdio::null() });
+            .stdin(Stdio::null());
+        Ok(command)
+    }
+
+    /// Starts a child for the request in the file at `path`, and returns the result in its reply file.
+    fn spawn_and_wait(&self, request: &IsolatedRequest, path: &Path) -> Result<TestRun, RunError> {
+        let shows_output = request.visibility == Visibility::Output;
+        let mut command = self.child_command(request, path)?;
+        command.stdout(if shows_output { Stdio::piped() } else { Stdio::null() });
+
+        let stderr = Arc::new(Mutex::new(String::new()));
+        let on_stderr = {
+            let stderr = stderr.clone();
+            move |line: &str| {
+                if shows_output {
+                    lock(&stderr).push_str(line);
+                }
+            }
+        };
         interpose::disable_aslr_for_children();
-        let captured = echoes.then(|| stderr.clone());
-        let on_stderr = move |line: &str| captured.iter().for_each(|text| lock(text).push_str(line));
         let mut worker = WorkerProcess::spawn_with_streams(&mut command, on_stderr).map_err(internal_error)?;
+
         let reply = path.with_extension(REPLY_EXTENSION);
         let stdout = worker.wait(|| reply.exists());
         let status = worker.kill().map_err(internal_error)?;
         let tail = worker.stderr_tail();
         node_logs::print_tagged(&stdout, &lock(&stderr));
+
         match std::fs::read(reply) {
             Ok(json) => serde_json::from_slice(&json)
                 .map_err(|error| internal_error(format!("invalid reply from child process: {error}")))?,
@@ -333,15 +370,21 @@ impl IsolatedRunner {
     }
 }
 
+/// Returns `true` for `n1`, `n2` and so on.
+fn is_node_name(name: &str) -> bool {
+    name.strip_prefix('n')
+        .is_some_and(|number| number.parse::<u16>().is_ok())
+}
+
 fn internal_error(error: impl ToString) -> RunError {
     RunError::new(ErrorClass::Internal, error)
 }
 
 /// Explains why a child process ended without a result, given its exit status and the end of its stderr.
 fn describe_early_exit(status: ExitStatus, stderr: &str) -> String {
-    let (cause, remedy) = match status.code().is_some() {
-        true => ("called `std::process::exit`", "; to stop one node, call `host.exit`"),
-        false => ("aborted or crashed", ""),
+    let (cause, remedy) = match status.code() {
+        Some(_) => ("called `std::process::exit`", "; to stop one node, call `host.exit`"),
+        None => ("aborted or crashed", ""),
     };
     let output = if stderr.is_empty() {
         String::new()

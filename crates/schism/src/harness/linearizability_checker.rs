@@ -35,34 +35,41 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
 
     fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
         let call_log = lock(&self.calls);
-        let (mut operations, mut calls) = (Vec::new(), Vec::new());
-        // Operations that definitely failed or were never sent had no effect.
-        for operation in history
-            .operations
-            .iter()
-            .filter(|operation| operation.status != OperationStatus::Fail)
-        {
+        let mut operations = Vec::new();
+        let mut calls = Vec::new();
+        for operation in &history.operations {
+            // Operations that definitely failed or were never sent had no effect.
+            if operation.status == OperationStatus::Fail {
+                continue;
+            }
             let Some(record) = call_log.get(&operation.id) else {
                 continue;
             };
-            let ret = operation.outcome().and_then(|_| record.ret.clone());
+
+            let is_acknowledged = operation.outcome().is_some();
+            let ret = if is_acknowledged { record.ret.clone() } else { None };
             operations.push(operation);
             calls.push(Invocation::from_operation(operation, record.op.clone(), ret));
         }
+
         let (linearizable, evidence) = match check(&*self.model, &calls, budget) {
             ModelVerdict::Valid => (Some(true), Vec::new()),
             ModelVerdict::Invalid(evidence) => (Some(false), evidence),
             ModelVerdict::Inconclusive(_) => (None, Vec::new()),
         };
-        evidence
-            .iter()
-            .try_for_each(|witness| verify_model_violation(&*self.model, &calls, witness))?;
-        let violations = evidence
-            .into_iter()
-            .map(|witness| witness.into_violation(CheckName::Linearizability, &operations));
+
+        let mut violations = Vec::new();
+        for witness in evidence {
+            verify_model_violation(&*self.model, &calls, &witness)?;
+            violations.push(witness.into_violation(CheckName::Linearizability, &operations));
+        }
+        if let Some(violation) = self.check_progress(&call_log) {
+            violations.push(violation);
+        }
+
         Ok(ModelCheckResult {
             linearizable,
-            violations: violations.chain(self.check_progress(&call_log)).collect(),
+            violations,
         })
     }
 }
@@ -71,9 +78,11 @@ impl<O: WorkloadModel> LinearizabilityChecker<O> {
     /// Returns a violation if the service responded, but never made progress.
     fn check_progress(&self, calls: &BTreeMap<u32, CallRecord<O>>) -> Option<Violation> {
         let responses = || calls.values().filter_map(|call| call.ret.as_ref());
-        let first = responses()
-            .next()
-            .filter(|_| !responses().any(|ret| self.model.is_progress(ret)))?;
+        let first = responses().next()?;
+        if responses().any(|ret| self.model.is_progress(ret)) {
+            return None;
+        }
+
         let explanation = format!(
             "none of the {} responses made progress; the first was `{first:?}`",
             responses().count()

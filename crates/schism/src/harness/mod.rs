@@ -53,9 +53,8 @@ pub use models::KeyValue;
 #[cfg(feature = "process")]
 pub use placeholder_definitions::{ListDefinition, PlaceholderDefinitions};
 #[cfg(feature = "process")]
-pub use program::{ExpandedProgram, Program, StopSignal};
+pub use program::{ExpandedProgram, Program, ProgramError, StopSignal};
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
-pub use service_adapter::TestTarget;
-pub use service_adapter::{TestInstance, run_target_for_service};
+pub use service_adapter::{TestInstance, TestTarget, run_target_for_service};
 pub use service_traits::{CallRequest, CallResult, ClientError, Service, WorkloadModel};
 pub use test_settings::{Isolation, TestLocation, TestSettings};

@@ -76,13 +76,14 @@ impl WorkloadModel for Log {
     }
 
     fn map_operation_after(&self, op: &Op, last: Option<&LogResponse>) -> LogOp {
-        let start_index = if let Some(LogResponse::Appended(Some(index))) = last {
-            *index
-        } else {
-            0
-        };
-        op.written_value()
-            .map_or(LogOp::Read { from: start_index }, LogOp::Append)
+        if let Some(record) = op.written_value() {
+            return LogOp::Append(record);
+        }
+
+        match last {
+            Some(LogResponse::Appended(Some(index))) => LogOp::Read { from: *index },
+            _ => LogOp::Read { from: 0 },
+        }
     }
 }
 

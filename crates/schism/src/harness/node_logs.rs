@@ -24,6 +24,7 @@ pub(super) fn install_subscriber() -> tracing::subscriber::DefaultGuard {
             .parse()
             .expect("the default log filter should be valid")
     });
+
     let fmt_layer = tracing_subscriber::fmt::layer()
         .with_writer(std::io::stderr)
         .with_ansi(false)

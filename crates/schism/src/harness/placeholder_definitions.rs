@@ -60,9 +60,10 @@ impl PlaceholderDefinitions {
         layout: &ClusterLayout,
         data_dir: fn(HostId) -> String,
     ) -> Result<Placeholders, PlaceholderError> {
-        let (members, first) = (self.members(layout), self.first(node, layout));
+        let members = self.members(layout);
+        let first = self.first(node, layout);
         let without_lists = |node: HostId| {
-            let built_in = Placeholders::new(node, &data_dir(node))
+            let mut placeholders = Placeholders::new(node, &data_dir(node))
                 .with("dir", self.directory().display())
                 .with("first", host_address(first))
                 .with("node_count", members.len())
@@ -70,17 +71,25 @@ impl PlaceholderDefinitions {
                 .with("heartbeat_ms", layout.heartbeat_ms)
                 .with("election_ms", layout.election_ms)
                 .with("takeover_ms", layout.takeover_ms);
-            self.parameters
-                .iter()
-                .fold(built_in, |placeholders, (name, value)| placeholders.with(name, value))
+            for (name, value) in &self.parameters {
+                placeholders = placeholders.with(name, value);
+            }
+            placeholders
         };
-        self.lists
-            .iter()
-            .try_fold(without_lists(node), |placeholders, (name, list)| {
-                let nodes = members.iter().filter(|node| self.selects(&list.nodes, **node, layout));
-                let items: Result<Vec<_>, _> = nodes.map(|node| without_lists(*node).expand(&list.item)).collect();
-                Ok(placeholders.with(name, items?.join(list.separator.as_deref().unwrap_or(","))))
-            })
+
+        let mut placeholders = without_lists(node);
+        for (name, list) in &self.lists {
+            let mut items = Vec::new();
+            for &member in &members {
+                if self.selects(&list.nodes, member, layout) {
+                    items.push(without_lists(member).expand(&list.item)?);
+                }
+            }
+
+            let separator = list.separator.as_deref().unwrap_or(",");
+            placeholders = placeholders.with(name, items.join(separator));
+        }
+        Ok(placeholders)
     }
 
     /// Returns whether `selection` contains `node`.
@@ -98,20 +107,24 @@ impl PlaceholderDefinitions {
 
     /// Returns the node that `{first}` stands for on `node`.
     pub(super) fn first(&self, node: HostId, layout: &ClusterLayout) -> HostId {
+        let mut candidates = self.members(layout);
+        if self.is_joining {
+            candidates.retain(|member| *member != node);
+        }
+
         let initial = layout.initial_leader(self.initial_leader);
-        let is_in_cluster = |other: &HostId| !(self.removed.contains(*other) || self.is_joining && *other == node);
-        [initial]
-            .into_iter()
-            .chain(layout.nodes())
-            .find(is_in_cluster)
-            .unwrap_or(initial)
+        if candidates.contains(&initial) {
+            return initial;
+        }
+        candidates.first().copied().unwrap_or(initial)
     }
 
     /// Returns `true` if `word` is only a list whose items are separate arguments.
     pub(super) fn is_argument_list(&self, word: &str) -> bool {
-        let list = word
-            .strip_prefix('{')
-            .and_then(|word| self.lists.get(word.strip_suffix('}')?));
+        let Some(name) = word.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) else {
+            return false;
+        };
+        let list = self.lists.get(name);
         list.is_some_and(|list| list.separator.as_deref() == Some(" "))
     }
 

@@ -6,11 +6,13 @@ use crate::host::Host;
 use crate::trace::HostId;
 use schism_core::fault::active_faults::ProcessState;
 use schism_core::sim::AbortCause;
-use schism_process::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, TEMP_DIR, last_lines};
+use schism_process::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders, TEMP_DIR, last_lines};
 use serde::Deserialize;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::ExitStatus;
+use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -112,16 +114,42 @@ pub struct ExpandedProgram {
     pub missing_message: String,
 }
 
-/// Whether a host has lost a process that ran a program.
-#[derive(Default)]
-struct HasStopped(Cell<bool>);
+/// The reason why [`Program::run_once`] failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ProgramError {
+    /// The program was killed because it ran for too long.
+    #[error("it did not end within {timeout:?}\n{last_output}")]
+    TimedOut {
+        /// The time limit.
+        timeout: Duration,
+        /// The last lines that the program printed.
+        last_output: String,
+    },
+    /// The program ended, but not with the exit code 0.
+    #[error("{description}")]
+    Failed {
+        /// The exit status.
+        status: ExitStatus,
+        /// The cause of the exit, and the last lines that the program printed.
+        description: String,
+    },
+}
 
-/// Sets [`HasStopped`] when the host's process ends.
-struct StopGuard(std::rc::Rc<HasStopped>);
+/// The state of a host's programs that outlives its processes.
+#[derive(Default)]
+struct StopRecord {
+    /// Whether the host has lost a process that ran a program.
+    has_stopped: Cell<bool>,
+}
+
+/// Updates the [`StopRecord`] when the host's process ends.
+struct StopGuard {
+    record: Rc<StopRecord>,
+}
 
 impl Drop for StopGuard {
     fn drop(&mut self) {
-        self.0.0.set(true);
+        self.record.has_stopped.set(true);
     }
 }
 
@@ -193,13 +221,20 @@ impl Program {
     /// The run ends without a verdict if the program is misconfigured: it has an unknown placeholder, lacks a command or
     /// library, or exits before any fault and before the cluster has served a request. So does a limit of the simulator.
     pub async fn run(&self, host: &Host) {
-        let guard = StopGuard(host.run_local());
+        let guard = StopGuard {
+            record: host.run_local(),
+        };
         let Some(command) = self.prepare(host) else { return };
         let mut state = self.name.as_ref().map(|name| host.watch_named_process(name));
         host.sleep(Duration::from_millis(self.after_ms)).await;
+
+        // Faults can target a program apart from its node only if it has a name.
         let Some(state) = &mut state else {
-            return self.supervise(&self.spawn(&command, host), host, &guard).await;
+            let child = self.spawn(&command, host);
+            return self.supervise(&child, host, &guard).await;
         };
+
+        // After a fault has killed the program, start it again when that fault ends.
         while state.wait_for(|state| !state.is_down()).await.is_ok() {
             let child = self.spawn(&command, host);
             tokio::select! {
@@ -217,58 +252,68 @@ impl Program {
     ///
     /// # Errors
     /// Returns a description with the last output of the program, unless that exits with 0 in time.
-    pub async fn run_once(&self, host: &Host, timeout: Duration) -> Result<(), String> {
+    pub async fn run_once(&self, host: &Host, timeout: Duration) -> Result<(), ProgramError> {
         let Some(command) = self.prepare(host) else {
             return std::future::pending().await;
         };
+
         let child = command.spawn(host);
         let Ok(status) = tokio::time::timeout(timeout, child.wait()).await else {
             child.kill_all();
-            return Err(format!(
-                "it did not end within {timeout:?}\n{}",
-                last_lines(&child.output())
-            ));
+            let last_output = last_lines(&child.output());
+            return Err(ProgramError::TimedOut { timeout, last_output });
         };
-        if status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code)) {
-            let remedy = self
-                .install
-                .iter()
-                .map(|install| format!("\nto install its programs: {install}"));
-            abort_start(host, child.describe_exit(status) + &String::from_iter(remedy));
-        }
         if status.success() {
-            Ok(())
-        } else {
-            Err(child.describe_exit(status))
+            return Ok(());
         }
+
+        let description = child.describe_exit(status);
+        if lacks_command_or_library(status) {
+            let reason = match &self.install {
+                Some(install) => format!("{description}\nto install its programs: {install}"),
+                None => description.clone(),
+            };
+            abort_start(host, reason);
+        }
+        Err(ProgramError::Failed { status, description })
     }
 
     /// Returns the command for `host`, or ends the run if there is none.
     fn prepare(&self, host: &Host) -> Option<Command> {
         super::isolated_runner::RUNS_PROGRAMS.store(true, Ordering::Relaxed);
-        // The directory of an embedded system file is the same everywhere.
-        let project_dir = Some(self.definitions.directory()).filter(|dir| dir != Path::new(TEMP_DIR));
+
+        // A simulated program sees the project's directory at a fixed path. The directory of an embedded system file is
+        // already the same everywhere.
+        let dir = self.definitions.directory();
+        let is_project_dir = dir != Path::new(TEMP_DIR);
         let mut relocated = self.clone();
-        relocated
-            .definitions
-            .parameters
-            .extend(project_dir.as_ref().map(|_| ("dir".into(), PROJECT_DIR.into())));
-        let program = relocated.expand(host.id(), &ServiceContext::from_host(host).layout, |_| {
-            DATA_DIR.to_owned()
-        });
-        let program = program
-            .map_err(|error| abort_start(host, format!("{error}; write {{{{ for a literal brace")))
-            .ok()?;
-        let command = Command::new(&program.command[0]).args(&program.command[1..]);
-        let command = project_dir.into_iter().fold(command, Command::project_dir);
-        let command = program
-            .env
-            .iter()
-            .fold(command, |command, (name, value)| command.env(name, value));
-        let command = program
-            .files
-            .iter()
-            .fold(command, |command, (name, contents)| command.file(name, contents));
+        if is_project_dir {
+            relocated
+                .definitions
+                .parameters
+                .insert("dir".into(), PROJECT_DIR.into());
+        }
+
+        let context = ServiceContext::from_host(host);
+        let program = match relocated.expand(host.id(), &context.layout, |_| DATA_DIR.to_owned()) {
+            Ok(program) => program,
+            Err(error) => {
+                abort_start(host, format!("{error}; write {{{{ for a literal brace"));
+                return None;
+            }
+        };
+
+        let mut command = Command::new(&program.command[0]).args(&program.command[1..]);
+        if is_project_dir {
+            command = command.project_dir(dir);
+        }
+        for (name, value) in &program.env {
+            command = command.env(name, value);
+        }
+        for (name, contents) in &program.files {
+            command = command.file(name, contents);
+        }
+
         if !command.exists() {
             let reason = format!("{} could not start: {}", host.name(), program.missing_message);
             host.sim_state().abort(AbortCause::MissingRequirement, reason);
@@ -280,7 +325,9 @@ impl Program {
     /// Starts `command`, and keeps its output for the case that the cluster does not become ready.
     fn spawn(&self, command: &Command, host: &Host) -> Child {
         let child = command.spawn(host);
-        let (output, name) = (child.output_tail(), self.name.as_ref().unwrap_or(&self.command[0]));
+
+        let name = self.name.as_ref().unwrap_or(&self.command[0]);
+        let output = child.output_tail();
         let read_output = Box::new(move || last_lines(&output.to_string()));
         ServiceContext::from_host(host)
             .outputs
@@ -289,19 +336,15 @@ impl Program {
         child
     }
 
-    /// Waits until `child` ends or panics, and reports that.
+    /// Waits until `child` ends or panics, and reports that. An exit that shows a misconfiguration ends the run without a
+    /// verdict instead.
     async fn supervise(&self, child: &Child, host: &Host, guard: &StopGuard) {
         let expected_exits: Vec<i32> = self.expected_exits.iter().copied().map(i32::from).collect();
         let check_start = async {
             let status = child.wait().await;
-            let has_faults = host
-                .sim_state()
-                .with_active_faults(|active| active.active_indices().next().is_some());
-            let is_starting = !guard.0.0.get() && !has_faults && !ServiceContext::from_host(host).has_served.get();
             let is_expected = status.code().is_some_and(|code| expected_exits.contains(&code));
-            if schism_process::is_orderly_exit(status) && is_starting && !is_expected
-                || status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code))
-            {
+            let quit_at_start = schism_process::is_orderly_exit(status) && !is_expected && is_starting(host, guard);
+            if quit_at_start || lacks_command_or_library(status) {
                 let remedy = if status.success() {
                     "\na command that runs only once belongs in [[setup]]"
                 } else {
@@ -311,6 +354,7 @@ impl Program {
             }
             std::future::pending().await
         };
+
         tokio::select! {
             biased;
             () = check_start => {}
@@ -331,28 +375,17 @@ impl Program {
         data_dir: fn(HostId) -> String,
     ) -> Result<ExpandedProgram, PlaceholderError> {
         let placeholders = self.definitions.placeholders(node, layout, data_dir)?;
-        let expand_values = |texts: &BTreeMap<String, String>| -> Result<BTreeMap<_, _>, _> {
-            texts
-                .iter()
-                .map(|(name, text)| Ok((name.clone(), placeholders.expand(text)?)))
-                .collect()
-        };
-        let follower_args = self
-            .follower_args
-            .iter()
-            .filter(|_| node != self.definitions.first(node, layout));
-        let join_args = self.join_args.iter().filter(|_| self.definitions.is_joining);
-        let mut command = Vec::new();
-        for word in self.command.iter().chain(follower_args).chain(join_args) {
-            let expanded = placeholders.expand(word)?;
-            if !command.is_empty() && self.definitions.is_argument_list(word) {
-                command.extend(expanded.split_whitespace().map(str::to_owned));
-            } else if command.is_empty() || word.is_empty() || !expanded.is_empty() {
-                // A parameter without a value stands for no argument, so that it can be an optional flag.
-                command.push(expanded);
-            }
+
+        let mut words: Vec<&String> = self.command.iter().collect();
+        if node != self.definitions.first(node, layout) {
+            words.extend(&self.follower_args);
         }
+        if self.definitions.is_joining {
+            words.extend(&self.join_args);
+        }
+        let mut command = self.expand_words(&words, &placeholders)?;
         self.resolve_paths(&mut command);
+
         let remedy = match &self.install {
             Some(install) => format!("to install it: {install}"),
             None => "build or install it, or correct its path".to_owned(),
@@ -361,9 +394,30 @@ impl Program {
             missing_message: format!("program `{}` not found or not executable; {remedy}", command[0]),
             command,
             delay: Duration::from_millis(self.after_ms),
-            env: expand_values(&self.env)?,
-            files: expand_values(&self.files)?,
+            env: expand_values(&self.env, &placeholders)?,
+            files: expand_values(&self.files, &placeholders)?,
         })
+    }
+
+    /// Expands the program and its arguments. An argument may become several, or none.
+    fn expand_words(&self, words: &[&String], placeholders: &Placeholders) -> Result<Vec<String>, PlaceholderError> {
+        let Some((program, args)) = words.split_first() else {
+            return Ok(Vec::new());
+        };
+
+        let mut command = vec![placeholders.expand(program)?];
+        for arg in args {
+            let expanded = placeholders.expand(arg)?;
+            // A parameter without a value stands for no argument, so that it can be an optional flag.
+            let is_omitted = expanded.is_empty() && !arg.is_empty();
+
+            if self.definitions.is_argument_list(arg) {
+                command.extend(expanded.split_whitespace().map(str::to_owned));
+            } else if !is_omitted {
+                command.push(expanded);
+            }
+        }
+        Ok(command)
     }
 
     /// Makes the paths of the program and of its script absolute, because a node runs in its data directory.
@@ -373,20 +427,48 @@ impl Program {
         let Some((program, args)) = command.split_first_mut() else {
             return;
         };
+
+        let is_installed = !program.contains('/');
+        if !is_installed {
+            *program = resolve(program).display().to_string();
+        }
+
         // An installed interpreter may get options first. The options of another program may name data files.
-        let script = match program.contains('/') {
-            true => args.first_mut(),
-            false => args.iter_mut().find(|arg| !arg.starts_with('-')),
+        let candidate = if is_installed {
+            args.iter_mut().find(|arg| !arg.starts_with('-'))
+        } else {
+            args.first_mut()
         };
-        let is_script = |arg: &str| arg.contains('.') && !self.files.contains_key(arg) && resolve(arg).is_file();
-        for path in script
-            .filter(|arg| is_script(arg))
-            .into_iter()
-            .chain(program.contains('/').then_some(program))
-        {
-            *path = resolve(path).display().to_string();
+        let Some(arg) = candidate else { return };
+
+        let is_script = arg.contains('.') && !self.files.contains_key(arg.as_str()) && resolve(arg).is_file();
+        if is_script {
+            *arg = resolve(arg).display().to_string();
         }
     }
+}
+
+fn expand_values(
+    texts: &BTreeMap<String, String>,
+    placeholders: &Placeholders,
+) -> Result<BTreeMap<String, String>, PlaceholderError> {
+    texts
+        .iter()
+        .map(|(name, text)| Ok((name.clone(), placeholders.expand(text)?)))
+        .collect()
+}
+
+fn lacks_command_or_library(status: ExitStatus) -> bool {
+    status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code))
+}
+
+/// Returns `true` if the host has never stopped, no fault is active, and the cluster has not yet served a request.
+fn is_starting(host: &Host, guard: &StopGuard) -> bool {
+    let has_faults = host
+        .sim_state()
+        .with_active_faults(|active| active.active_indices().next().is_some());
+    let has_served = ServiceContext::from_host(host).has_served.get();
+    !guard.record.has_stopped.get() && !has_faults && !has_served
 }
 
 fn abort_start(host: &Host, reason: String) {
@@ -396,12 +478,13 @@ fn abort_start(host: &Host, reason: String) {
 
 /// Pauses and resumes `child` as `state` requires. Returns once a fault has killed it.
 async fn apply_faults(child: &Child, state: &mut watch::Receiver<ProcessState>) {
-    // The run's state keeps the sender.
-    while state
-        .wait_for(|state| *state != ProcessState::Running)
-        .await
-        .is_ok_and(|state| !state.is_down())
-    {
+    loop {
+        // Waiting cannot fail, because the run's state keeps the sender.
+        match state.wait_for(|state| *state != ProcessState::Running).await {
+            Ok(state) if !state.is_down() => {}
+            _ => break,
+        }
+
         child.signal("STOP");
         drop(state.wait_for(|state| *state != ProcessState::Paused).await);
         child.signal("CONT");

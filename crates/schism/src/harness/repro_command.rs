@@ -6,12 +6,15 @@ use std::path::Path;
 
 /// Returns a shell command that runs only this test, with the environment variable `variable` set to `value`.
 pub(super) fn repro_command(test: &TestSettings, variable: &str, value: &str) -> String {
-    let (package, name) = (test.location.package, test.libtest_name());
+    let package = test.location.package;
+    let name = test.libtest_name();
     let is_nextest = std::env::var_os("NEXTEST").is_some();
+
     let manifest = std::fs::read_to_string(Path::new(test.location.manifest_dir).join("Cargo.toml"));
     let features = feature_flags(&manifest.unwrap_or_default(), test.location.features);
     let profile = profile_flag(&std::env::current_exe().unwrap_or_default(), is_nextest);
     let target = format!("{}{features}{profile}", target_flag(test));
+
     // An ignored test must be requested explicitly.
     let is_ignored = std::env::args().any(|arg| arg == "--ignored" || arg == "--include-ignored");
     let run = match (is_nextest, is_ignored) {
@@ -20,6 +23,7 @@ pub(super) fn repro_command(test: &TestSettings, variable: &str, value: &str) ->
         (false, false) => format!("cargo test -p {package} {target} -- --exact {name}"),
         (false, true) => format!("cargo test -p {package} {target} -- --include-ignored --exact {name}"),
     };
+
     if cfg!(windows) {
         format!("$env:{variable}='{value}'; {run}")
     } else {
@@ -29,24 +33,25 @@ pub(super) fn repro_command(test: &TestSettings, variable: &str, value: &str) ->
 
 /// Returns the cargo flag that selects the test's target.
 fn target_flag(test: &TestSettings) -> String {
-    let name = test.location.module.split("::").next().unwrap_or_default();
-    let components: Vec<&str> = test.location.file.split(['/', '\\']).collect();
-    let entry_under = |dir: &str| {
-        let index = components.iter().rposition(|component| *component == dir)?;
-        components
-            .get(index + 1)
-            .map(|component| component.trim_end_matches(".rs").to_owned())
-    };
-    // The module path replaces hyphens with underscores, so prefer the file name if it matches.
-    let is_crate = |stem: &String| stem.replace('-', "_") == name;
-    match entry_under("tests").filter(is_crate) {
-        Some(stem) => format!("--test {stem}"),
-        None if entry_under("tests").is_some() => format!("--test {name}"),
-        None if test.location.package.replace('-', "_") == name && !test.location.file.ends_with("main.rs") => {
-            "--lib".to_owned()
-        }
-        None => format!("--bin {name}"),
+    let location = &test.location;
+    let crate_name = location.module.split("::").next().unwrap_or_default();
+    // The module path replaces hyphens with underscores.
+    let names_crate = |name: &str| name.replace('-', "_") == crate_name;
+
+    match entry_in_tests_dir(location.file) {
+        Some(stem) if names_crate(stem) => format!("--test {stem}"),
+        Some(_) => format!("--test {crate_name}"),
+        None if names_crate(location.package) && !location.file.ends_with("main.rs") => "--lib".to_owned(),
+        None => format!("--bin {crate_name}"),
     }
+}
+
+/// Returns `name` for a path that contains `tests/name.rs` or `tests/name/`.
+fn entry_in_tests_dir(file: &str) -> Option<&str> {
+    let components: Vec<&str> = file.split(['/', '\\']).collect();
+    let index = components.iter().rposition(|component| *component == "tests")?;
+    let entry = components.get(index + 1)?;
+    Some(entry.trim_end_matches(".rs"))
 }
 
 /// Returns the cargo flags that enable exactly the `enabled` features of the package with this manifest. Each flag has
@@ -54,18 +59,20 @@ fn target_flag(test: &TestSettings) -> String {
 fn feature_flags(manifest: &str, enabled: &[&str]) -> String {
     let manifest: toml::Table = manifest.parse().unwrap_or_default();
     let implied_by = |feature: &str| manifest.get("features")?.get(feature)?.as_array();
-    let (mut explicit, mut implied) = (enabled.to_vec(), vec!["default"]);
+
+    // Omit the features that `default` implies, directly or indirectly.
+    let mut explicit = enabled.to_vec();
+    let mut implied = vec!["default"];
     while let Some(feature) = implied.pop() {
-        if let Some(index) = explicit.iter().position(|known| *known == feature) {
-            explicit.remove(index);
-            implied.extend(
-                implied_by(feature)
-                    .into_iter()
-                    .flatten()
-                    .filter_map(toml::Value::as_str),
-            );
+        let Some(index) = explicit.iter().position(|known| *known == feature) else {
+            continue;
+        };
+        explicit.remove(index);
+        if let Some(features) = implied_by(feature) {
+            implied.extend(features.iter().filter_map(toml::Value::as_str));
         }
     }
+
     let lacks_default = implied_by("default").is_some() && !enabled.contains(&"default");
     let no_default = if lacks_default { " --no-default-features" } else { "" };
     if explicit.is_empty() {
@@ -106,12 +113,16 @@ mod tests {
 
     #[test]
     fn profile_is_derived_from_the_path_of_the_executable() {
-        let flag = |dir: &str, is_nextest| profile_flag(&Path::new(dir).join("chaos-0a1b"), is_nextest);
-        assert_eq!([flag("target/debug/deps", false), flag("bin", false)], ["", ""]);
-        assert_eq!(flag("target/x86_64-unknown-linux-gnu/release/deps", true), " --release");
+        let cargo_flag = |dir: &str| profile_flag(&Path::new(dir).join("chaos-0a1b"), false);
+        assert_eq!(cargo_flag("target/debug/deps"), "");
+        assert_eq!(cargo_flag("bin"), "");
+        assert_eq!(cargo_flag("target/ci/deps"), " --profile ci");
+
+        let nextest_flag = |dir: &str| profile_flag(&Path::new(dir).join("chaos-0a1b"), true);
         assert_eq!(
-            [false, true].map(|is_nextest| flag("target/ci/deps", is_nextest)),
-            [" --profile ci", " --cargo-profile ci"]
+            nextest_flag("target/x86_64-unknown-linux-gnu/release/deps"),
+            " --release"
         );
+        assert_eq!(nextest_flag("target/ci/deps"), " --cargo-profile ci");
     }
 }

@@ -120,15 +120,11 @@ impl<S: Service> Cluster<S> {
     /// Panics if `node` is not the name of a node.
     #[track_caller]
     pub fn call(&self, node: &str, op: Op<S>) -> impl Future<Output = Result<Ret<S>, ClientError>> + use<S> {
-        let host = self
-            .client
-            .sim_state()
-            .host_by_name(node)
-            .filter(|host| self.client.sim_state().is_node(*host));
-        let Some(host) = host else {
-            panic!("unknown node `{node}`; expected one of {}", self.nodes().join(", "))
-        };
-        self.perform(Some(host), op)
+        let sim_state = self.client.sim_state();
+        match sim_state.host_by_name(node) {
+            Some(host) if sim_state.is_node(host) => self.perform(Some(host), op),
+            _ => panic!("unknown node `{node}`; expected one of {}", self.nodes().join(", ")),
+        }
     }
 
     /// Sends `op` to each node in turn until one accepts it, like the clients of a generated workload.
@@ -145,14 +141,15 @@ impl<S: Service> Cluster<S> {
 
     #[track_caller]
     fn perform(&self, node: Option<HostId>, op: Op<S>) -> impl Future<Output = Result<Ret<S>, ClientError>> + use<S> {
-        let (cluster, location) = (self.clone(), Location::caller());
+        let cluster = self.clone();
+        let location = Location::caller();
         async move {
-            let Cluster { state, client } = cluster;
-            state.record_activity(location, Duration::from_nanos(client.now_ns()), state.recovery_timeout);
-            let (task_state, task_client) = (state.clone(), client.clone());
-            state
-                .spawn(&client, async move { task_state.perform(&task_client, node, op).await })
-                .await
+            let state = cluster.state.clone();
+            let client = cluster.client.clone();
+            state.record_activity(location, cluster.now(), state.recovery_timeout);
+
+            let task = async move { state.perform(&client, node, op).await };
+            cluster.spawn(task).await
         }
     }
 
@@ -205,7 +202,8 @@ impl<S: Service> Cluster<S> {
     /// Waits for `duration` of simulated time. A simulated hour takes a few seconds.
     #[track_caller]
     pub fn sleep(&self, duration: Duration) -> impl Future<Output = ()> + use<S> {
-        let (cluster, location) = (self.clone(), Location::caller());
+        let cluster = self.clone();
+        let location = Location::caller();
         async move {
             cluster.state.record_activity(location, cluster.now(), duration);
             tokio::time::sleep(duration).await;
@@ -291,8 +289,10 @@ impl<S: Service> Cluster<S> {
                 chaos,
             })
         };
-        let (forward, reverse) = (one_way(&a, &b), one_way(&b, &a));
-        FaultHandle([forward.0, reverse.0].concat())
+
+        let FaultHandle(forward) = one_way(&a, &b);
+        let FaultHandle(reverse) = one_way(&b, &a);
+        FaultHandle([forward, reverse].concat())
     }
 
     /// Ends all link faults: partitions, added latency and message loss. Crashed and paused nodes are unaffected.
@@ -324,18 +324,8 @@ impl<S: Service> Cluster<S> {
     pub fn restart(&self, node: impl AsRef<str>) {
         let node = node.as_ref();
         let targets_node = |kind: &FaultKind| kind.target().is_some_and(|target| target.0 == node);
-        let is_crash = |kind: &FaultKind| {
-            targets_node(kind)
-                && matches!(
-                    kind,
-                    FaultKind::Crash(_)
-                        | FaultKind::PowerLoss(_)
-                        | FaultKind::Wipe(_)
-                        | FaultKind::Stop(_)
-                        | FaultKind::CorruptFile(_)
-                )
-        };
-        if !self.end_matching(is_crash) {
+        let was_down = self.end_matching(|kind| targets_node(kind) && stops_node(kind));
+        if !was_down {
             let handle = self.crash(node);
             self.end_fault(handle);
         }
@@ -357,10 +347,8 @@ impl<S: Service> Cluster<S> {
 
     /// Sets whether the service's [`buggify!`](crate::buggify) fault points may fire. Initially they may not.
     pub fn set_fault_points(&self, may_fire: bool) {
-        self.client
-            .sim_state()
-            .fault_points()
-            .allow_until(if may_fire { u64::MAX } else { 0 });
+        let until_ns = if may_fire { u64::MAX } else { 0 };
+        self.client.sim_state().fault_points().allow_until(until_ns);
     }
 
     /// Injects any [fault](crate::fault::kinds) that a scenario can contain:
@@ -370,9 +358,11 @@ impl<S: Service> Cluster<S> {
     /// Panics if the fault is invalid, is a membership change, or targets a role that no node currently holds.
     #[track_caller]
     pub fn inject(&self, fault: impl Into<FaultKind>) -> FaultHandle {
-        let (fault, sim_state) = (fault.into(), self.client.sim_state());
+        let fault = fault.into();
+        let sim_state = self.client.sim_state();
         self.state
             .record_activity(Location::caller(), self.now(), Duration::ZERO);
+
         assert!(
             !matches!(fault, FaultKind::Membership(_)),
             "membership faults are not supported; change the membership through the service's own API"
@@ -383,31 +373,37 @@ impl<S: Service> Cluster<S> {
                 "no node currently reports the role {role}"
             );
         }
+
         let flaps = fault.flap_intervals();
         let fault_id = match sim_state.inject_fault(fault) {
             Ok(fault_id) => fault_id,
             Err(error) => panic!("`{}`, `{}`: {}; {}", error.kind, error.field, error.problem, error.help),
         };
-        if let Some(FlapIntervals { down_ms, up_ms }) = flaps {
-            let sim_state = sim_state.clone();
-            drop(self.spawn(async move {
-                while sim_state.with_active_faults(|active| active.active_indices().any(|active| active == fault_id)) {
-                    for (is_partitioned, ms) in [(false, down_ms), (true, up_ms)] {
-                        tokio::time::sleep(Duration::from_millis(ms)).await;
-                        sim_state.flap(fault_id, is_partitioned);
-                    }
-                }
-            }));
+        if let Some(intervals) = flaps {
+            self.start_flapping(fault_id, intervals);
         }
         FaultHandle(vec![fault_id])
     }
 
+    /// Starts a task that alternately repairs and cuts the links of a flapping fault, until the fault ends.
+    fn start_flapping(&self, fault_id: u32, FlapIntervals { down_ms, up_ms }: FlapIntervals) {
+        let sim_state = self.client.sim_state().clone();
+        drop(self.spawn(async move {
+            while sim_state.with_active_faults(|active| active.active_indices().any(|active| active == fault_id)) {
+                tokio::time::sleep(Duration::from_millis(down_ms)).await;
+                sim_state.flap(fault_id, false);
+
+                tokio::time::sleep(Duration::from_millis(up_ms)).await;
+                sim_state.flap(fault_id, true);
+            }
+        }));
+    }
+
     /// Ends the faults identified by `handle`.
     pub fn end_fault(&self, handle: FaultHandle) {
-        handle
-            .0
-            .into_iter()
-            .for_each(|fault| self.client.sim_state().end_fault(fault));
+        for fault in handle.0 {
+            self.client.sim_state().end_fault(fault);
+        }
     }
 
     /// Ends the active faults that match `predicate`. Returns `true` if there were any.
@@ -418,9 +414,21 @@ impl<S: Service> Cluster<S> {
                 .filter(|fault| predicate(&active.schedule().faults[*fault as usize].kind))
                 .collect()
         });
-        matching
-            .iter()
-            .for_each(|fault| self.client.sim_state().end_fault(*fault));
-        !matching.is_empty()
+
+        let has_match = !matching.is_empty();
+        self.end_fault(FaultHandle(matching));
+        has_match
     }
+}
+
+/// Returns `true` if the fault keeps its node down until it ends.
+fn stops_node(kind: &FaultKind) -> bool {
+    matches!(
+        kind,
+        FaultKind::Crash(_)
+            | FaultKind::PowerLoss(_)
+            | FaultKind::Wipe(_)
+            | FaultKind::Stop(_)
+            | FaultKind::CorruptFile(_)
+    )
 }

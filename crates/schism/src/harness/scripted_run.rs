@@ -3,11 +3,11 @@
 
 use super::scripted_cluster::{Cluster, TestReturn};
 use super::scripted_test_state::ScriptState;
-use super::service_adapter::{TestInstance, adapt_service};
+use super::service_adapter::{ServiceCluster, TestInstance, adapt_service};
 use super::service_traits::Service;
 use crate::history::{History, Operation};
 use crate::host::Host;
-use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget};
+use crate::run::{CompletedRun, RunError, RunOptions, RunPlan, RunTarget};
 use crate::scenario::{
     Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SystemExpectation, WorkloadConfig,
 };
@@ -20,6 +20,7 @@ use schism_core::verdict::checks::check_run;
 use std::cell::Cell;
 use std::future::Future;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The number of clients in a test without a scenario. It exceeds the concurrency of typical tests.
@@ -32,8 +33,12 @@ pub(super) type TestFn<S, F> = fn(Cluster<S>) -> F;
 pub(super) fn single_site_scenario(nodes: u16, test: &str) -> Result<Scenario, ScenarioError> {
     let title = test.replace('_', " ");
     let text = format!(
-        "version = 1\nname = \"lan\"\ntitle = \"{title}\"\nsites = [{{ name = \"lan\", nodes = {nodes}, clients = {DEFAULT_CLIENTS} }}]\n\
-         latency = {{ local_ms = 1 }}\nmessages = {{ jitter_ms = 4 }}"
+        "version = 1\n\
+         name = \"lan\"\n\
+         title = \"{title}\"\n\
+         sites = [{{ name = \"lan\", nodes = {nodes}, clients = {DEFAULT_CLIENTS} }}]\n\
+         latency = {{ local_ms = 1 }}\n\
+         messages = {{ jitter_ms = 4 }}"
     );
     Scenario::parse("nodes", &text)
 }
@@ -46,14 +51,12 @@ pub(super) fn without_faults(settings: &RunSettings) -> Scenario {
         expect: Default::default(),
         ..settings.clone()
     };
-    Scenario::new(
-        settings,
-        WorkloadConfig {
-            operations: 1,
-            start_ms: 0,
-            ..WorkloadConfig::default()
-        },
-    )
+    let workload = WorkloadConfig {
+        operations: 1,
+        start_ms: 0,
+        ..WorkloadConfig::default()
+    };
+    Scenario::new(settings, workload)
 }
 
 /// Creates a test instance that runs `test_fn` against `service`.
@@ -64,42 +67,83 @@ where
 {
     let (adapter, target) = adapt_service(name, service, settings);
     let driver = move |spec: &RunSpec, target: &RunTarget, options: &RunOptions| {
-        let mut spec = RunSpec {
-            script: Vec::new(),
-            requirements: Requirements::for_scripted_test(),
-            ..spec.clone()
-        };
-        let mut plan = RunPlan::new(&spec);
-        // The run ends when the test function returns.
-        plan.spec.duration_ms = 0;
-        let state = Rc::new(ScriptState::new(adapter, &plan));
-        let output = simulate(
-            &plan.spec,
-            &Rc::new(ScriptedWorkload {
-                state: state.clone(),
-                test_fn: Cell::new(Some(test_fn)),
-            }),
-        );
-        let (mut sim_output, history) = output?;
-        sim_output.panics.extend(state.failure());
-        plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
-        reconstruct_run(&mut spec.settings, target, &mut plan, &history, sim_output.ended_ns);
-        let invalid_response = target.cluster.invalid_response();
-        let report = ClientReport {
-            invalid_response,
-            ..ClientReport::default()
-        };
-        let run = check_run(&spec, target, plan, (sim_output, history, report), options)?;
-        Ok(CompletedRun {
-            attempts: state.attempts.take(),
-            ..run
-        })
+        execute(adapter, test_fn, spec, target, options)
     };
     TestInstance {
         target,
         driver: Some(Box::new(driver)),
         tolerate: None,
     }
+}
+
+/// Simulates the service while `test_fn` runs, and checks the resulting history.
+fn execute<S, F>(
+    adapter: Arc<ServiceCluster<S>>,
+    test_fn: TestFn<S, F>,
+    spec: &RunSpec,
+    target: &RunTarget,
+    options: &RunOptions,
+) -> Result<CompletedRun, RunError>
+where
+    S: Service,
+    F: Future<Output: TestReturn> + 'static,
+{
+    let mut spec = RunSpec {
+        script: Vec::new(),
+        requirements: Requirements::for_scripted_test(),
+        ..spec.clone()
+    };
+    let mut plan = RunPlan::new(&spec);
+    // The run ends when the test function returns.
+    plan.spec.duration_ms = 0;
+
+    let state = Rc::new(ScriptState::new(adapter, &plan));
+    let workload = Rc::new(ScriptedWorkload {
+        state: state.clone(),
+        test_fn: Cell::new(Some(test_fn)),
+    });
+    let (mut sim_output, history) = simulate(&plan.spec, &workload)?;
+    if let Some(failure) = state.failure() {
+        sim_output.panics.push(failure);
+    }
+
+    plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
+    reconstruct_run(&mut spec.settings, target, &mut plan, &history, sim_output.ended_ns);
+
+    let report = ClientReport {
+        invalid_response: target.cluster.invalid_response(),
+        ..ClientReport::default()
+    };
+    let run = check_run(&spec, target, plan, (sim_output, history, report), options)?;
+    Ok(CompletedRun {
+        attempts: state.attempts.take(),
+        ..run
+    })
+}
+
+/// Runs `test_fn` on the client `host`, and records its result.
+async fn run_test_fn<S, F>(test_fn: TestFn<S, F>, state: Rc<ScriptState<S>>, host: Host)
+where
+    S: Service,
+    F: Future<Output: TestReturn> + 'static,
+{
+    let cluster = Cluster::new(state.clone(), host.clone());
+    let output = test_fn(cluster).await;
+    let Some(error) = output.into_error_message() else {
+        state.finish(Ok(()));
+        return;
+    };
+
+    let message = match state.last_location() {
+        Some(location) => format!("the test returned an error: {error} (last cluster call at {location})"),
+        None => format!("the test returned an error: {error}"),
+    };
+    state.finish(Err(NodePanic {
+        host: host.id(),
+        t_ns: host.now_ns(),
+        message,
+        origin: PanicOrigin::Unknown,
+    }));
 }
 
 /// The simulation workload that runs a test function.
@@ -125,33 +169,17 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
         let process = self.state.client_host_process(&host);
         if host.id() == self.state.test_host() {
             let test_fn = self.test_fn.take().expect("a client host should start only once");
-            let state = self.state.clone();
-            drop(self.state.spawn(&host.clone(), async move {
-                let error = test_fn(Cluster::new(state.clone(), host.clone()))
-                    .await
-                    .into_error_message();
-                let location = || {
-                    state
-                        .last_location()
-                        .map_or(String::new(), |location| format!(" (last cluster call at {location})"))
-                };
-                let message = error.map(|error| format!("the test returned an error: {error}{}", location()));
-                state.finish(message.map_or(Ok(()), |message| {
-                    Err(NodePanic {
-                        host: host.id(),
-                        t_ns: host.now_ns(),
-                        message,
-                        origin: PanicOrigin::Unknown,
-                    })
-                }));
-            }));
+            let test = run_test_fn(test_fn, self.state.clone(), host.clone());
+            drop(self.state.spawn(&host, test));
         }
         process
     }
 
     fn is_done(&self, now_ns: u64) -> bool {
-        let (adapter, has_ended) = (&*self.state.adapter, self.state.has_ended(now_ns));
+        let adapter = &*self.state.adapter;
+        let has_ended = self.state.has_ended(now_ns);
         systems::Cluster::check_invariants(adapter, now_ns);
+
         // If the test function has failed, the service has not reached its final state.
         if has_ended && self.state.failure().is_none() {
             systems::Cluster::check_final_state(adapter, now_ns);
@@ -179,7 +207,9 @@ fn reconstruct_run(
 ) {
     let last_end_ns = plan.spec.timeline().last_end_ns().unwrap_or(0);
     let duration_ms = ended_ns.max(last_end_ns).div_ceil(1_000_000).max(1);
-    (settings.timing.duration_ms, plan.spec.duration_ms) = (duration_ms, duration_ms);
+    settings.timing.duration_ms = duration_ms;
+    plan.spec.duration_ms = duration_ms;
+
     // Omit unused clients.
     if let [site] = &mut settings.sites[..] {
         let used_clients = history
@@ -190,30 +220,24 @@ fn reconstruct_run(
         site.clients = used_clients.unwrap_or(1);
         plan.load.clients = vec![site.clients];
     }
-    let scripted = |operation: &Operation| {
-        let Operation {
-            id,
-            client,
-            op,
-            start_ns,
-            ..
-        } = *operation;
-        ScriptedOp {
-            id,
-            client,
-            at_us: start_ns / 1000,
-            op,
-            fixed_expectation: true,
-            node: None,
-        }
-    };
-    plan.load.script = history.operations.iter().map(scripted).collect();
+
+    plan.load.script = history.operations.iter().map(to_scripted_op).collect();
+
     // A scripted test need not end its faults, so liveness is not required.
-    settings.expect.insert(
-        target.name.clone(),
-        SystemExpectation {
-            live: Some(false),
-            ..SystemExpectation::default()
-        },
-    );
+    let expectation = SystemExpectation {
+        live: Some(false),
+        ..SystemExpectation::default()
+    };
+    settings.expect.insert(target.name.clone(), expectation);
+}
+
+fn to_scripted_op(operation: &Operation) -> ScriptedOp {
+    ScriptedOp {
+        id: operation.id,
+        client: operation.client,
+        at_us: operation.start_ns / 1000,
+        op: operation.op,
+        fixed_expectation: true,
+        node: None,
+    }
 }

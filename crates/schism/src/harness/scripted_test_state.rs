@@ -45,6 +45,18 @@ struct ClientSite {
     host: OnceCell<Host>,
 }
 
+impl ClientSite {
+    fn new(clients: Range<u32>) -> ClientSite {
+        let (task_sender, task_receiver) = mpsc::unbounded_channel();
+        ClientSite {
+            clients,
+            task_sender,
+            task_receiver: Cell::new(Some(task_receiver)),
+            host: OnceCell::new(),
+        }
+    }
+}
+
 pub(super) struct ScriptState<S: Service> {
     pub adapter: Arc<ServiceCluster<S>>,
     pub attempts: AttemptLog,
@@ -58,8 +70,10 @@ pub(super) struct ScriptState<S: Service> {
     last_end_ns: Cell<u64>,
     /// The clients with a request in flight.
     busy_clients: RefCell<BTreeSet<u32>>,
-    /// The source location of the last cluster call, and the deadline after which the test is considered stuck.
-    last_activity: Cell<Option<(&'static Location<'static>, u64)>>,
+    /// The source location of the last cluster call.
+    last_call: Cell<Option<&'static Location<'static>>>,
+    /// The time after which the test is considered stuck.
+    idle_deadline_ns: Cell<u64>,
     /// The result of the test function, once it has finished.
     result: RefCell<Option<Result<(), NodePanic>>>,
 }
@@ -74,26 +88,19 @@ struct OperationResult {
 
 impl<S: Service> ScriptState<S> {
     pub(crate) fn new(adapter: Arc<ServiceCluster<S>>, plan: &RunPlan) -> ScriptState<S> {
-        let (topology, load) = (&plan.spec.topology, &plan.load);
+        let topology = &plan.spec.topology;
+        let load = &plan.load;
+
         let mut sites = BTreeMap::new();
-        let mut first = 0;
+        let mut next_client = 0;
         for (site, count) in topology.sites.iter().zip(&load.clients) {
-            let (task_sender, task_receiver) = mpsc::unbounded_channel();
-            let clients = first..first + u32::from(*count);
-            first = clients.end;
-            let (task_receiver, host) = (Cell::new(Some(task_receiver)), OnceCell::new());
-            sites.extend(site.client_host.map(|id| {
-                (
-                    id,
-                    ClientSite {
-                        clients,
-                        task_sender,
-                        task_receiver,
-                        host,
-                    },
-                )
-            }));
+            let clients = next_client..next_client + u32::from(*count);
+            next_client = clients.end;
+            if let Some(host) = site.client_host {
+                sites.insert(host, ClientSite::new(clients));
+            }
         }
+
         ScriptState {
             adapter,
             attempts: AttemptLog::default(),
@@ -104,7 +111,8 @@ impl<S: Service> ScriptState<S> {
             history: RefCell::default(),
             last_end_ns: Cell::new(0),
             busy_clients: RefCell::default(),
-            last_activity: Cell::new(None),
+            last_call: Cell::new(None),
+            idle_deadline_ns: Cell::new(IDLE_TIMEOUT.as_nanos() as u64),
             result: RefCell::default(),
         }
     }
@@ -129,18 +137,16 @@ impl<S: Service> ScriptState<S> {
 
     /// Records a cluster call that may take up to `duration`, and extends the idle deadline.
     pub(crate) fn record_activity(&self, location: &'static Location<'static>, now: Duration, duration: Duration) {
-        self.last_activity
-            .set(Some((location, (now + duration + IDLE_TIMEOUT).as_nanos() as u64)));
+        let deadline = now + duration + IDLE_TIMEOUT;
+        self.idle_deadline_ns.set(deadline.as_nanos() as u64);
+        self.last_call.set(Some(location));
     }
 
     /// Returns `true` if the test has ended. If the idle deadline has passed, this method also marks the test as
     /// failed.
     pub(crate) fn has_ended(&self, now_ns: u64) -> bool {
-        let until_ns = self
-            .last_activity
-            .get()
-            .map_or(IDLE_TIMEOUT.as_nanos() as u64, |(_, until_ns)| until_ns);
-        if now_ns > until_ns && self.result.borrow().is_none() {
+        let is_stuck = now_ns > self.idle_deadline_ns.get() && self.result.borrow().is_none();
+        if is_stuck {
             let since = self
                 .last_location()
                 .map_or(String::new(), |location| format!(" since {location}"));
@@ -156,14 +162,14 @@ impl<S: Service> ScriptState<S> {
                 origin: PanicOrigin::Unknown,
             }));
         }
+
         self.result.borrow().is_some()
     }
 
     /// Returns the source location of the last cluster call.
     pub(crate) fn last_location(&self) -> Option<String> {
-        self.last_activity
-            .get()
-            .map(|(location, _)| format!("{}:{}", location.file(), location.line()))
+        let location = self.last_call.get()?;
+        Some(format!("{}:{}", location.file(), location.line()))
     }
 
     /// Records the result of the test. Only the first result is kept.
@@ -173,10 +179,10 @@ impl<S: Service> ScriptState<S> {
 
     /// Returns the test's failure, if any.
     pub(crate) fn failure(&self) -> Option<NodePanic> {
-        self.result
-            .borrow()
-            .as_ref()
-            .and_then(|result| result.as_ref().err().cloned())
+        match &*self.result.borrow() {
+            Some(Err(failure)) => Some(failure.clone()),
+            Some(Ok(())) | None => None,
+        }
     }
 
     /// Takes the history, sorted by invocation time.
@@ -193,7 +199,8 @@ impl<S: Service> ScriptState<S> {
         task: F,
     ) -> impl Future<Output = F::Output> + use<S, F> {
         let (sender, receiver) = oneshot::channel();
-        let (state, task_host) = (self.clone(), host.clone());
+        let state = self.clone();
+        let task_host = host.clone();
         let guarded = async move {
             match panic_capture::catch_future_panic(task).await {
                 // The receiver may have been dropped.
@@ -207,6 +214,7 @@ impl<S: Service> ScriptState<S> {
             }
         };
         let _ = self.sites[&host.id()].task_sender.send(Box::pin(guarded));
+
         async move {
             match receiver.await {
                 Ok(value) => value,
@@ -237,6 +245,26 @@ impl<S: Service> ScriptState<S> {
         target_node: Option<HostId>,
         op: Op<S>,
     ) -> Result<Ret<S>, ClientError> {
+        let operation = self.record_invocation(host, op);
+        let result = self.send_with_retries(host, target_node, &operation).await;
+        self.record_completion(host, &operation, &result);
+
+        match result.status {
+            OperationStatus::Ok { .. } => {
+                let response = self.adapter.response(operation.id);
+                Ok(response.expect("an acknowledged operation should have a response"))
+            }
+            OperationStatus::Fail => Err(ClientError::Refused {
+                leader_hint: result
+                    .leader_hint
+                    .map(|node| host.sim_state().host_name(node).to_owned()),
+            }),
+            OperationStatus::Info => Err(ClientError::Unknown),
+        }
+    }
+
+    /// Assigns `op` to a client of `host`, and adds it to the history and the trace with an unknown outcome.
+    fn record_invocation(&self, host: &Host, op: Op<S>) -> Operation {
         // The test resumes at the same instant as the previous response. Start 1 ns later so that the two operations
         // are not concurrent.
         let start_ns = host.now_ns().max(self.last_end_ns.get() + 1);
@@ -247,7 +275,7 @@ impl<S: Service> ScriptState<S> {
             sequence: 1,
         };
         let op = self.adapter.register_operation(id, op);
-        let (end_ns, status, attempts) = (u64::MAX, OperationStatus::Info, 0);
+
         let invoked = Operation {
             id,
             client,
@@ -255,9 +283,9 @@ impl<S: Service> ScriptState<S> {
             op,
             planned_ns: start_ns,
             start_ns,
-            end_ns,
-            status,
-            attempts,
+            end_ns: u64::MAX,
+            status: OperationStatus::Info,
+            attempts: 0,
         };
         self.history.borrow_mut().operations.push(invoked);
         host.record(EventKind::Invoke {
@@ -265,45 +293,38 @@ impl<S: Service> ScriptState<S> {
             client,
             request_id,
         });
-        let OperationResult {
-            status,
-            hash,
-            attempts,
-            leader_hint,
-        } = self.send_with_retries(host, target_node, &invoked).await;
-        let end_ns = host.now_ns().max(start_ns);
+        invoked
+    }
+
+    /// Adds the result of an operation to the history and the trace, and releases its client.
+    fn record_completion(&self, host: &Host, invoked: &Operation, result: &OperationResult) {
+        let id = invoked.id;
+        let end_ns = host.now_ns().max(invoked.start_ns);
         self.last_end_ns.set(end_ns.max(self.last_end_ns.get()));
+
         let completed = Operation {
-            status,
-            attempts,
+            status: result.status,
+            attempts: result.attempts,
             end_ns,
-            ..invoked
+            ..*invoked
         };
         self.history.borrow_mut().operations[id as usize] = completed;
-        self.busy_clients.borrow_mut().remove(&client);
-        host.record(match status {
+        self.busy_clients.borrow_mut().remove(&invoked.client);
+
+        host.record(match result.status {
             OperationStatus::Ok { .. } => EventKind::Ok {
                 operation: id,
-                outcome: hash,
+                outcome: result.hash,
             },
             OperationStatus::Fail => EventKind::Fail { operation: id },
             OperationStatus::Info => EventKind::Info { operation: id },
         });
-        match status {
-            OperationStatus::Ok { .. } => Ok(self
-                .adapter
-                .response(id)
-                .expect("an acknowledged operation should have a response")),
-            OperationStatus::Fail => Err(ClientError::Refused {
-                leader_hint: leader_hint.map(|node| host.sim_state().host_name(node).to_owned()),
-            }),
-            OperationStatus::Info => Err(ClientError::Unknown),
-        }
     }
 
     /// Reserves an idle client on `host`, or the first client if all are busy.
     fn reserve_client(&self, host: HostId) -> u32 {
-        let (clients, mut busy) = (self.sites[&host].clients.clone(), self.busy_clients.borrow_mut());
+        let clients = &self.sites[&host].clients;
+        let mut busy = self.busy_clients.borrow_mut();
         let client = clients
             .clone()
             .find(|client| !busy.contains(client))
@@ -312,37 +333,24 @@ impl<S: Service> ScriptState<S> {
         client
     }
 
+    /// Makes attempts until one succeeds, a retry is unsafe, or the recovery timeout has passed. With a `target_node`,
+    /// makes only one.
     async fn send_with_retries(
         &self,
         host: &Host,
         target_node: Option<HostId>,
         operation: &Operation,
     ) -> OperationResult {
-        let Operation {
-            id,
-            client: client_id,
-            request_id,
-            op,
-            start_ns,
-            ..
-        } = *operation;
-        let deadline_ns = start_ns + self.recovery_timeout.as_nanos() as u64;
-        let (mut node, mut followed) = (target_node.unwrap_or(self.nodes[0]), None);
-        let (mut number, mut is_definite) = (0, true);
+        let deadline_ns = operation.start_ns + self.recovery_timeout.as_nanos() as u64;
+        let mut node = target_node.unwrap_or(self.nodes[0]);
+        let mut attempts = 0;
+        // The operation has definitely failed as long as every attempt is refused.
+        let mut status = OperationStatus::Fail;
+
         loop {
-            let (command, timeout) = (Command { request_id, op }, self.attempt_timeout);
-            let attempt = OperationAttempt {
-                client: host,
-                node,
-                command,
-                client_id,
-                operation: id,
-                number,
-                timeout,
-            };
-            number += 1;
-            let AttemptResult { reply, hash } = self.attempts.attempt(&*self.adapter, attempt).await;
-            let may_retry = target_node.is_none() && host.now_ns() < deadline_ns;
+            let AttemptResult { reply, hash } = self.attempt(host, node, operation, attempts).await;
+            attempts += 1;
+
             let leader_hint = match reply {
                 ClientReply::Ok {
                     outcome,
@@ -356,43 +364,64 @@ impl<S: Service> ScriptState<S> {
                     return OperationResult {
                         status: OperationStatus::Ok { outcome, by },
                         hash,
-                        attempts: number,
+                        attempts,
                         leader_hint: None,
                     };
                 }
                 ClientReply::Refused { hint } => hint,
                 ClientReply::Failed | ClientReply::SessionExpired { .. } | ClientReply::Unknown => {
-                    is_definite = false;
+                    status = OperationStatus::Info;
                     None
                 }
             };
-            let is_safe =
-                is_definite || self.adapter.properties().deduplicates_requests || self.adapter.is_idempotent(id);
-            if !may_retry || !is_safe {
-                let status = if is_definite {
-                    OperationStatus::Fail
-                } else {
-                    OperationStatus::Info
-                };
+
+            let may_retry = target_node.is_none() && host.now_ns() < deadline_ns;
+            let is_retry_safe = status == OperationStatus::Fail || self.tolerates_duplicates(operation);
+            if !may_retry || !is_retry_safe {
                 return OperationResult {
                     status,
                     hash: 0,
-                    attempts: number,
+                    attempts,
                     leader_hint,
                 };
             }
-            // Follow each hint only once. A cycle of hints means that an election is in progress.
-            let hint = leader_hint.filter(|hint| Some(*hint) != followed && *hint != node);
-            followed = hint;
-            let next = self
-                .nodes
-                .iter()
-                .position(|known| *known == node)
-                .map_or(0, |index| (index + 1) % self.nodes.len());
-            node = hint.unwrap_or(self.nodes[next]);
-            if hint.is_none() {
-                host.sleep(RETRY_DELAY).await;
+
+            match leader_hint {
+                Some(hint) if hint != node => node = hint,
+                _ => {
+                    node = self.node_after(node);
+                    host.sleep(RETRY_DELAY).await;
+                }
             }
+        }
+    }
+
+    /// Sends `operation` to `node` once. `number` counts the earlier attempts.
+    async fn attempt(&self, host: &Host, node: HostId, operation: &Operation, number: u32) -> AttemptResult {
+        let attempt = OperationAttempt {
+            client: host,
+            node,
+            command: Command {
+                request_id: operation.request_id,
+                op: operation.op,
+            },
+            client_id: operation.client,
+            operation: operation.id,
+            number,
+            timeout: self.attempt_timeout,
+        };
+        self.attempts.attempt(&*self.adapter, attempt).await
+    }
+
+    fn tolerates_duplicates(&self, operation: &Operation) -> bool {
+        self.adapter.properties().deduplicates_requests || self.adapter.is_idempotent(operation.id)
+    }
+
+    /// Returns the next node in cyclic order.
+    fn node_after(&self, node: HostId) -> HostId {
+        match self.nodes.iter().position(|known| *known == node) {
+            Some(index) => self.nodes[(index + 1) % self.nodes.len()],
+            None => self.nodes[0],
         }
     }
 }

@@ -78,8 +78,10 @@ impl TestTarget for System {
 /// An error, such as an invalid system file, ends the test without a verdict.
 impl<T: TestTarget, E: Debug + 'static> TestTarget for Result<T, E> {
     fn instantiate(self, name: &str, settings: &RunSettings) -> Result<TestInstance, RunError> {
-        self.map_err(|error| RunError::new(ErrorClass::UnusableSystem, format!("{error:?}")))?
-            .instantiate(name, settings)
+        match self {
+            Ok(target) => target.instantiate(name, settings),
+            Err(error) => Err(RunError::new(ErrorClass::UnusableSystem, format!("{error:?}"))),
+        }
     }
 }
 
@@ -102,6 +104,23 @@ pub(super) struct ServiceCluster<S: Service> {
 }
 
 impl<S: Service> ServiceCluster<S> {
+    /// Returns the checker for the calls that this adapter records, or `None` if the key-value checker applies.
+    fn checker(&self, check: HistoryCheck<S::Model>) -> Option<Arc<dyn ModelChecker>> {
+        let model = self.model.clone();
+        let calls = self.calls.clone();
+        match check {
+            HistoryCheck::Linearizability if S::Model::IS_KEY_VALUE => None,
+            HistoryCheck::Linearizability => Some(Arc::new(LinearizabilityChecker { model, calls })),
+            HistoryCheck::Convergence(_, explain_read) => Some(Arc::new(ConvergenceChecker {
+                model,
+                explain_read,
+                calls,
+                final_reads: self.final_reads.clone(),
+            })),
+            HistoryCheck::Custom(checker) => Some(checker),
+        }
+    }
+
     /// Returns the model operation for `attempt`. The operation is chosen once, before its first attempt.
     fn model_operation(&self, attempt: &OperationAttempt<'_>) -> <S::Model as Model>::Op {
         let new_record = || {
@@ -112,11 +131,10 @@ impl<S: Service> ServiceCluster<S> {
                 ret: None,
             }
         };
-        lock(&self.calls)
-            .entry(attempt.operation)
-            .or_insert_with(new_record)
-            .op
-            .clone()
+
+        let mut calls = lock(&self.calls);
+        let record = calls.entry(attempt.operation).or_insert_with(new_record);
+        record.op.clone()
     }
 
     /// Registers an operation of a scripted test, and returns a key-value operation that represents it in the history.
@@ -146,13 +164,14 @@ impl<S: Service> ServiceCluster<S> {
         client: &Host,
         call: CallRequest<'_, <S::Model as Model>::Op>,
     ) -> CallResult<<S::Model as Model>::Ret> {
-        catch_future_panic(self.service.call(client, call))
-            .await
-            .unwrap_or_else(|panic| {
+        match catch_future_panic(self.service.call(client, call)).await {
+            Ok(result) => result,
+            Err(panic) => {
                 self.first_failure
                     .get_or_init(|| method_failure("call", client.scenario_ns(), panic));
                 CallResult::Unknown
-            })
+            }
+        }
     }
 
     /// Records and converts the result of an attempt.
@@ -167,10 +186,10 @@ impl<S: Service> ServiceCluster<S> {
             CallResult::OkFrom { ret, node, term } => {
                 self.record_response(attempt, ret, find_host(node).unwrap_or(attempt.node), term)
             }
-            CallResult::Refused { leader_hint } => ClientReply::Refused {
-                hint: leader_hint.and_then(find_host),
+            CallResult::Refused { leader_hint } => {
+                let hint = leader_hint.and_then(find_host);
+                ClientReply::Refused { hint }.into()
             }
-            .into(),
             CallResult::Unknown => ClientReply::Unknown.into(),
             CallResult::Invalid(message) => {
                 self.invalid_response.get_or_init(|| NodePanic {
@@ -192,26 +211,28 @@ impl<S: Service> ServiceCluster<S> {
         term: u64,
     ) -> AttemptResult {
         self.context.has_served.set(true);
+
         let reply = ClientReply::Ok {
             outcome: self.model.to_kv_response(&ret),
             acknowledged_by,
             term,
         };
-        // Serializing the response would be slow, because generic code is compiled with the test, usually without
-        // optimization.
-        let result = match S::Model::IS_KEY_VALUE {
-            true => reply.into(),
-            false => AttemptResult {
-                reply,
-                hash: rng::hash_bytes(0, format!("{ret:?}").as_bytes()),
-            },
+        let result = if S::Model::IS_KEY_VALUE {
+            reply.into()
+        } else {
+            // Hash the debug text. Serializing the response would be slow, because generic code is compiled with the
+            // test, usually without optimization.
+            let hash = rng::hash_bytes(0, format!("{ret:?}").as_bytes());
+            AttemptResult { reply, hash }
         };
+
         lock(&self.last_responses).insert((attempt.client_id, attempt.command.op.key()), ret.clone());
-        let calls = &mut lock(&self.calls);
-        calls
+
+        let mut calls = lock(&self.calls);
+        let record = calls
             .get_mut(&attempt.operation)
-            .expect("an operation should be registered before it completes")
-            .ret = Some(ret);
+            .expect("an operation should be registered before it completes");
+        record.ret = Some(ret);
         result
     }
 }
@@ -228,25 +249,19 @@ impl<S: Service> Cluster for ServiceCluster<S> {
 
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
-            let OperationAttempt {
-                client,
-                client_id,
-                timeout,
-                ..
-            } = attempt;
+            let client = attempt.client;
             self.context.install(client);
-            let (op, node) = (
-                self.model_operation(&attempt),
-                client.sim_state().host_name(attempt.node),
-            );
+
+            let op = self.model_operation(&attempt);
             let call = CallRequest {
-                node,
-                client_id,
+                node: client.sim_state().host_name(attempt.node),
+                client_id: attempt.client_id,
                 op: &op,
                 request_id: attempt.command.request_id,
-                timeout,
+                timeout: attempt.timeout,
             };
-            let response = tokio::time::timeout(timeout, self.call(client, call)).await;
+
+            let response = tokio::time::timeout(attempt.timeout, self.call(client, call)).await;
             self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown))
         })
     }
@@ -255,6 +270,7 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         if S::Model::IS_KEY_VALUE {
             return self.service.describe_operation(op, outcome);
         }
+
         let calls = lock(&self.calls);
         let CallRecord { op, ret } = calls.get(&operation)?;
         let response = ret.as_ref().map(|ret| format!("{ret:?}"));
@@ -319,13 +335,20 @@ impl<S: Service> SystemUnderTest for ServiceCluster<S> {
     }
 
     fn describe_unserved(&self) -> Option<String> {
-        let outputs = self.context.outputs.borrow();
-        let outputs = outputs.iter().map(|((node, program), read)| match read() {
-            output if output.is_empty() => format!("`{program}` on {node} printed nothing"),
-            output => format!("the last output of `{program}` on {node}:\n{output}"),
-        });
+        let mut parts = Vec::new();
+        if let Some(description) = self.service.describe_unserved() {
+            parts.push(description);
+        }
 
-        let parts: Vec<String> = self.service.describe_unserved().into_iter().chain(outputs).collect();
+        for ((node, program), read_output) in self.context.outputs.borrow().iter() {
+            let output = read_output();
+            if output.is_empty() {
+                parts.push(format!("`{program}` on {node} printed nothing"));
+            } else {
+                parts.push(format!("the last output of `{program}` on {node}:\n{output}"));
+            }
+        }
+
         if parts.is_empty() { None } else { Some(parts.join("\n")) }
     }
 
@@ -355,7 +378,8 @@ fn method_failure(method: &str, t_ns: u64, panic: CaughtPanic) -> NodePanic {
 
 /// Wraps `service` in a target for one run with `settings`.
 pub fn run_target_for_service<S: Service>(name: &str, service: S, settings: &RunSettings) -> RunTarget {
-    adapt_service(name, service, settings).1
+    let (_adapter, target) = adapt_service(name, service, settings);
+    target
 }
 
 /// Like [`run_target_for_service`], but also returns the typed adapter.
@@ -364,48 +388,34 @@ pub(super) fn adapt_service<S: Service>(
     service: S,
     settings: &RunSettings,
 ) -> (Arc<ServiceCluster<S>>, RunTarget) {
-    let (model, calls) = (Arc::new(service.model()), CallLog::<S::Model>::default());
-    let (consistency, final_reads) = (service.consistency(), FinalReads::default());
+    let model = Arc::new(service.model());
+    let consistency = service.consistency();
     assert_eq!(
         service.properties().consistency,
         consistency.promise(),
         "`properties` and `consistency` must agree"
     );
-    let checker: Option<Arc<dyn ModelChecker>> = {
-        let (model, calls, final_reads) = (model.clone(), calls.clone(), final_reads.clone());
-        match consistency.check {
-            HistoryCheck::Linearizability if S::Model::IS_KEY_VALUE => None,
-            HistoryCheck::Linearizability => Some(Arc::new(LinearizabilityChecker { model, calls })),
-            HistoryCheck::Convergence(_, explain_read) => Some(Arc::new(ConvergenceChecker {
-                model,
-                explain_read,
-                calls,
-                final_reads,
-            })),
-            HistoryCheck::Custom(checker) => Some(checker),
-        }
-    };
+
     let cluster = Arc::new(ServiceCluster {
         service: Arc::new(service),
         model,
-        calls,
+        calls: CallLog::<S::Model>::default(),
         context: Rc::new(ServiceContext {
             layout: ClusterLayout::new(settings),
             has_served: false.into(),
             outputs: Default::default(),
         }),
         last_responses: Mutex::default(),
-        final_reads,
+        final_reads: FinalReads::default(),
         invalid_response: OnceLock::new(),
         first_failure: OnceLock::new(),
         final_failure: Mutex::default(),
     });
-    (
-        cluster.clone(),
-        RunTarget {
-            name: name.to_owned(),
-            cluster,
-            checker,
-        },
-    )
+
+    let target = RunTarget {
+        name: name.to_owned(),
+        cluster: cluster.clone(),
+        checker: cluster.checker(consistency.check),
+    };
+    (cluster, target)
 }

@@ -29,15 +29,15 @@ impl SiteCoverage {
 
     /// Adds the coverage of another run.
     pub(super) fn add(&mut self, other: SiteCoverage) {
-        other
-            .commands
-            .into_iter()
-            .for_each(|(name, count)| *self.commands.entry(name).or_default() += count);
+        for (name, count) in other.commands {
+            *self.commands.entry(name).or_default() += count;
+        }
+
         for (kind, sites) in other.sites {
             let total = self.sites.entry(kind).or_default();
-            sites
-                .into_iter()
-                .for_each(|(name, hits)| *total.entry(name).or_default() += hits);
+            for (name, hits) in sites {
+                *total.entry(name).or_default() += hits;
+            }
         }
     }
 
@@ -49,38 +49,26 @@ impl SiteCoverage {
     /// Returns one line for each non-empty group of sites: those that were true, those that were never true, and, if
     /// `lists_unreached` is set, all others in the program.
     pub(super) fn format_summary(&self, lists_unreached: bool) -> Vec<String> {
-        let kinds = [
-            (SiteKind::Sometimes, "sometimes!", "true"),
-            (SiteKind::Buggify, "buggify!", "fired"),
-        ];
-        let groups = kinds.into_iter().flat_map(|(kind, label, verb)| {
-            let missed = self
-                .sites(kind)
-                .filter(|(_, hits)| *hits == 0)
-                .map(|(name, _)| name.to_owned());
-            let is_unreached = |site: &&Site| site.kind == kind && self.sites(kind).all(|(name, _)| name != site.name);
-            let unreached: BTreeSet<String> = Site::all()
-                .filter(is_unreached)
-                .map(|site| site.name.to_owned())
-                .collect();
-            [
-                format_list(&format!("{label} {verb}"), self.hit_sites(kind)),
-                format_list(&format!("{label} never {verb}"), missed),
-                format_list(&format!("{label} never reached"), unreached).filter(|_| lists_unreached),
-            ]
-        });
-        let untested = self
-            .commands
-            .iter()
-            .filter(|(_, count)| **count == 0)
-            .map(|(name, _)| name.clone());
-        groups
-            .chain([format_list(
-                "commands not tested, because they never succeeded",
-                untested,
-            )])
-            .flatten()
-            .collect()
+        let mut lists = Vec::new();
+        for kind in [SiteKind::Sometimes, SiteKind::Buggify] {
+            let (label, verb) = match kind {
+                SiteKind::Sometimes => ("sometimes!", "true"),
+                SiteKind::Buggify => ("buggify!", "fired"),
+            };
+            lists.push(format_list(&format!("{label} {verb}"), self.hit_sites(kind)));
+            lists.push(format_list(&format!("{label} never {verb}"), self.missed_sites(kind)));
+            if lists_unreached {
+                lists.push(format_list(
+                    &format!("{label} never reached"),
+                    self.unreached_sites(kind),
+                ));
+            }
+        }
+
+        let label = "commands not tested, because they never succeeded";
+        lists.push(format_list(label, self.untested_commands()));
+
+        lists.into_iter().flatten().collect()
     }
 
     fn sites(&self, kind: SiteKind) -> impl Iterator<Item = (&str, u64)> {
@@ -96,9 +84,33 @@ impl SiteCoverage {
             .filter(|(_, hits)| *hits > 0)
             .map(|(name, hits)| format!("{name} ({hits})"))
     }
+
+    fn missed_sites(&self, kind: SiteKind) -> impl Iterator<Item = String> {
+        self.sites(kind)
+            .filter(|(_, hits)| *hits == 0)
+            .map(|(name, _)| name.to_owned())
+    }
+
+    fn unreached_sites(&self, kind: SiteKind) -> BTreeSet<String> {
+        let is_reached = |site: &Site| self.sites(kind).any(|(name, _)| name == site.name);
+        Site::all()
+            .filter(|site| site.kind == kind && !is_reached(site))
+            .map(|site| site.name.to_owned())
+            .collect()
+    }
+
+    fn untested_commands(&self) -> impl Iterator<Item = String> {
+        self.commands
+            .iter()
+            .filter(|(_, count)| **count == 0)
+            .map(|(name, _)| name.clone())
+    }
 }
 
 fn format_list(label: &str, items: impl IntoIterator<Item = String>) -> Option<String> {
-    let items = Vec::from_iter(items);
-    (!items.is_empty()).then(|| format!("{label}: {}", items.join("; ")))
+    let items: Vec<String> = items.into_iter().collect();
+    if items.is_empty() {
+        return None;
+    }
+    Some(format!("{label}: {}", items.join("; ")))
 }

@@ -10,7 +10,7 @@ use super::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, TestSettings};
 use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use crate::run::{ErrorClass, RunError, UnmetRequirement, Verdict};
 use crate::scenario::recorded_inputs::hash_executable;
-use crate::scenario::{self, Generator, KnownFailure, Recording, RunInput, RunSpec, SweepTolerance, SystemProfile};
+use crate::scenario::{self, Generator, KnownFailure, Recording, RunInput, RunSpec, SweepTolerance};
 use crate::shrink::{FailedCheck, TRIAL_CAPTURE};
 use schism_core::plan::create_generator;
 use schism_core::runner::vanished_failure::investigate;
@@ -25,13 +25,108 @@ use std::sync::Arc;
 /// The directory of regression files, relative to the package root.
 pub(super) const REGRESSIONS_DIR: &str = "sims/regressions";
 
+/// The maximum number of changed inputs that the report of an inconclusive replay lists.
+const MAX_LISTED_CHANGES: usize = 3;
+
+/// The place of a run in the order in which a single job would run the seeds.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RunPosition {
+    /// The distance from the test's first seed to the requested seed.
+    offset: u64,
+    /// Whether the run replaces the requested seed.
+    is_replacement: bool,
+}
+
+/// A run that did not pass.
+struct Problem {
+    report: SeedReport,
+    result: Result<TestRun, RunError>,
+}
+
 /// The results of a test's seeds.
 struct SeedResults {
     tally: SeedTally,
     coverage: CoverageSummary,
-    /// The runs that did not pass, in the order in which a single job would run them. The key is the offset of the
-    /// requested seed, and whether the run is its replacement.
-    problems: BTreeMap<(u64, bool), (SeedReport, Result<TestRun, RunError>)>,
+    problems: BTreeMap<RunPosition, Problem>,
+}
+
+impl SeedResults {
+    /// Adds the result of `seed`, and returns how the sweep should continue.
+    fn add(&mut self, seed: u64, position: RunPosition, result: Result<TestRun, RunError>) -> SweepControl {
+        let tally = &mut self.tally;
+        let gives_up = result.as_ref().is_err_and(|error| tally.should_give_up(error));
+        let report = match &result {
+            Ok(run) => tally.add_outcome(&run.summary.outcome),
+            Err(error) => match error.clone().into_failure() {
+                Ok(failure) => tally.add_failure(seed, failure),
+                Err(error) => tally.add_error(seed, &error),
+            },
+        };
+
+        let control = match report.class {
+            SeedClass::Unexpected | SeedClass::HarnessError => SweepControl::Finish,
+            SeedClass::NoVerdict if gives_up => SweepControl::Finish,
+            _ => report.replaced_by.map_or(SweepControl::Continue, SweepControl::Replace),
+        };
+
+        match result {
+            Ok(run) if report.class == SeedClass::Expected => self.coverage.add_run(run),
+            _ => {
+                self.problems.insert(position, Problem { report, result });
+            }
+        }
+        control
+    }
+
+    /// Returns the problem that fails the test, if any: the first failure, or else the first seed without a verdict.
+    fn decisive_problem(&self) -> Option<(&RunPosition, &Problem)> {
+        let first = |classes: &[SeedClass]| {
+            self.problems
+                .iter()
+                .find(|(_, problem)| classes.contains(&problem.report.class))
+        };
+
+        let mut failure = first(&[SeedClass::Unexpected, SeedClass::HarnessError]);
+        if self.tally.verdict() == Verdict::Violation {
+            failure = failure.or(first(&[SeedClass::Unavailable]));
+        }
+        failure.or(first(&[SeedClass::NoVerdict]))
+    }
+
+    fn reports(&self) -> impl Iterator<Item = &SeedReport> {
+        self.problems.values().map(|problem| &problem.report)
+    }
+
+    fn first_report(&self, class: SeedClass) -> Option<&SeedReport> {
+        self.reports().find(|report| report.class == class)
+    }
+
+    /// Returns notes on the known failures, the measurements, and the settings that no seed covered.
+    fn search_notes(&self) -> Vec<String> {
+        let tally = &self.tally;
+        let mut notes = Vec::new();
+
+        for known @ KnownFailure { symptom, because } in &tally.rule.known_failures {
+            let has_symptom = |report: &&SeedReport| report.symptoms.iter().any(|own| known.matches(own));
+            let count = self.reports().filter(has_symptom).count();
+            notes.push(format!(
+                "Known failure `{symptom}` in {count} of {} seeds: {because}",
+                tally.seeds
+            ));
+        }
+
+        if let Some(profile) = &tally.rule.profile {
+            for note in profile.notes() {
+                notes.push(format!("Measurement: {note}"));
+            }
+        }
+
+        let uncovered = describe_uncovered(&tally.settings.uncovered());
+        if !uncovered.is_empty() {
+            notes.push(format!("Settings {uncovered}"));
+        }
+        notes
+    }
 }
 
 /// Executes all runs of one test.
@@ -57,6 +152,7 @@ impl TestDriver {
         if let Some(file) = std::env::var_os(REPLAY_VAR) {
             return self.replay(Path::new(&file), RunOrigin::Replay);
         }
+
         // Skip regressions if the user requested a specific seed.
         let is_single_seed = std::env::var_os(SEED_ENV_VAR).is_some();
         if !is_single_seed {
@@ -64,9 +160,10 @@ impl TestDriver {
                 self.replay(&file, RunOrigin::Regression)?;
             }
         }
+
         let seeds =
             SeedRange::from_env(self.settings().seeds).map_err(|error| TestFailure::Harness(error.to_string()))?;
-        let jobs = jobs_from_env().map_err(TestFailure::Harness)?;
+        let jobs = jobs_from_env()?;
         // An invalid value must not go unnoticed until a seed fails.
         shrink_budget_from_env()?;
 
@@ -75,7 +172,8 @@ impl TestDriver {
         let rule = self.tally_rule(&generator, instance, is_single_seed);
 
         let first_seed = seeds.iter().start;
-        let first = self.check_determinism(&generator.generate(first_seed)?)?;
+        let first_spec = generator.generate(first_seed)?;
+        let first_result = self.check_determinism(&first_spec)?;
 
         let runner = self.runner.clone();
         let seed_generator = Box::new(generator.clone());
@@ -87,13 +185,10 @@ impl TestDriver {
         let run_seed = move |seed| {
             // The first seed has already run, but has not printed its output.
             if seed == first_seed && !is_single_seed {
-                return first.clone();
+                return first_result.clone();
             }
-            runner.run(
-                RunRequest::Seed(seed_generator.clone(), seed),
-                TRIAL_CAPTURE,
-                visibility,
-            )
+            let request = RunRequest::Seed(seed_generator.clone(), seed);
+            runner.run(request, TRIAL_CAPTURE, visibility)
         };
 
         let results = self.run_seeds(seeds, jobs, rule, run_seed);
@@ -108,11 +203,12 @@ impl TestDriver {
         let mut tolerate = of_test
             .and_then(|expectation| expectation.tolerate.clone())
             .or(instance.tolerate);
+
         if let Some(percent) = self.settings().inconclusive_percent {
-            tolerate
-                .get_or_insert_with(SweepTolerance::default)
-                .inconclusive_percent = percent;
+            let tolerance = tolerate.get_or_insert_with(SweepTolerance::default);
+            tolerance.inconclusive_percent = percent;
         }
+
         if is_single_seed {
             return TallyRule {
                 tolerate,
@@ -137,59 +233,35 @@ impl TestDriver {
         rule: TallyRule,
         run_seed: impl Fn(u64) -> Result<TestRun, RunError> + Send + Sync + 'static,
     ) -> SeedResults {
-        let mut tally = SeedTally::new(rule);
-        let mut coverage = CoverageSummary::default();
-        let mut problems = BTreeMap::new();
+        let name = self.settings().libtest_name();
+        let mut results = SeedResults {
+            tally: SeedTally::new(rule),
+            coverage: CoverageSummary::default(),
+            problems: BTreeMap::new(),
+        };
 
-        let measurements = tally.pending.clone();
-        sweep(
-            seeds.iter().chain(measurements.clone()),
-            jobs,
-            run_seed,
-            &|| SweepControl::Continue,
-            |seed, result| {
-                let is_replacement = tally.pending.contains(&seed) && !measurements.contains(&seed);
-                let requested = if is_replacement {
-                    seed.wrapping_sub(REPLACEMENT_OFFSET)
-                } else {
-                    seed
-                };
-                let position = (requested.wrapping_sub(seeds.iter().start), is_replacement);
+        // At first, only the seeds of the measurements are pending. Any that become pending later are replacements.
+        let measurements = results.tally.pending.clone();
+        let all_seeds = seeds.iter().chain(measurements.clone());
 
-                let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
-                let gives_up = result.as_ref().is_err_and(|error| tally.should_give_up(error));
-                let report = match &result {
-                    Ok(run) => tally.add_outcome(&run.summary.outcome),
-                    Err(error) => match error.clone().into_failure() {
-                        Ok(failure) => tally.add_failure(seed, failure),
-                        Err(error) => tally.add_error(seed, &error),
-                    },
-                };
+        sweep(all_seeds, jobs, run_seed, &|| SweepControl::Continue, |seed, result| {
+            let is_replacement = results.tally.pending.contains(&seed) && !measurements.contains(&seed);
+            let requested = if is_replacement {
+                seed.wrapping_sub(REPLACEMENT_OFFSET)
+            } else {
+                seed
+            };
+            let offset = requested.wrapping_sub(seeds.iter().start);
 
-                let name = self.settings().libtest_name();
-                self.progress.show(&format!(
-                    "{name}: {} of {} seeds",
-                    tally.requested_seeds(),
-                    seeds.count()
-                ));
+            let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
+            let control = results.add(seed, RunPosition { offset, is_replacement }, result);
 
-                let control = match report.class {
-                    SeedClass::Unexpected | SeedClass::HarnessError => SweepControl::Finish,
-                    SeedClass::NoVerdict if gives_up => SweepControl::Finish,
-                    _ => report.replaced_by.map_or(SweepControl::Continue, SweepControl::Replace),
-                };
-                match result {
-                    Ok(run) if report.class == SeedClass::Expected => coverage.add_run(run),
-                    _ => _ = problems.insert(position, (report, result)),
-                }
-                control
-            },
-        );
-        SeedResults {
-            tally,
-            coverage,
-            problems,
-        }
+            let completed = results.tally.requested_seeds();
+            self.progress
+                .show(&format!("{name}: {completed} of {} seeds", seeds.count()));
+            control
+        });
+        results
     }
 
     /// Returns the first failure after minimizing it or, if there is none, the first seed without a verdict.
@@ -200,18 +272,7 @@ impl TestDriver {
         seeds: SeedRange,
         jobs: usize,
     ) -> Result<(), TestFailure> {
-        let first = |classes: &[SeedClass]| {
-            results
-                .problems
-                .iter()
-                .find(|(_, (report, _))| classes.contains(&report.class))
-        };
-
-        let mut failure = first(&[SeedClass::Unexpected, SeedClass::HarnessError]);
-        if results.tally.verdict() == Verdict::Violation {
-            failure = failure.or(first(&[SeedClass::Unavailable]));
-        }
-        let Some(((offset, _), (report, result))) = failure.or(first(&[SeedClass::NoVerdict])) else {
+        let Some((position, Problem { report, result })) = results.decisive_problem() else {
             return Ok(());
         };
         if matches!(report.class, SeedClass::HarnessError | SeedClass::NoVerdict) {
@@ -225,100 +286,68 @@ impl TestDriver {
             self.check_determinism(&spec)??;
         }
 
-        let count = offset.saturating_add(1).min(seeds.count());
+        let count = position.offset.saturating_add(1).min(seeds.count());
         let origin = RunOrigin::Seed {
             seed: report.seed,
             count,
             seeds: seeds.count(),
         };
-        Err(TestFailure::Violation(Box::new(self.process_failure(
-            origin,
-            &spec,
-            result.clone(),
-            jobs,
-        )?)))
+        let failing = self.process_failure(origin, &spec, result.clone(), jobs)?;
+        Err(TestFailure::Violation(Box::new(failing)))
     }
 
     /// Checks that seeds without a failure amount to a pass, and prints their summary if they do.
     fn check_evidence(&self, results: &SeedResults) -> Result<(), TestFailure> {
-        let SeedResults {
-            tally,
-            coverage,
-            problems,
-        } = results;
-        let first = |class: SeedClass| {
-            problems
-                .values()
-                .map(|(report, _)| report)
-                .find(|report| report.class == class)
-        };
+        let tally = &results.tally;
+        let inconclusive_note = self.check_inconclusive_seeds(results)?;
+        if !self.settings().allows_inconclusive()
+            && let Some(summary) = tally.describe_missing_evidence()
+        {
+            return Err(TestFailure::Inconclusive { summary, example: None });
+        }
 
         let mut notes = Vec::new();
-        notes.extend(first(SeedClass::Unavailable).map(SeedReport::to_string));
-        if let Some(example) = first(SeedClass::Inconclusive).or(first(SeedClass::InconclusiveByChance)) {
-            let is_allowed = self.settings().allows_inconclusive();
-            let limit = if is_allowed {
-                String::new()
-            } else {
-                tally.explain_inconclusive()
-            };
-            let summary = format!(
-                "{} of {} seeds were inconclusive{limit}",
-                tally.inconclusive, tally.seeds
-            );
-            if !tally.tolerates(SeedClass::Inconclusive) && !is_allowed {
+        if let Some(report) = results.first_report(SeedClass::Unavailable) {
+            notes.push(report.to_string());
+        }
+        if let Some(note) = inconclusive_note {
+            notes.push(note);
+        }
+        notes.extend(results.search_notes());
+
+        // A scripted test covers what its author has chosen.
+        if !self.settings().is_scripted {
+            for checks in tally.untested.describe_checks() {
+                notes.push(format!("No evidence for {checks}"));
+            }
+            for fault in tally.untested.describe_faults() {
+                notes.push(format!("Not tested: {fault}"));
+            }
+        }
+
+        results.coverage.print_summary(self.settings(), &notes);
+        Ok(())
+    }
+
+    /// Fails if too many seeds were inconclusive. Otherwise, returns a note on them if there were any.
+    fn check_inconclusive_seeds(&self, results: &SeedResults) -> Result<Option<String>, TestFailure> {
+        let example = results
+            .first_report(SeedClass::Inconclusive)
+            .or(results.first_report(SeedClass::InconclusiveByChance));
+        let Some(example) = example else { return Ok(None) };
+
+        let tally = &results.tally;
+        let mut summary = format!("{} of {} seeds were inconclusive", tally.inconclusive, tally.seeds);
+        if !self.settings().allows_inconclusive() {
+            summary += &tally.explain_inconclusive();
+            if !tally.tolerates(SeedClass::Inconclusive) {
                 return Err(TestFailure::Inconclusive {
                     summary,
                     example: Some(Box::new(example.clone())),
                 });
             }
-            notes.push(format!("{summary}; {example}"));
         }
-        if let Some(summary) = tally
-            .describe_missing_evidence()
-            .filter(|_| !self.settings().allows_inconclusive())
-        {
-            return Err(TestFailure::Inconclusive { summary, example: None });
-        }
-
-        for known @ KnownFailure { symptom, because } in &tally.rule.known_failures {
-            let has_symptom = |report: &&SeedReport| report.symptoms.iter().any(|own| known.matches(own));
-            let count = problems.values().map(|(report, _)| report).filter(has_symptom).count();
-            notes.push(format!(
-                "Known failure `{symptom}` in {count} of {} seeds: {because}",
-                tally.seeds
-            ));
-        }
-        notes.extend(
-            tally
-                .rule
-                .profile
-                .iter()
-                .flat_map(SystemProfile::notes)
-                .map(|note| format!("Measurement: {note}")),
-        );
-        let uncovered = describe_uncovered(&tally.settings.uncovered());
-        notes.extend((!uncovered.is_empty()).then(|| format!("Settings {uncovered}")));
-
-        // A scripted test covers what its author has chosen.
-        if !self.settings().is_scripted {
-            notes.extend(
-                tally
-                    .untested
-                    .describe_checks()
-                    .iter()
-                    .map(|checks| format!("No evidence for {checks}")),
-            );
-            notes.extend(
-                tally
-                    .untested
-                    .describe_faults()
-                    .iter()
-                    .map(|fault| format!("Not tested: {fault}")),
-            );
-        }
-        coverage.print_summary(self.settings(), &notes);
-        Ok(())
+        Ok(Some(format!("{summary}; {example}")))
     }
 
     /// Checks that a run and the replay of its recording are identical, and returns the result of the first.
@@ -329,15 +358,12 @@ impl TestDriver {
         } else {
             RecordingPolicy::Always
         };
-        let result = self.runner.run(
-            spec.into(),
-            Capture {
-                recording,
-                trace: true,
-                measurement: false,
-            },
-            Visibility::Page,
-        );
+        let capture = Capture {
+            recording,
+            trace: true,
+            measurement: false,
+        };
+        let result = self.runner.run(spec.into(), capture, Visibility::Page);
         let Ok(first) = &result else { return Ok(result) };
 
         if self.settings().isolation == Isolation::Thread {
@@ -377,6 +403,7 @@ impl TestDriver {
                 "a scripted test cannot replay a file; use {SEED_ENV_VAR} instead"
             )));
         }
+
         let recording = scenario::load_recording(file)?;
         let replayed = self.run_without_failure(&recording.spec, origin(file.to_owned()))?;
 
@@ -384,6 +411,7 @@ impl TestDriver {
         let changes = recording.inputs.compare(&(&replayed.inputs).into());
         let has_changed = changes.has_system_changed || self.has_test_changed(&recording, &changes.descriptions);
 
+        // If the recorded violation has vanished, try its faults under other schedules.
         if let Some(investigation) = investigate(self, &recording, replayed.outcome.verdict, has_changed)? {
             let name = self.settings().libtest_name();
             eprintln!(
@@ -393,25 +421,27 @@ impl TestDriver {
             );
 
             if let Some(seed) = investigation.schedules.failing_seed {
+                // Repeat that run to report its failure.
                 self.run_without_failure(&recording.spec.with_seed(seed), origin(file.to_owned()))?;
                 return Err(TestFailure::Harness(format!(
                     "seed {seed} is not deterministic: it failed only once"
                 )));
             }
-            reasons.extend(investigation.doubt);
+            if let Some(doubt) = investigation.doubt {
+                reasons.push(doubt);
+            }
         }
 
-        // The seeds that follow provide the evidence. A replay only has to show that the recorded failure is gone.
-        let Some(reason) = reasons.iter().find(|reason| match reason.requirement {
-            UnmetRequirement::RequiredLeader => !self.settings().allows_inconclusive(),
-            requirement => requirement == UnmetRequirement::Reproduction,
-        }) else {
+        let Some(reason) = reasons
+            .iter()
+            .find(|reason| self.is_required_of_replay(reason.requirement))
+        else {
             return Ok(());
         };
         let differences: String = changes
             .descriptions
             .iter()
-            .take(3)
+            .take(MAX_LISTED_CHANGES)
             .map(|change| format!("; {change}"))
             .collect();
         Err(TestFailure::Harness(format!(
@@ -421,6 +451,15 @@ impl TestDriver {
         )))
     }
 
+    /// A replay only has to show that the recorded failure is gone. The seeds that follow provide the other evidence.
+    fn is_required_of_replay(&self, requirement: UnmetRequirement) -> bool {
+        match requirement {
+            UnmetRequirement::Reproduction => true,
+            UnmetRequirement::RequiredLeader => !self.settings().allows_inconclusive(),
+            _ => false,
+        }
+    }
+
     /// Executes a run from a file, and returns its failure as an error.
     fn run_without_failure(&self, spec: &RunSpec, origin: RunOrigin) -> Result<RunSummary, TestFailure> {
         let visibility = if matches!(origin, RunOrigin::Replay(_)) {
@@ -428,6 +467,7 @@ impl TestDriver {
         } else {
             Visibility::Operations
         };
+
         let (failed, details) = match self.runner.run(spec.into(), Capture::default(), visibility) {
             Ok(run) if run.summary.outcome.verdict != Verdict::Violation => return Ok(run.summary),
             Ok(run) => (
@@ -436,6 +476,7 @@ impl TestDriver {
             ),
             Err(error) => (vec![error.into_failure()?], Default::default()),
         };
+
         Err(TestFailure::Violation(Box::new(FailingRun {
             origin,
             failed,
@@ -450,7 +491,8 @@ impl TestDriver {
     fn has_test_changed(&self, recording: &Recording, other_changes: &[String]) -> bool {
         let executable = recording.inputs.test_executable;
         let is_rebuilt = executable.is_none() || executable != hash_executable();
-        recording.system != self.settings().qualified_name() || is_rebuilt && other_changes.is_empty()
+        let is_other_test = recording.system != self.settings().qualified_name();
+        is_other_test || (is_rebuilt && other_changes.is_empty())
     }
 
     /// Returns the regression files for this test, sorted by name.
@@ -459,36 +501,33 @@ impl TestDriver {
         let Ok(entries) = std::fs::read_dir(&dir) else {
             return Ok(Vec::new());
         };
+
         let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
         files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
         files.sort();
-        let belongs_to_test = |path: &PathBuf| -> Result<bool, TestFailure> {
+
+        let name = self.settings().qualified_name();
+        let mut own_files = Vec::new();
+        for path in files {
             let input = scenario::load_input(&path.display().to_string(), None)?;
-            Ok(input
-                .recording()
-                .is_some_and(|recording| recording.system == self.settings().qualified_name()))
-        };
-        files
-            .into_iter()
-            .filter_map(|path| {
-                belongs_to_test(&path)
-                    .map(|belongs| belongs.then_some(path))
-                    .transpose()
-            })
-            .collect()
+            if input.recording().is_some_and(|recording| recording.system == name) {
+                own_files.push(path);
+            }
+        }
+        Ok(own_files)
     }
 }
 
 /// Returns the number of concurrent runs. Defaults to 1, because `cargo test` already runs tests in parallel.
-fn jobs_from_env() -> Result<usize, String> {
-    match std::env::var(JOBS_VAR) {
-        Err(_) => Ok(1),
-        Ok(text) => match text.parse() {
-            Ok(jobs) if jobs > 0 => Ok(jobs),
-            _ => Err(format!(
-                "invalid {JOBS_VAR} value `{text}`: expected a positive integer"
-            )),
-        },
+fn jobs_from_env() -> Result<usize, TestFailure> {
+    let Ok(text) = std::env::var(JOBS_VAR) else {
+        return Ok(1);
+    };
+    match text.parse() {
+        Ok(jobs) if jobs > 0 => Ok(jobs),
+        _ => Err(TestFailure::Harness(format!(
+            "invalid {JOBS_VAR} value `{text}`: expected a positive integer"
+        ))),
     }
 }
 
@@ -499,7 +538,5 @@ pub(super) fn output_dir() -> PathBuf {
         .ancestors()
         .find(|path| path.file_name().is_some_and(|name| name == "deps"));
     let target = deps.and_then(|deps| deps.parent()?.parent());
-    target
-        .map_or_else(|| PathBuf::from("target"), Path::to_owned)
-        .join("schism")
+    target.unwrap_or(Path::new("target")).join("schism")
 }

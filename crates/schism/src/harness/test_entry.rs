@@ -54,6 +54,7 @@ impl TestSettings {
         } else {
             self.isolation
         };
+
         let runner = Arc::new(IsolatedRunner {
             settings: TestSettings {
                 isolation,
@@ -67,32 +68,31 @@ impl TestSettings {
             return;
         }
 
-        let run = |input| {
-            TestDriver {
+        let result = self.load_input().and_then(|input| {
+            let driver = TestDriver {
                 runner,
                 input,
                 progress: ProgressLine::default(),
-            }
-            .run_test()
-        };
-        if let Err(failure) = self.load_input().and_then(run) {
+            };
+            driver.run_test()
+        });
+        if let Err(failure) = result {
             failure_report::fail(self, &failure);
         }
     }
 
     /// Loads the scenario and applies the test's nemesis overrides.
     fn load_input(&self) -> Result<RunInput, TestFailure> {
+        let is_built_in = scenario::built_in_sources()
+            .iter()
+            .any(|(name, _)| *name == self.scenario);
         let input = if self.scenario.is_empty() {
             scripted_run::single_site_scenario(self.nodes, self.location.function)?.into()
+        } else if is_built_in {
+            scenario::load_input(self.scenario, None)?
         } else {
-            let is_built_in = scenario::built_in_sources()
-                .iter()
-                .any(|(name, _)| *name == self.scenario);
-            let path = Path::new(self.location.manifest_dir)
-                .join(self.scenario)
-                .display()
-                .to_string();
-            scenario::load_input(if is_built_in { self.scenario } else { &path }, None)?
+            let path = Path::new(self.location.manifest_dir).join(self.scenario);
+            scenario::load_input(&path.display().to_string(), None)?
         };
 
         if self.is_scripted {

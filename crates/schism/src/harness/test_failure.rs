@@ -1,6 +1,7 @@
 //! The reasons for which a test can fail. The `failure_report` module formats them.
 
 use super::isolated_runner::RunDetails;
+use super::test_settings::SAVE_VAR;
 use crate::run::RunError;
 use crate::scenario::ScenarioError;
 use crate::shrink::{FailedCheck, ShrinkResult};
@@ -42,7 +43,18 @@ pub(super) struct FailingRun {
     /// The minimized run, if shrinking succeeded.
     pub minimized: Option<MinimizedRun>,
     /// The path of the saved regression file, if saving was requested.
-    pub saved: Option<Result<PathBuf, String>>,
+    pub saved: Option<Result<PathBuf, SaveError>>,
+}
+
+/// The reason why a failing run was not saved as a regression test.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SaveError {
+    #[error("the run ended before the faults of its patterns were recorded")]
+    IncompleteRecording,
+    #[error("{SAVE_VAR} writes to the source tree, which is disabled when CI is set")]
+    DisabledInCi,
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
 }
 
 /// The input that produced a run.

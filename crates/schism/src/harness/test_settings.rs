@@ -67,18 +67,16 @@ pub struct TestSettings {
 impl TestSettings {
     /// Returns the settings of a test that runs 20 seeds of `scenario`.
     pub fn new(location: TestLocation, scenario: &'static str) -> TestSettings {
-        let (isolation, inconclusive_percent, budget) = Default::default();
-        let (seeds, nemesis, nodes, is_scripted) = (20, "", 0, false);
         TestSettings {
             location,
             scenario,
-            nodes,
-            is_scripted,
-            seeds,
-            isolation,
-            inconclusive_percent,
-            budget,
-            nemesis,
+            nodes: 0,
+            is_scripted: false,
+            seeds: 20,
+            isolation: Isolation::default(),
+            inconclusive_percent: None,
+            budget: SearchBudget::default(),
+            nemesis: "",
         }
     }
 
@@ -104,10 +102,10 @@ impl TestSettings {
 
     /// Returns the test name as used by libtest, without the crate name.
     pub(crate) fn libtest_name(&self) -> String {
-        self.qualified_name()
+        let qualified_name = self.qualified_name();
+        let (_crate_name, name) = qualified_name
             .split_once("::")
-            .expect("a module path should start with the crate name")
-            .1
-            .to_owned()
+            .expect("a module path should start with the crate name");
+        name.to_owned()
     }
 }
