@@ -16,7 +16,7 @@ use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action, History};
@@ -24,70 +24,181 @@ use todc_utils::specifications::register::{RegisterOperation, RegisterSpecificat
 
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 
-/// The benchmark cases as (operations, clients, keys, has a stale read).
-const CASES: [(usize, usize, usize, bool); 11] = [
-    (100, 5, 1, false),
-    (100, 5, 1, true),
-    (1_000, 5, 1, false),
-    (1_000, 10, 1, false),
-    (1_000, 10, 1, true),
-    (1_000, 50, 1, false),
-    (10_000, 10, 1, false),
-    (100_000, 10, 10, false),
-    (100_000, 10, 10, true),
-    (1_000_000, 50, 100, false),
-    (1_000_000, 50, 100, true),
+/// The shape of a generated history.
+#[derive(Clone, Copy)]
+struct Case {
+    operations: usize,
+    clients: usize,
+    keys: usize,
+    has_stale_read: bool,
+}
+
+impl Case {
+    const fn new(operations: usize, clients: usize, keys: usize) -> Case {
+        Case {
+            operations,
+            clients,
+            keys,
+            has_stale_read: false,
+        }
+    }
+
+    const fn with_stale_read(self) -> Case {
+        Case {
+            has_stale_read: true,
+            ..self
+        }
+    }
+}
+
+const CASES: [Case; 11] = [
+    Case::new(100, 5, 1),
+    Case::new(100, 5, 1).with_stale_read(),
+    Case::new(1_000, 5, 1),
+    Case::new(1_000, 10, 1),
+    Case::new(1_000, 10, 1).with_stale_read(),
+    Case::new(1_000, 50, 1),
+    Case::new(10_000, 10, 1),
+    Case::new(100_000, 10, 10),
+    Case::new(100_000, 10, 10).with_stale_read(),
+    Case::new(1_000_000, 50, 100),
+    Case::new(1_000_000, 50, 100).with_stale_read(),
 ];
 
 const CHECKERS: [&str; 3] = ["schism", "stateright", "todc-utils"];
 
+/// A checker's verdict, and the time that it took.
+struct Measurement {
+    is_linearizable: bool,
+    seconds: f64,
+}
+
+impl Measurement {
+    fn parse(output: &str) -> Option<Measurement> {
+        let (verdict, seconds) = output.trim().split_once(' ')?;
+        Some(Measurement {
+            is_linearizable: verdict.parse().ok()?,
+            seconds: seconds.parse().ok()?,
+        })
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Invocation,
+    Completion,
+}
+
+/// The start or the end of an operation.
+struct Event {
+    at_ns: u64,
+    phase: Phase,
+    row: OperationRow,
+}
+
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if let [checker, shape] = &arguments[..] {
-        return measure(checker, shape.parse().expect("the argument is a row index"));
+    if let [checker, row] = &arguments[..] {
+        return measure(checker, row.parse().expect("the argument is a row index"));
     }
-    let checkers: Vec<&str> = CHECKERS.into_iter().chain(arguments.iter().map(String::as_str)).collect();
+
+    let checkers: Vec<&str> = CHECKERS
+        .into_iter()
+        .chain(arguments.iter().map(String::as_str))
+        .collect();
     println!("| operations / clients / keys | {} |", checkers.join(" | "));
     println!("|---|{}", "---|".repeat(checkers.len()));
-    for (row, (operations, clients, keys, stale)) in CASES.into_iter().enumerate() {
-        let times: Vec<Option<f64>> = checkers.iter().map(|checker| measure_in_subprocess(checker, row)).collect();
+
+    for (row, case) in CASES.into_iter().enumerate() {
+        let mut times = Vec::new();
+        for checker in &checkers {
+            times.push(measure_in_subprocess(checker, row));
+        }
         let baseline = times[0];
-        let cell = |time: &Option<f64>| match (time, baseline) {
-            (None, _) => "> 10 s".to_owned(),
-            (Some(time), Some(baseline)) if *time > baseline => {
-                format!("{} ({:.0} x)", format_duration(*time), time / baseline)
-            }
-            (Some(time), _) => format_duration(*time),
-        };
-        let kind = if stale { "one stale read" } else { "valid" };
-        let cells: Vec<String> = times.iter().map(cell).collect();
+        let cells: Vec<String> = times.iter().map(|time| format_cell(*time, baseline)).collect();
+
+        let Case {
+            operations,
+            clients,
+            keys,
+            has_stale_read,
+        } = case;
+        let kind = if has_stale_read { "one stale read" } else { "valid" };
         println!("| {operations} / {clients} / {keys}, {kind} | {} |", cells.join(" | "));
     }
 }
 
+fn format_cell(time: Option<f64>, baseline: Option<f64>) -> String {
+    let Some(time) = time else { return "> 10 s".to_owned() };
+    match baseline {
+        Some(baseline) if time > baseline => format!("{} ({:.0} x)", format_duration(time), time / baseline),
+        _ => format_duration(time),
+    }
+}
+
 fn format_duration(seconds: f64) -> String {
-    match seconds {
-        _ if seconds < 1e-3 => format!("{:.0} us", seconds * 1e6),
-        _ if seconds < 1.0 => format!("{:.1} ms", seconds * 1e3),
-        _ => format!("{seconds:.1} s"),
+    if seconds < 1e-3 {
+        format!("{:.0} us", seconds * 1e6)
+    } else if seconds < 1.0 {
+        format!("{:.1} ms", seconds * 1e3)
+    } else {
+        format!("{seconds:.1} s")
     }
 }
 
 /// Runs a measurement in a subprocess. Returns `None` if it exceeds the time limit.
 fn measure_in_subprocess(checker: &str, row: usize) -> Option<f64> {
-    let built_in = CHECKERS.contains(&checker);
-    let program = if built_in { std::env::current_exe().expect("the executable has a path") } else { checker.into() };
-    let mut child = Command::new(program)
-        .args(if built_in { vec![checker.to_owned(), row.to_string()] } else { Vec::new() })
-        .stdin(if built_in { Stdio::null() } else { Stdio::piped() })
+    let child = if CHECKERS.contains(&checker) {
+        spawn_built_in(checker, row)
+    } else {
+        spawn_external(checker, row)
+    };
+    let output = wait_for_output(child)?;
+
+    let Some(Measurement {
+        is_linearizable,
+        seconds,
+    }) = Measurement::parse(&output)
+    else {
+        panic!("expected {checker} to print a verdict and a time in seconds, such as `true 0.25`, found {output:?}");
+    };
+    assert_eq!(
+        is_linearizable, !CASES[row].has_stale_read,
+        "{checker} returned the wrong verdict for row {row}"
+    );
+    (seconds < TIME_LIMIT.as_secs_f64()).then_some(seconds)
+}
+
+/// Starts this executable, which generates the history itself.
+fn spawn_built_in(checker: &str, row: usize) -> Child {
+    Command::new(std::env::current_exe().expect("the executable has a path"))
+        .arg(checker)
+        .arg(row.to_string())
+        .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        .stderr(if built_in { Stdio::null() } else { Stdio::inherit() })
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap_or_else(|error| panic!("cannot start {checker}: {error}"))
+}
+
+/// Starts the program `checker`, and sends it the history.
+fn spawn_external(checker: &str, row: usize) -> Child {
+    let mut child = Command::new(checker)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
         .spawn()
         .unwrap_or_else(|error| panic!("cannot start {checker}: {error}"));
-    if let Some(mut input) = child.stdin.take() {
-        let written = input.write_all(schism_check::history::formats::write_json(&generate_history(row)).as_bytes());
-        written.unwrap_or_else(|error| panic!("cannot send the history to {checker}: {error}"));
-    }
+
+    let json = schism_check::history::formats::write_json(&generate_history(row));
+    let mut input = child.stdin.take().expect("the standard input is piped");
+    input
+        .write_all(json.as_bytes())
+        .unwrap_or_else(|error| panic!("cannot send the history to {checker}: {error}"));
+    child
+}
+
+/// Returns the standard output of `child`, or kills it and returns `None` if it runs for too long.
+fn wait_for_output(mut child: Child) -> Option<String> {
     // Allow extra time for generating the history, which is not measured.
     let deadline = Instant::now() + TIME_LIMIT + Duration::from_secs(5);
     while child.try_wait().expect("cannot wait for the subprocess").is_none() {
@@ -98,109 +209,128 @@ fn measure_in_subprocess(checker: &str, row: usize) -> Option<f64> {
         }
         std::thread::sleep(Duration::from_millis(5));
     }
+
     let output = child.wait_with_output().expect("cannot wait for the subprocess");
-    let output = String::from_utf8_lossy(&output.stdout);
-    let parsed = output.trim().split_once(' ').and_then(|(verdict, seconds)| Some((verdict, seconds.parse().ok()?)));
-    let (verdict, seconds): (&str, f64) =
-        parsed.unwrap_or_else(|| panic!("expected {checker} to print a verdict and a time in seconds, such as `true 0.25`, found {output:?}"));
-    assert_eq!(verdict, (!CASES[row].3).to_string(), "{checker} returned the wrong verdict for row {row}");
-    (seconds < TIME_LIMIT.as_secs_f64()).then_some(seconds)
+    Some(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 fn generate_history(row: usize) -> ColumnarHistory {
-    let (operations, clients, keys, stale) = CASES[row];
-    history_generator::generate_history(
-        GeneratorConfig {
-            operations,
-            clients,
-            keys,
-            unknown_ppm: 0,
-            mix: OperationMix::ReadWrite,
-            values: None,
-            stale,
-        },
-        1,
-    )
+    let case = CASES[row];
+    let config = GeneratorConfig {
+        operations: case.operations,
+        clients: case.clients,
+        keys: case.keys,
+        unknown_ppm: 0,
+        mix: OperationMix::ReadWrite,
+        values: None,
+        stale: case.has_stale_read,
+    };
+    history_generator::generate_history(config, 1)
 }
 
 /// Prints the verdict and the fastest of several check times, in seconds.
 fn measure(checker: &str, row: usize) {
     let columns = generate_history(row);
-    let (mut verdict, mut fastest) = (false, f64::INFINITY);
+    let mut verdict = false;
+    let mut fastest = f64::INFINITY;
+
     let started = Instant::now();
     for _ in 0..20 {
-        let (linearizable, seconds) = match checker {
+        let measurement = match checker {
             "schism" => check_schism(&columns),
-            "stateright" => check_stateright(&columns),
-            _ => check_todc(&columns),
+            "stateright" => check_each_key(&columns, check_stateright),
+            _ => check_each_key(&columns, check_todc),
         };
-        verdict = linearizable;
-        fastest = fastest.min(seconds);
+        verdict = measurement.is_linearizable;
+        fastest = fastest.min(measurement.seconds);
         if started.elapsed() > Duration::from_secs(2) {
             break;
         }
     }
+
     println!("{verdict} {fastest}");
 }
 
-fn check_schism(columns: &ColumnarHistory) -> (bool, f64) {
+fn check_schism(columns: &ColumnarHistory) -> Measurement {
+    let options = CheckOptions {
+        record_linearizations: false,
+        ..CheckOptions::default()
+    };
+
     let started = Instant::now();
-    let report = check_columns(columns, CheckOptions { record_linearizations: false, ..CheckOptions::default() });
-    (report.is_linearizable() == Some(true), started.elapsed().as_secs_f64())
+    let report = check_columns(columns, options);
+    Measurement {
+        is_linearizable: report.is_linearizable() == Some(true),
+        seconds: started.elapsed().as_secs_f64(),
+    }
 }
 
-/// Returns the invocations and completions of each key in time order. The flag is `true` for a completion.
-fn events_by_key(columns: &ColumnarHistory) -> Vec<Vec<(bool, OperationRow)>> {
-    let mut keys: BTreeMap<u32, Vec<(u64, bool, OperationRow)>> = BTreeMap::new();
+/// Measures `check` on one key after another. Splitting the history is not measured.
+fn check_each_key(columns: &ColumnarHistory, check: fn(&[Event]) -> bool) -> Measurement {
+    let keys = events_by_key(columns);
+
+    let started = Instant::now();
+    let is_linearizable = keys.values().all(|events| check(events));
+    Measurement {
+        is_linearizable,
+        seconds: started.elapsed().as_secs_f64(),
+    }
+}
+
+/// Returns the invocations and completions of each key in time order.
+fn events_by_key(columns: &ColumnarHistory) -> BTreeMap<u32, Vec<Event>> {
+    let mut keys: BTreeMap<u32, Vec<Event>> = BTreeMap::new();
     for row in columns.rows().filter(|row| row.completion == CompletionType::Ok) {
         let events = keys.entry(row.key).or_default();
-        events.push((row.start_ns, false, row));
-        events.push((row.end_ns, true, row));
+        events.push(Event {
+            at_ns: row.start_ns,
+            phase: Phase::Invocation,
+            row,
+        });
+        events.push(Event {
+            at_ns: row.end_ns,
+            phase: Phase::Completion,
+            row,
+        });
     }
-    let in_order = |mut events: Vec<(u64, bool, OperationRow)>| {
-        events.sort_by_key(|(at, completes, row)| (*at, *completes, row.id));
-        events.into_iter().map(|(_, completes, row)| (completes, row)).collect()
-    };
-    keys.into_values().map(in_order).collect()
+
+    for events in keys.values_mut() {
+        events.sort_by_key(|event| (event.at_ns, event.phase, event.row.id));
+    }
+    keys
 }
 
-fn check_stateright(columns: &ColumnarHistory) -> (bool, f64) {
-    let keys = events_by_key(columns);
-    let started = Instant::now();
-    let check = |events: &Vec<(bool, OperationRow)>| {
-        let mut tester = LinearizabilityTester::new(Register(0u64));
-        for (completes, row) in events {
-            let result = match (row.call, completes) {
-                (RegisterCall::Get(_), false) => tester.on_invoke(row.client, RegisterOp::Read),
-                (RegisterCall::Put(value), false) => tester.on_invoke(row.client, RegisterOp::Write(value)),
-                (RegisterCall::Get(value), true) => {
-                    tester.on_return(row.client, RegisterRet::ReadOk(value.unwrap_or(0)))
-                }
-                _ => tester.on_return(row.client, RegisterRet::WriteOk),
-            };
-            result.expect("a client runs one operation at a time");
-        }
-        tester.is_consistent()
-    };
-    (keys.iter().all(check), started.elapsed().as_secs_f64())
-}
-
-fn check_todc(columns: &ColumnarHistory) -> (bool, f64) {
-    let keys = events_by_key(columns);
-    let started = Instant::now();
-    let check = |events: &Vec<(bool, OperationRow)>| {
-        let action = |(completes, row): &(bool, OperationRow)| {
-            let operation = match (row.call, completes) {
-                (RegisterCall::Get(_), false) => RegisterOperation::Read(None),
-                (RegisterCall::Get(value), true) => RegisterOperation::Read(Some(value.unwrap_or(0))),
-                (RegisterCall::Put(value), _) => RegisterOperation::Write(value),
-                _ => unreachable!("reads and writes only"),
-            };
-            let action = if *completes { Action::Response(operation) } else { Action::Call(operation) };
-            (row.client as usize, action)
+fn check_stateright(events: &[Event]) -> bool {
+    let mut tester = LinearizabilityTester::new(Register(0u64));
+    for Event { phase, row, .. } in events {
+        let result = match (row.call, phase) {
+            (RegisterCall::Get(_), Phase::Invocation) => tester.on_invoke(row.client, RegisterOp::Read),
+            (RegisterCall::Put(value), Phase::Invocation) => tester.on_invoke(row.client, RegisterOp::Write(value)),
+            (RegisterCall::Get(value), Phase::Completion) => {
+                tester.on_return(row.client, RegisterRet::ReadOk(value.unwrap_or(0)))
+            }
+            _ => tester.on_return(row.client, RegisterRet::WriteOk),
         };
-        let history = History::from_actions(events.iter().map(action).collect());
-        WGLChecker::<RegisterSpecification<u64>>::is_linearizable(history)
-    };
-    (keys.iter().all(check), started.elapsed().as_secs_f64())
+        result.expect("a client runs one operation at a time");
+    }
+    tester.is_consistent()
+}
+
+fn check_todc(events: &[Event]) -> bool {
+    let mut actions = Vec::with_capacity(events.len());
+    for Event { phase, row, .. } in events {
+        let operation = match (row.call, phase) {
+            (RegisterCall::Get(_), Phase::Invocation) => RegisterOperation::Read(None),
+            (RegisterCall::Get(value), Phase::Completion) => RegisterOperation::Read(Some(value.unwrap_or(0))),
+            (RegisterCall::Put(value), _) => RegisterOperation::Write(value),
+            _ => unreachable!("reads and writes only"),
+        };
+        let action = match phase {
+            Phase::Invocation => Action::Call(operation),
+            Phase::Completion => Action::Response(operation),
+        };
+        actions.push((row.client as usize, action));
+    }
+
+    WGLChecker::<RegisterSpecification<u64>>::is_linearizable(History::from_actions(actions))
 }

@@ -18,24 +18,35 @@ use std::task::{Context, Poll, Wake, Waker};
 type FlushHandler = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// A waker that holds the receiving end of the channel and the handler for its result, until the handler has run.
-struct FlushWaker<R>(Mutex<Option<(R, FlushHandler)>>);
+struct FlushWaker<R> {
+    pending: Mutex<Option<PendingFlush<R>>>,
+}
+
+struct PendingFlush<R> {
+    receiver: R,
+    handler: FlushHandler,
+}
 
 impl<R: Future<Output = Result<io::Result<()>, E>> + Unpin + Send + 'static, E> FlushWaker<R> {
+    /// Runs the handler if the result has arrived. Otherwise, registers this waker with the channel.
     fn poll_result(self: &Arc<Self>) {
         let waker = Waker::from(self.clone());
-        let mut waiting = lock(&self.0);
-        let Some((receiver, _)) = waiting.as_mut() else { return };
+        let mut pending = lock(&self.pending);
+        let Some(flush) = pending.as_mut() else { return };
+
         // Bypass the running task's cooperative budget. If the budget were exhausted, tokio would invoke this waker
         // again in an endless loop.
-        let mut receiver = tokio::task::unconstrained(receiver);
+        let mut receiver = tokio::task::unconstrained(&mut flush.receiver);
         let Poll::Ready(result) = Pin::new(&mut receiver).poll(&mut Context::from_waker(&waker)) else {
             return;
         };
-        let done = waiting.take();
-        drop(waiting);
+
+        let Some(flush) = pending.take() else { return };
+        drop(pending);
+
         // If the storage drops the callback, there is no result to report.
-        if let (Some((_, handler)), Ok(result)) = (done, result) {
-            handler(result);
+        if let Ok(result) = result {
+            (flush.handler)(result);
         }
     }
 }
@@ -52,7 +63,13 @@ where
     OneshotReceiverOf<C, io::Result<()>>: Send,
 {
     let (sender, receiver) = C::oneshot();
-    let waiting = Arc::new(FlushWaker(Mutex::new(Some((receiver, Box::new(handler))))));
-    waiting.poll_result();
+    let flush = PendingFlush {
+        receiver,
+        handler: Box::new(handler),
+    };
+    let waker = Arc::new(FlushWaker {
+        pending: Mutex::new(Some(flush)),
+    });
+    waker.poll_result();
     IOFlushed::signal(sender)
 }

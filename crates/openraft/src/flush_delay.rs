@@ -20,8 +20,9 @@ pub(crate) struct DelayedFlushes {
 impl DelayedFlushes {
     /// Runs `callback` after `delay` of true time, and after all earlier callbacks.
     pub(crate) fn push<C: RaftTypeConfig>(&self, delay: Duration, callback: impl FnOnce() + Send + 'static) {
-        let previous = lock(&self.last).take().filter(|previous| previous.is_empty());
-        if delay.is_zero() && previous.is_none() {
+        let last = lock(&self.last).take();
+        let still_delayed = last.filter(|completion| completion.is_empty());
+        if delay.is_zero() && still_delayed.is_none() {
             return callback();
         }
 
@@ -31,7 +32,7 @@ impl DelayedFlushes {
         // These channels close only when the process ends.
         drop(C::spawn(async move {
             tokio::time::sleep(delay).await;
-            if let Some(previous) = previous {
+            if let Some(previous) = still_delayed {
                 let _ = previous.await;
             }
             callback();

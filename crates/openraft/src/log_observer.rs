@@ -51,36 +51,37 @@ impl LogObserver {
     /// Records that a vote is durable.
     pub(crate) fn on_vote_saved(&self, vote: ObservedVote) {
         self.contract.expected().record_vote(vote);
-        let ObservedVote {
-            term,
-            candidate,
-            committed,
-        } = vote;
         self.host.record(EventKind::Vote {
-            term,
-            candidate,
-            committed,
+            term: vote.term,
+            candidate: vote.candidate,
+            committed: vote.committed,
         });
+
         // A node becomes the leader by saving a committed vote for itself.
-        let role = match (candidate == self.host.id(), committed) {
-            (true, true) => Role::Leader,
-            (true, false) => Role::Candidate,
-            (false, _) => Role::Follower,
+        let role = if vote.candidate != self.host.id() {
+            Role::Follower
+        } else if vote.committed {
+            Role::Leader
+        } else {
+            Role::Candidate
         };
-        self.record_role(role, term);
+        self.record_role(role, vote.term);
     }
 
     /// Checks a vote that the storage returned.
     pub(crate) fn on_vote_read(&self, vote: Option<ObservedVote>) {
         self.contract.check(|expected| expected.check_vote(vote));
+
         // Every process starts as a follower, whatever its saved vote.
-        if let Some(vote) = vote.filter(|_| lock(&self.role).is_none()) {
+        let is_starting = lock(&self.role).is_none();
+        if is_starting && let Some(vote) = vote {
             self.record_role(Role::Follower, vote.term);
         }
     }
 
     fn record_role(&self, role: Role, term: u64) {
-        if lock(&self.role).replace((role, term)) != Some((role, term)) {
+        let previous = lock(&self.role).replace((role, term));
+        if previous != Some((role, term)) {
             self.host.record_role(role, KeyScope::All, term);
         }
     }
@@ -88,9 +89,11 @@ impl LogObserver {
     /// Records that entries are passed to the storage. From now on, reads must return them, even though they may not be
     /// durable yet. Returns the number of this append, for [`Self::on_flushed`].
     pub(crate) fn on_append(&self, entries: impl Iterator<Item = AppendedEntry>) -> u64 {
-        let (mut expected, mut unflushed) = (self.contract.expected(), lock(&self.unflushed));
+        let mut expected = self.contract.expected();
+        let mut unflushed = lock(&self.unflushed);
         unflushed.appends += 1;
         let append = unflushed.appends;
+
         for (offset, entry) in entries.enumerate() {
             if offset == 0 {
                 expected.invalidate_from(entry.at.index);
@@ -118,7 +121,7 @@ impl LogObserver {
         configs: &[BTreeSet<N>],
         learners: impl Iterator<Item = N>,
     ) {
-        let set = |nodes: &BTreeSet<N>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
+        let hosts = |nodes: &BTreeSet<N>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
         let learners = learners.map(host_id).collect();
         let record = |voters, joint| {
             self.host.record(EventKind::Members {
@@ -128,9 +131,15 @@ impl LogObserver {
                 learners,
             })
         };
+
         match configs {
-            [] | [_] => record(configs.first().map_or(HostSet::EMPTY, set), HostSet::EMPTY),
-            _ => configs.windows(2).for_each(|pair| record(set(&pair[1]), set(&pair[0]))),
+            [] => record(HostSet::EMPTY, HostSet::EMPTY),
+            [voters] => record(hosts(voters), HostSet::EMPTY),
+            _ => {
+                for (old, new) in configs.iter().zip(&configs[1..]) {
+                    record(hosts(new), hosts(old));
+                }
+            }
         }
     }
 

@@ -76,7 +76,8 @@ impl<C: SupportedTypeConfig> NodeObserver<C> {
         let voters = effective.voter_ids().map(host_id).collect();
         self.host.record(EventKind::EffectiveMembers { last, index, voters });
 
-        if let Some(previous) = self.recorded.replace(state)
+        let previous = self.recorded.replace(state);
+        if let Some(previous) = previous
             && previous.effective.membership().get_joint_config() != effective.membership().get_joint_config()
         {
             self.host.record(EventKind::VotersChanged);

@@ -66,6 +66,26 @@ impl<C: SupportedTypeConfig, L> ObservedLog<C, L> {
             None => Ok(()),
         }
     }
+
+    /// Records `entries` and their memberships, and returns the number of this append.
+    fn record_append(&self, entries: &[C::Entry]) -> u64 {
+        let append = self.observer.on_append(entries.iter().map(|entry| AppendedEntry {
+            at: entry_position::<C>(entry),
+            payload: hash(entry),
+            command: (self.request_id_of)(entry),
+        }));
+
+        for entry in entries {
+            // A membership takes effect when it is appended, not when it becomes durable.
+            if let Some(members) = entry.get_membership() {
+                let voters = members.get_joint_config();
+                let learners = members.non_write_voter_ids();
+                self.observer
+                    .on_membership_appended(entry_position::<C>(entry), voters, learners);
+            }
+        }
+        append
+    }
 }
 
 pub(crate) fn convert_vote<C: SupportedTypeConfig>(vote: &VoteOf<C>) -> ObservedVote {
@@ -82,17 +102,13 @@ impl<C: SupportedTypeConfig, L: RaftLogReader<C>> RaftLogReader<C> for ObservedL
         &mut self,
         range: RB,
     ) -> io::Result<Vec<C::Entry>> {
-        self.observer
-            .contract
-            .observe_read(entry_position::<C>, self.inner.try_get_log_entries(range))
-            .await
+        let read = self.inner.try_get_log_entries(range);
+        self.observer.contract.observe_read(entry_position::<C>, read).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<C::Entry>> {
-        self.observer
-            .contract
-            .observe_read(entry_position::<C>, self.inner.limited_get_log_entries(start, end))
-            .await
+        let read = self.inner.limited_get_log_entries(start, end);
+        self.observer.contract.observe_read(entry_position::<C>, read).await
     }
 
     /// These entries are checked when the state machine receives them.
@@ -124,8 +140,10 @@ where
 
     async fn get_log_state(&mut self) -> io::Result<LogState<C>> {
         let state = self.inner.get_log_state().await?;
+
         // openraft calls this twice during startup.
-        if !std::mem::replace(&mut self.has_started, true) {
+        if !self.has_started {
+            self.has_started = true;
             self.observer.host.record(EventKind::FoundLog {
                 last: optional_position::<C>(&state.last_log_id),
             });
@@ -135,11 +153,10 @@ where
 
     async fn get_log_reader(&mut self) -> Self::LogReader {
         let inner = self.inner.get_log_reader().await;
-        let (observer, disk) = (self.observer.clone(), self.disk.clone());
         ObservedLog {
             inner,
-            observer,
-            disk,
+            observer: self.observer.clone(),
+            disk: self.disk.clone(),
             delayed_flushes: self.delayed_flushes.clone(),
             has_started: true,
             request_id_of: self.request_id_of,
@@ -177,20 +194,9 @@ where
             host.complete_disk_operation(entries.len() as u32)?;
         }
 
-        let append = self.observer.on_append(entries.iter().map(|entry| AppendedEntry {
-            at: entry_position::<C>(entry),
-            payload: hash(entry),
-            command: (self.request_id_of)(entry),
-        }));
-        for entry in &entries {
-            // A membership takes effect when it is appended, not when it becomes durable.
-            if let Some(members) = entry.get_membership() {
-                let (voters, learners) = (members.get_joint_config(), members.non_write_voter_ids());
-                self.observer
-                    .on_membership_appended(entry_position::<C>(entry), voters, learners);
-            }
-        }
+        let append = self.record_append(&entries);
 
+        // When the storage has flushed, wait for the delay of a slow disk. Then record the flush, and tell openraft.
         let observer = self.observer.clone();
         let delayed_flushes = self.delayed_flushes.clone();
         let delay = self.disk.as_ref().map(Host::disk_delay).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! A state machine wrapper that records calls in the trace.
 
 use crate::storage_contract::ContractChecker;
-use crate::trace_ids::{SupportedTypeConfig, entry_position, membership_id, optional_position};
+use crate::trace_ids::{MembershipId, SupportedTypeConfig, entry_position, membership_id, optional_position};
 use futures_util::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -100,22 +100,27 @@ where
     type SnapshotBuilder = ObservedStateMachine<C, M::SnapshotBuilder, S>;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> {
-        let state = self.inner.applied_state().await?;
-        let upto = optional_position::<C>(&state.0);
+        let (last_applied, membership) = self.inner.applied_state().await?;
+        let upto = optional_position::<C>(&last_applied);
         self.contract
-            .check(|expected| expected.check_membership(upto, membership_id::<C>(&state.1)));
+            .check(|expected| expected.check_membership(upto, membership_id::<C>(&membership)));
+
         // openraft calls this several times during startup.
-        if !std::mem::replace(&mut self.has_started, true) {
+        if !self.has_started {
+            self.has_started = true;
             self.host.record(EventKind::Restored { upto });
         }
-        Ok(state)
+        Ok((last_applied, membership))
     }
 
     async fn apply<E>(&mut self, entries: E) -> io::Result<()>
     where
         E: Stream<Item = io::Result<EntryResponder<C>>> + Unpin + OptionalSend,
     {
-        let (host, contract, request_id_of) = (self.host.clone(), self.contract.clone(), self.request_id_of);
+        let host = self.host.clone();
+        let contract = self.contract.clone();
+        let request_id_of = self.request_id_of;
+
         // Record each entry when the state machine receives it, before the response is sent to the client.
         let entries = entries.inspect_ok(move |(entry, _)| {
             let at = entry_position::<C>(entry);
@@ -125,7 +130,11 @@ where
                 command: request_id_of(entry),
             });
             if let Some(members) = entry.get_membership() {
-                contract.expected().record_membership((at, hash(&members)));
+                let id = MembershipId {
+                    at,
+                    hash: hash(&members),
+                };
+                contract.expected().record_membership(id);
             }
         });
         self.inner.apply(entries).await
@@ -147,10 +156,13 @@ where
         if let Some(members) = membership_id::<C>(&meta.last_membership) {
             self.contract.expected().record_membership(members);
         }
-        match optional_position::<C>(&meta.last_log_id) {
+
+        let upto = optional_position::<C>(&meta.last_log_id);
+        if upto == self.own_snapshot {
             // At startup, openraft restores a volatile state machine by installing the node's own snapshot.
-            upto if upto == self.own_snapshot => self.host.record(EventKind::Restored { upto }),
-            upto => self.host.record(EventKind::SnapshotInstalled { upto, payload }),
+            self.host.record(EventKind::Restored { upto });
+        } else {
+            self.host.record(EventKind::SnapshotInstalled { upto, payload });
         }
         Ok(())
     }

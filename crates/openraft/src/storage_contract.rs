@@ -94,11 +94,16 @@ impl ContractChecker {
         position: fn(&E) -> LogPosition,
         read: impl Future<Output = Result<Vec<E>, Failure>>,
     ) -> Result<Vec<E>, Failure> {
-        let rewritten = self.expected().rewrite_count;
+        let rewrites_before = self.expected().rewrite_count;
         let entries = read.await?;
+
         self.check(|expected| {
-            let mut compared = entries.iter().filter(|_| expected.rewrite_count == rewritten);
-            compared.find_map(|entry| expected.check_entry(position(entry), hash(entry)))
+            if expected.rewrite_count != rewrites_before {
+                return None;
+            }
+            entries
+                .iter()
+                .find_map(|entry| expected.check_entry(position(entry), hash(entry)))
         });
         Ok(entries)
     }
@@ -139,9 +144,12 @@ impl ExpectedStorage {
     /// saving it.
     pub(crate) fn check_vote(&self, found: Option<ObservedVote>) -> Option<StorageMismatch> {
         let expected = self.vote?;
-        // For a committed vote, only the term must be preserved.
-        let rank = |vote: ObservedVote| (vote.term, if expected.committed { HostId(0) } else { vote.candidate });
-        let is_lost = found.is_none_or(|found| rank(found) < rank(expected));
+        let is_lost = match found {
+            None => true,
+            // For a committed vote, only the term must be preserved.
+            Some(found) if expected.committed => found.term < expected.term,
+            Some(found) => (found.term, found.candidate) < (expected.term, expected.candidate),
+        };
         is_lost.then_some(StorageMismatch {
             item: StorageItem::Vote,
             found: found.map(vote_position),
@@ -156,18 +164,19 @@ impl ExpectedStorage {
 
     /// Forgets the entries from `index` onwards, which are about to be written or removed.
     pub(crate) fn invalidate_from(&mut self, index: u64) {
-        self.rewrite_count += u64::from(!self.entries.split_off(&index).is_empty());
+        let removed = self.entries.split_off(&index);
+        if !removed.is_empty() {
+            self.rewrite_count += 1;
+        }
     }
 
     pub(crate) fn record_append(&mut self, at: LogPosition, payload: u64) {
-        self.entries.insert(
-            at.index,
-            ExpectedEntry {
-                at,
-                payload,
-                incarnation: self.incarnation,
-            },
-        );
+        let entry = ExpectedEntry {
+            at,
+            payload,
+            incarnation: self.incarnation,
+        };
+        self.entries.insert(at.index, entry);
     }
 
     /// Forgets the entries up to and including `upto`.
@@ -181,6 +190,7 @@ impl ExpectedStorage {
         let is_wrong = if found == expected.at {
             payload != expected.payload
         } else {
+            // An overwritten entry may reappear, but only after a restart.
             expected.incarnation == self.incarnation
         };
         is_wrong.then_some(StorageMismatch {
@@ -192,7 +202,13 @@ impl ExpectedStorage {
 
     /// Records a membership that was applied or installed from a snapshot.
     pub(crate) fn record_membership(&mut self, members: MembershipId) {
-        self.members.insert(members.0.index, members);
+        self.members.insert(members.at.index, members);
+    }
+
+    /// Returns the last membership that was applied up to `upto`.
+    fn membership_at(&self, upto: LogPosition) -> Option<MembershipId> {
+        let (_, members) = self.members.range(..=upto.index).next_back()?;
+        Some(*members)
     }
 
     /// Checks the membership that the storage returned with the state at `upto`. It must not be older than the last
@@ -203,12 +219,15 @@ impl ExpectedStorage {
         upto: Option<LogPosition>,
         found: Option<MembershipId>,
     ) -> Option<StorageMismatch> {
-        let (_, expected) = self.members.range(..=upto?.index).next_back()?;
-        let is_right = found.is_some_and(|found| found.0.index > expected.0.index || found == *expected);
-        (!is_right).then_some(StorageMismatch {
+        let expected = self.membership_at(upto?)?;
+        if found.is_some_and(|found| found == expected || found.at.index > expected.at.index) {
+            return None;
+        }
+
+        Some(StorageMismatch {
             item: StorageItem::Members,
-            found: found.map(|found| found.0),
-            expected: expected.0,
+            found: found.map(|found| found.at),
+            expected: expected.at,
         })
     }
 
@@ -220,19 +239,14 @@ impl ExpectedStorage {
         found: Option<MembershipId>,
     ) -> Option<StorageMismatch> {
         let last = upto?;
-        if found.is_none_or(|found| found.0.index <= last.index) {
-            return self.check_membership(upto, found);
+        match found {
+            Some(found) if found.at.index > last.index => Some(StorageMismatch {
+                item: StorageItem::Members,
+                found: Some(found.at),
+                expected: self.membership_at(last).map_or(last, |members| members.at),
+            }),
+            _ => self.check_membership(upto, found),
         }
-        let expected = self
-            .members
-            .range(..=last.index)
-            .next_back()
-            .map_or(last, |(_, (expected, _))| *expected);
-        Some(StorageMismatch {
-            item: StorageItem::Members,
-            found: found.map(|found| found.0),
-            expected,
-        })
     }
 }
 
@@ -248,36 +262,42 @@ mod tests {
         }
     }
 
+    fn vote(term: u64, candidate: u16) -> ObservedVote {
+        ObservedVote {
+            term,
+            candidate: HostId(candidate),
+            committed: false,
+        }
+    }
+
+    fn membership(at: LogPosition, hash: u64) -> MembershipId {
+        MembershipId { at, hash }
+    }
+
     #[test]
     fn vote_may_be_newer_than_the_last_saved_but_not_older() {
         let mut expected = ExpectedStorage::default();
         assert_eq!(expected.check_vote(None), None, "nothing was saved");
-        let vote = |term, candidate| ObservedVote {
-            term,
-            candidate: HostId(candidate),
-            committed: false,
-        };
+
         expected.record_vote(vote(3, 2));
-        let reads = |expected: &ExpectedStorage, vote: Option<ObservedVote>| {
-            expected
-                .check_vote(vote)
-                .map(|mismatch| mismatch.found.map(|found| found.term))
-        };
-        assert_eq!(reads(&expected, Some(vote(3, 2))), None);
+        assert_eq!(expected.check_vote(Some(vote(3, 2))), None);
         assert_eq!(
-            reads(&expected, Some(vote(4, 1))),
+            expected.check_vote(Some(vote(4, 1))),
             None,
             "the process may have crashed while saving this vote"
         );
-        assert_eq!(reads(&expected, Some(vote(3, 1))), Some(Some(3)));
-        assert_eq!(reads(&expected, Some(vote(2, 3))), Some(Some(2)));
-        assert_eq!(reads(&expected, None), Some(None));
+
+        for older in [Some(vote(3, 1)), Some(vote(2, 3)), None] {
+            let mismatch = expected.check_vote(older).unwrap();
+            assert_eq!(mismatch.found, older.map(vote_position));
+        }
+
         expected.record_vote(ObservedVote {
             committed: true,
             ..vote(3, 2)
         });
         assert_eq!(
-            reads(&expected, Some(vote(3, 1))),
+            expected.check_vote(Some(vote(3, 1))),
             None,
             "only the term of a committed vote matters"
         );
@@ -286,50 +306,65 @@ mod tests {
     #[test]
     fn entry_is_checked_unless_it_may_have_changed() {
         let mut expected = ExpectedStorage::default();
-        (1..=4).for_each(|index| expected.record_append(at(1, index), index));
+        for index in 1..=4 {
+            expected.record_append(at(1, index), index);
+        }
         assert_eq!(expected.rewrite_count, 0);
-        let is_wrong =
-            |expected: &ExpectedStorage, term, index, payload| expected.check_entry(at(term, index), payload).is_some();
-        assert!(!is_wrong(&expected, 1, 3, 3));
-        assert!(is_wrong(&expected, 1, 3, 4), "the payload differs");
+
+        let old = at(1, 3);
+        let old_payload = 3;
+        assert_eq!(expected.check_entry(old, old_payload), None);
+        assert!(expected.check_entry(old, 4).is_some(), "the payload differs");
+
         expected.invalidate_from(3);
-        assert!(
-            !is_wrong(&expected, 1, 3, 3) && expected.rewrite_count == 1,
+        assert_eq!(expected.rewrite_count, 1);
+        assert_eq!(
+            expected.check_entry(old, old_payload),
+            None,
             "the old entry may not have been removed yet"
         );
-        expected.record_append(at(2, 3), 9);
+
+        let new = at(2, 3);
+        expected.record_append(new, 9);
         assert!(
-            is_wrong(&expected, 1, 3, 3),
+            expected.check_entry(old, old_payload).is_some(),
             "a stale cache must not survive the truncation"
         );
+
         expected.record_restart();
-        assert!(
-            !is_wrong(&expected, 1, 3, 3),
+        assert_eq!(
+            expected.check_entry(old, old_payload),
+            None,
             "the process may have crashed before the truncation was durable"
         );
         assert!(
-            is_wrong(&expected, 2, 3, 3),
+            expected.check_entry(new, old_payload).is_some(),
             "the position matches but the payload differs"
         );
+
         expected.record_purge(3);
-        assert!(!is_wrong(&expected, 2, 3, 3));
+        assert_eq!(expected.check_entry(new, old_payload), None);
     }
 
     #[test]
     fn membership_must_not_be_older_than_the_last_applied() {
-        let (old, new) = ((at(1, 1), 123), (at(1, 7), 12));
+        let old = membership(at(1, 1), 123);
+        let new = membership(at(1, 7), 12);
         let mut expected = ExpectedStorage::default();
         expected.record_membership(old);
         expected.record_membership(new);
+
         let is_wrong =
             |expected: &ExpectedStorage, upto, found| expected.check_membership(Some(at(1, upto)), found).is_some();
-        assert!(!is_wrong(&expected, 6, Some(old)) && !is_wrong(&expected, 7, Some(new)));
+        assert!(!is_wrong(&expected, 6, Some(old)));
+        assert!(!is_wrong(&expected, 7, Some(new)));
         assert!(
             is_wrong(&expected, 7, Some(old)),
             "the membership was not saved with the state"
         );
-        assert!(is_wrong(&expected, 7, Some((at(1, 7), 13))));
+        assert!(is_wrong(&expected, 7, Some(membership(new.at, 13))));
         assert!(is_wrong(&expected, 7, None));
+
         assert!(
             !is_wrong(&expected, 6, Some(new)),
             "a state may have a newer membership"
@@ -339,7 +374,9 @@ mod tests {
             "a snapshot must not have a newer membership"
         );
         assert!(expected.check_snapshot(Some(at(1, 7)), Some(new)).is_none());
-        expected.record_membership((at(2, 9), 1));
-        assert!(is_wrong(&expected, 9, Some(new)) && !is_wrong(&expected, 8, Some(new)));
+
+        expected.record_membership(membership(at(2, 9), 1));
+        assert!(is_wrong(&expected, 9, Some(new)));
+        assert!(!is_wrong(&expected, 8, Some(new)));
     }
 }

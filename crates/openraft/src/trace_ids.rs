@@ -38,8 +38,14 @@ type OrderedLeaderId<C> = LeaderId<u64, <C as RaftTypeConfig>::NodeId>;
 /// The membership whose quorums are majorities, as the checks assume.
 type Majorities<C> = Membership<<C as RaftTypeConfig>::NodeId, <C as RaftTypeConfig>::Node>;
 
-/// The position of the entry that defined a membership, and the hash of its encoding.
-pub(crate) type MembershipId = (LogPosition, u64);
+/// The identity of a membership.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct MembershipId {
+    /// The position of the entry that defined it.
+    pub at: LogPosition,
+    /// The hash of its encoding.
+    pub hash: u64,
+}
 
 /// Converts a Raft node ID to a host ID.
 pub fn host_id(node: impl HostedNodeId) -> HostId {
@@ -70,8 +76,9 @@ pub(crate) fn optional_position<C: SupportedTypeConfig>(log_id: &Option<LogIdOf<
 }
 
 pub(crate) fn membership_id<C: SupportedTypeConfig>(stored: &StoredMembershipOf<C>) -> Option<MembershipId> {
-    stored
-        .log_id()
-        .as_ref()
-        .map(|log_id| (log_position(log_id), hash(stored.membership())))
+    let log_id = stored.log_id().as_ref()?;
+    Some(MembershipId {
+        at: log_position(log_id),
+        hash: hash(stored.membership()),
+    })
 }

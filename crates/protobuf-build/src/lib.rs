@@ -1,6 +1,6 @@
 //! Generates the message types of raft-rs without `protoc`.
 //!
-//! The published `protobuf-build` 0.14 runs `protoc` 3, and includes none for Apple silicon, where the build
+//! The published `protobuf-build` 0.14 runs `protoc` 3, and includes none for Apple silicon, where raft-rs
 //! would therefore not build. The workspace replaces it with this crate, which has only the methods that the build
 //! script of raft-proto 0.7 calls.
 
@@ -43,6 +43,7 @@ impl Builder {
     pub fn generate(&self) {
         let out_dir = Path::new(&env::var_os("OUT_DIR").expect("cargo should set OUT_DIR")).join("protos");
         fs::create_dir_all(&out_dir).expect("the output directory should be writable");
+
         let options = Customize {
             gen_mod_rs: Some(true),
             ..Customize::default()
