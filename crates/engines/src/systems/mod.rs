@@ -31,12 +31,14 @@ use schism_core::systems::registry::SystemInstance;
 /// cluster constructor, and the system whose expectations apply.
 macro_rules! systems {
     (#[$list_doc:meta] $list:ident: $kind:ident;
-     $($(#[$doc:meta])* $system:ident $(if $feature:tt)? = $name:literal, $title:literal, $make:expr $(, as $parent:literal)?;)*) => {
+     $($(#[$doc:meta])* $system:ident $(if $feature:tt)? =
+        $name:literal, $title:literal, $make:expr $(, as $parent:literal)?;)*) => {
         $($(#[$doc])* $(#[cfg(feature = $feature)])? pub const $system: System = System::new(&SystemDescriptor {
             name: $name,
             title: $title,
             kind: SystemKind::$kind,
             factory: &|_, deployment| $make(deployment).into(),
+            // The first element is `None` only if the entry has no `as` clause.
             expectations_from: [$(Some($parent),)? None][0],
             program: None,
         });)*
@@ -71,12 +73,14 @@ systems! {
     RAFT_RS_FIXED_TIMEOUT if "raft-rs" = "raft-rs-fixed-timeout", "raft-rs with one election timeout per process",
         RaftRsCluster::with_fixed_election_timeout;
     /// The store on raft-rs, configured to follow the Raft paper and recording all the state of its figure 2.
-    RAFT_PAPER if "raft-rs" = "raft-paper", "raft-rs, configured to follow the Raft paper", RaftRsCluster::following_paper;
+    RAFT_PAPER if "raft-rs" = "raft-paper", "raft-rs, configured to follow the Raft paper",
+        RaftRsCluster::following_paper;
     /// Like `raft-paper`, but a leader commits entries of earlier terms by counting replicas (Raft paper, figure 8).
     RAFT_PAPER_FIGURE_8 if "raft-rs" = "raft-paper-figure-8", "raft-paper with the bug of the paper's figure 8",
         RaftRsCluster::with_figure_8_bug, as "raft-paper";
     /// The replicated store on OmniPaxos.
-    OMNIPAXOS if "engines" = "omnipaxos", "The store on OmniPaxos", engines::omnipaxos::OmniPaxosCluster::new, as "raft";
+    OMNIPAXOS if "engines" = "omnipaxos", "The store on OmniPaxos",
+        engines::omnipaxos::OmniPaxosCluster::new, as "raft";
 }
 
 /// Creates the system `bug:NAME`, which inherits the expectations of `expectations_from`. The descriptor

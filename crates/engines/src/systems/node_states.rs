@@ -53,15 +53,14 @@ impl<S: RowBackedState> NodeStates<S> {
         node: impl Fn(&Host, Database, SharedNodeState<S>) -> Rc<N> + 'static,
     ) -> ProcessFuture {
         let latest = self.latest[&host.id()].clone();
-        Box::pin(supervise(
-            host,
-            async move |host: &Host| -> Result<Rc<N>, DatabaseOpenError> {
-                let database = Database::open(host.disk(), format)?;
-                let state = Rc::new(RefCell::new(S::load(&typed_rows::load_rows(&database)?)?));
-                *latest.borrow_mut() = state.clone();
-                Ok(node(host, database, state))
-            },
-        ))
+        let start_node = async move |host: &Host| -> Result<Rc<N>, DatabaseOpenError> {
+            let database = Database::open(host.disk(), format)?;
+            let rows = typed_rows::load_rows(&database)?;
+            let state = Rc::new(RefCell::new(S::load(&rows)?));
+            *latest.borrow_mut() = state.clone();
+            Ok(node(host, database, state))
+        };
+        Box::pin(supervise(host, start_node))
     }
 
     /// Returns a node's current key-value map, whether or not its process is running.

@@ -38,16 +38,16 @@ impl<E: EngineTypes + 'static> ClusterNodes<E> {
     pub(crate) fn process<D: node_event_loop::EngineDriver>(
         &self,
         host: Host,
-        (tick, call_timeout): (Duration, Duration),
+        tick: Duration,
+        call_timeout: Duration,
         start: impl Fn(&Host, &StateMachineSlot<E>) -> Result<D, Box<dyn Error>> + 'static,
     ) -> ProcessFuture {
         let latest = self.state_machines[&host.id()].clone();
-        Box::pin(node_supervisor::supervise(
-            host,
-            async move |host: &Host| -> Result<_, Box<dyn Error>> {
-                Ok(EngineNode::new(host, tick, call_timeout, start(host, &latest)?))
-            },
-        ))
+        let start_node = async move |host: &Host| -> Result<_, Box<dyn Error>> {
+            let engine = start(host, &latest)?;
+            Ok(EngineNode::new(host, tick, call_timeout, engine))
+        };
+        Box::pin(node_supervisor::supervise(host, start_node))
     }
 
     /// Returns the current key-value map of `node`, even if its process is not running.

@@ -1,7 +1,7 @@
 //! Carries an engine's one-way messages as datagrams, so that each of them is one message in the trace and can be lost
 //! on its own. Only the `fast` simulator supports datagrams.
 
-use super::peer_mailbox::OutgoingMessage;
+use super::peer_mailbox::{MessageClass, OutgoingMessage};
 use schism_core::host::Host;
 use schism_core::network::datagram_socket::DatagramSocket;
 use schism_core::trace::{MessageId, MessageKind};
@@ -30,6 +30,7 @@ impl DatagramLink {
             socket,
             received: Cell::new(None),
         });
+
         let this = link.clone();
         host.spawn(async move {
             loop {
@@ -47,18 +48,11 @@ impl DatagramLink {
     /// Sends `message`.
     pub(crate) fn send(&self, message: OutgoingMessage) {
         message.describe(&self.host);
-        let OutgoingMessage {
-            to,
-            kind,
-            is_response,
-            bytes,
-            ..
-        } = message;
-        let (kind, cause) = if is_response {
-            (kind.reply(), self.received.get())
-        } else {
-            (kind, None)
+
+        let (kind, cause) = match message.class {
+            MessageClass::Request(kind) => (kind, None),
+            MessageClass::Response(kind) => (kind.reply(), self.received.get()),
         };
-        self.socket.send_as(kind, cause, &bytes, (to, PORT));
+        self.socket.send_as(kind, cause, &message.bytes, (message.to, PORT));
     }
 }

@@ -111,7 +111,9 @@ impl<E: EngineDriver> EngineNode<E> {
     /// Feeds all queued input to the engine and processes its output.
     async fn process_batch(&self, engine: &mut E) -> io::Result<()> {
         let (inputs, mut batch) = self.mailbox.take_batch();
-        inputs.into_iter().for_each(|input| engine.handle_input(input));
+        for input in inputs {
+            engine.handle_input(input);
+        }
         if self.is_tick_due.take() {
             engine.tick();
         }
@@ -122,6 +124,7 @@ impl<E: EngineDriver> EngineNode<E> {
                 EngineRequest::Election(fault) => engine.apply_election_fault(fault),
             }
         }
+
         engine.process_ready(&self.mailbox, &mut batch).await?;
         batch.reply(&self.host);
         engine.respond_to_clients();
@@ -155,6 +158,7 @@ impl<E: EngineDriver> node_supervisor::SupervisedNode for EngineNode<E> {
         if self.mailbox.is_closed() {
             return None;
         }
+
         self.requests.borrow_mut().push(request);
         self.mailbox.wake();
         response.await.ok()

@@ -14,14 +14,27 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
+/// The part that a message plays in an exchange, with the kind of that exchange's request in the trace.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MessageClass {
+    Request(MessageKind),
+    /// A response to a message from the destination node.
+    Response(MessageKind),
+}
+
+impl MessageClass {
+    fn kind(self) -> MessageKind {
+        match self {
+            MessageClass::Request(kind) | MessageClass::Response(kind) => kind,
+        }
+    }
+}
+
 /// A message from the engine to a peer.
 pub(crate) struct OutgoingMessage {
     /// The destination node.
     pub to: HostId,
-    /// The message kind recorded in the trace.
-    pub kind: MessageKind,
-    /// Whether this message responds to one from the destination node.
-    pub is_response: bool,
+    pub class: MessageClass,
     /// The encoded message.
     pub bytes: Vec<u8>,
     /// The fields as a JSON object, if the trace should hold them.
@@ -78,12 +91,11 @@ pub(crate) struct Mailbox {
 impl Mailbox {
     /// Creates the mailbox for a process on `host`.
     pub(crate) fn new(host: Host, call_timeout: Duration) -> Rc<Mailbox> {
-        let (inputs, callers) = Default::default();
         Rc::new(Mailbox {
             host,
             call_timeout,
-            inputs,
-            callers,
+            inputs: RefCell::default(),
+            callers: RefCell::default(),
             wake: Notify::new(),
             is_closed: Cell::new(false),
         })
@@ -117,6 +129,7 @@ impl Mailbox {
         if self.is_closed() {
             return None;
         }
+
         let (reply, response) = oneshot::channel();
         self.callers.borrow_mut().push(Caller {
             peer: incoming.from,
@@ -127,48 +140,51 @@ impl Mailbox {
             bytes: incoming.payload,
         });
         self.wake();
+
         response.await.ok()
     }
 
     /// Takes the queued inputs, together with the calls that await a response.
     pub(crate) fn take_batch(&self) -> (Vec<NetworkInput>, ResponseBatch) {
-        (
-            self.inputs.take(),
-            ResponseBatch {
-                callers: self.callers.take(),
-                responses: BTreeMap::new(),
-            },
-        )
+        let batch = ResponseBatch {
+            callers: self.callers.take(),
+            responses: BTreeMap::new(),
+        };
+        (self.inputs.take(), batch)
     }
 
     /// Sends `message` as a request and queues the response as input.
     fn call(self: &Rc<Self>, message: OutgoingMessage) {
         message.describe(&self.host);
-        let (this, OutgoingMessage { to, kind, bytes, .. }) = (self.clone(), message);
+        let OutgoingMessage { to, class, bytes, .. } = message;
+        let kind = class.kind();
+
+        let this = self.clone();
         self.host.spawn(async move {
             let reply = this
                 .host
                 .transport()
                 .call(to, kind, bytes, this.call_timeout, None)
                 .await;
-            if this.is_closed() {
-                return;
+            if !this.is_closed() {
+                let messages = reply.ok().and_then(|reply| decode(&reply));
+                this.queue_response(to, kind, messages);
             }
-            let messages: Option<Vec<Vec<u8>>> = reply.ok().and_then(|reply| decode(&reply));
-            let mut inputs = this.inputs.borrow_mut();
-            inputs.push(NetworkInput::CallCompleted {
-                peer: to,
-                kind,
-                has_response: messages.is_some(),
-            });
-            inputs.extend(
-                messages
-                    .into_iter()
-                    .flatten()
-                    .map(|bytes| NetworkInput::Message { from: to, bytes }),
-            );
-            this.wake();
         });
+    }
+
+    /// Queues the completion of a call to `peer`, followed by the messages in its response, if there was one.
+    fn queue_response(&self, peer: HostId, kind: MessageKind, messages: Option<Vec<Vec<u8>>>) {
+        let mut inputs = self.inputs.borrow_mut();
+        inputs.push(NetworkInput::CallCompleted {
+            peer,
+            kind,
+            has_response: messages.is_some(),
+        });
+        for bytes in messages.unwrap_or_default() {
+            inputs.push(NetworkInput::Message { from: peer, bytes });
+        }
+        self.wake();
     }
 }
 
@@ -182,7 +198,8 @@ impl ResponseBatch {
     /// Sends `message`. If the destination has a request pending, the message is added to the response. Otherwise, it
     /// is sent as a new request.
     pub(crate) fn send(&mut self, mailbox: &Rc<Mailbox>, message: OutgoingMessage) {
-        if message.is_response && self.callers.iter().any(|caller| caller.peer == message.to) {
+        let is_response = matches!(message.class, MessageClass::Response(_));
+        if is_response && self.callers.iter().any(|caller| caller.peer == message.to) {
             self.responses.entry(message.to).or_default().push(message);
         } else {
             mailbox.call(message);
@@ -194,7 +211,9 @@ impl ResponseBatch {
     pub(crate) fn reply(mut self, host: &Host) {
         for Caller { peer, reply } in self.callers {
             let responses = self.responses.remove(&peer).unwrap_or_default();
-            let payload = encode(&responses.iter().map(|response| &response.bytes).collect::<Vec<_>>());
+            let messages: Vec<&Vec<u8>> = responses.iter().map(|response| &response.bytes).collect();
+            let payload = encode(&messages);
+
             let fields: Vec<&str> = responses
                 .iter()
                 .filter_map(|response| response.fields.as_deref())
@@ -204,6 +223,7 @@ impl ResponseBatch {
                 [only] => host.describe_message(&payload, || only.to_owned()),
                 _ => host.describe_message(&payload, || format!(r#"{{"messages":[{}]}}"#, fields.join(","))),
             }
+
             // The receiver is gone if the process has stopped.
             let _ = reply.send(payload);
         }

@@ -69,10 +69,10 @@ impl PendingProposals {
     /// Passes every pending request to `respond`. Called when the node loses leadership and can no longer learn the
     /// outcomes.
     pub(crate) fn abandon(&mut self, respond: fn(PendingRequest)) {
-        std::mem::take(&mut self.proposed)
-            .into_values()
-            .flatten()
-            .for_each(respond);
+        let proposed = std::mem::take(&mut self.proposed);
+        for request in proposed.into_values().flatten() {
+            respond(request);
+        }
     }
 }
 

@@ -7,8 +7,10 @@
 //! * `raft`: bugs in the store on openraft.
 //! * `primary_backup`: bugs in the primary-backup systems.
 //! * `buggy_database`: bugs in the database, which apply to any engine.
+//! * `lost_sessions`: the loss of client sessions, on any engine.
 
 pub(crate) mod buggy_database;
+pub(crate) mod lost_sessions;
 pub(crate) mod primary_backup;
 pub(crate) mod raft;
 
@@ -253,17 +255,13 @@ impl Bug {
 
     /// Creates the system that has this bug.
     fn build_system(self) -> System {
-        let BugInfo {
-            name,
-            description,
-            base,
-            ..
-        } = self.info();
+        let info = self.info();
+        let base_name = info.base.system().name();
         super::system_with_bug(
-            name,
-            description,
-            base.system().name(),
-            move |_, deployment| match base {
+            info.name,
+            info.description,
+            base_name,
+            move |_, deployment| match info.base {
                 BaseSystem::Raft => raft::BuggyRaftCluster::new(deployment, self).into(),
                 BaseSystem::PrimaryBackupSync => {
                     primary_backup::buggy_cluster(deployment, ReplicationPolicy::Synchronous, self).into()
@@ -292,7 +290,9 @@ mod tests {
         for bug in Bug::ALL {
             assert!(bug.info().description.ends_with('.'), "{bug}");
         }
+
         let in_raft = Bug::ALL.iter().filter(|bug| bug.info().base == BaseSystem::Raft);
-        assert!(Bug::ALL.len() >= 20 && in_raft.count() >= 12);
+        assert!(Bug::ALL.len() >= 20);
+        assert!(in_raft.count() >= 12);
     }
 }

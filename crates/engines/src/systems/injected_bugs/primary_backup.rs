@@ -12,17 +12,19 @@ use schism_core::systems::typed_rows::RowChange;
 
 /// Creates a primary-backup cluster in which every node has `bug`.
 pub(crate) fn buggy_cluster(deployment: &Deployment, policy: ReplicationPolicy, bug: Bug) -> PrimaryBackupCluster {
-    PrimaryBackupCluster::with_rules(deployment, policy, BuggyRules(bug))
+    PrimaryBackupCluster::with_rules(deployment, policy, BuggyRules { bug })
 }
 
 /// The protocol rules with one bug injected.
-struct BuggyRules(Bug);
+struct BuggyRules {
+    bug: Bug,
+}
 
 impl PrimaryBackupRules for BuggyRules {
     fn confirmed_count(&self, policy: ReplicationPolicy, primary: &PrimaryState) -> u64 {
-        if self.0 == Bug::AcknowledgedBeforeBackup {
+        if self.bug == Bug::AcknowledgedBeforeBackup {
             u64::MAX
-        } else if self.0 == Bug::QuorumOffByOne {
+        } else if self.bug == Bug::QuorumOffByOne {
             primary.updates_held_by((primary.majority() - 1).max(1))
         } else {
             CorrectRules.confirmed_count(policy, primary)
@@ -30,7 +32,7 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn now_ns(&self, host: &Host) -> u64 {
-        if self.0 == Bug::LeaseByWallClock {
+        if self.bug == Bug::LeaseByWallClock {
             host.wall_ns()
         } else {
             CorrectRules.now_ns(host)
@@ -38,7 +40,7 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn leased_from_ns(&self, sent_ns: u64, now_ns: u64) -> u64 {
-        if self.0 == Bug::RenewedFromAnswer {
+        if self.bug == Bug::RenewedFromAnswer {
             now_ns
         } else {
             sent_ns
@@ -46,7 +48,7 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn first_grant_after_restart_ns(&self, now_ns: u64, lease_ns: u64) -> u64 {
-        if self.0 == Bug::GrantForgotten {
+        if self.bug == Bug::GrantForgotten {
             0
         } else {
             CorrectRules.first_grant_after_restart_ns(now_ns, lease_ns)
@@ -54,7 +56,7 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn next_grant_ns(&self, until_ns: u64, lease_ns: u64) -> u64 {
-        if self.0 == Bug::EarlyTakeover {
+        if self.bug == Bug::EarlyTakeover {
             until_ns.saturating_sub(lease_ns / 2)
         } else {
             until_ns
@@ -62,15 +64,15 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn needs_own_grant(&self) -> bool {
-        self.0 != Bug::OwnGrantGivenAway
+        self.bug != Bug::OwnGrantGivenAway
     }
 
     fn should_release(&self, promised: Epoch, released: Epoch) -> bool {
-        self.0 == Bug::ReleasedByAnyone || CorrectRules.should_release(promised, released)
+        self.bug == Bug::ReleasedByAnyone || CorrectRules.should_release(promised, released)
     }
 
     fn visible_value(&self, before: Option<Option<Value>>, latest: Option<Value>) -> Option<Value> {
-        if self.0 == Bug::UnconfirmedShown {
+        if self.bug == Bug::UnconfirmedShown {
             latest
         } else {
             CorrectRules.visible_value(before, latest)
@@ -78,27 +80,27 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn waits_for_duplicate(&self) -> bool {
-        self.0 != Bug::RetryAnsweredEarly
+        self.bug != Bug::RetryAnsweredEarly
     }
 
     fn compares_epochs(&self) -> bool {
         // Bug: only the number of updates is compared. A deposed primary can have the same number of updates as the
         // current primary, although its latest updates differ.
-        self.0 != Bug::HistoryComparedByLength
+        self.bug != Bug::HistoryComparedByLength
     }
 
     fn apply(&self, replica: &mut Replica, update: &Update) -> Vec<RowChange> {
         let is_older = replica
             .timestamp(update.key)
             .is_some_and(|stamp| update.timestamp < stamp);
-        if self.0 == Bug::LastWriterWins && is_older {
+        if self.bug == Bug::LastWriterWins && is_older {
             return replica.apply(&Update { write: None, ..*update });
         }
         replica.apply(update)
     }
 
     fn apply_late(&self, replica: &mut Replica, update: &Update) -> Option<RowChange> {
-        if self.0 == Bug::LateDuplicateApplied {
+        if self.bug == Bug::LateDuplicateApplied {
             replica.write(update)
         } else {
             None

@@ -10,9 +10,22 @@ use std::rc::Rc;
 /// The number of updates between two recorded state digests.
 const STATE_DIGEST_INTERVAL: u64 = 16;
 
+/// The reason why a lease is recorded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LeaseChange {
+    /// A node has requested a new lease.
+    Requested,
+    /// An existing lease was extended or cancelled.
+    Updated,
+}
+
 impl PrimaryBackupNode {
     /// Handles a peer's message and responds once its effects are durable.
     pub(crate) async fn handle_message(self: &Rc<Self>, from: HostId, message: PeerRequest) -> Option<PeerResponse> {
+        if !self.admits(&message) {
+            return Some(PeerResponse::Refused(self.promised()));
+        }
+
         let response = match message {
             PeerRequest::Append {
                 epoch,
@@ -20,32 +33,27 @@ impl PrimaryBackupNode {
                 previous,
                 updates,
             } => {
-                if !self.accept_primary(from, epoch) {
-                    return Some(PeerResponse::Refused(self.promised()));
-                }
+                self.follow_primary(from, epoch);
                 self.append(epoch, start, previous, &updates);
                 PeerResponse::Accepted(self.replica.borrow().progress)
             }
             PeerRequest::Install { epoch, state } => {
-                if !self.accept_primary(from, epoch) {
-                    return Some(PeerResponse::Refused(self.promised()));
-                }
+                self.follow_primary(from, epoch);
                 self.install(epoch, state);
                 PeerResponse::Accepted(self.replica.borrow().progress)
             }
             PeerRequest::Acquire { epoch } => {
-                if !self.can_grant(epoch) {
-                    return Some(PeerResponse::Refused(self.promised()));
-                }
                 self.promise(epoch);
-                self.record_lease(epoch, true);
+                self.record_lease(epoch, LeaseChange::Requested);
                 PeerResponse::Granted(self.replica.borrow().clone())
             }
             PeerRequest::Release { epoch } => {
+                // Nothing durable changes.
                 self.release(epoch);
                 return Some(PeerResponse::Accepted(self.replica.borrow().progress));
             }
         };
+
         self.flushed().await?;
         Some(response)
     }
@@ -55,17 +63,25 @@ impl PrimaryBackupNode {
         self.replica.borrow().progress.promised
     }
 
-    /// Accepts the primary of `epoch`. Returns `false` if the epoch is stale or was started by this node.
-    fn accept_primary(self: &Rc<Self>, from: HostId, epoch: Epoch) -> bool {
-        if epoch < self.promised() || epoch.node == self.id() {
-            return false;
+    /// Returns `false` if the epoch of a primary is stale or was started by this node, or if a lease cannot be granted.
+    fn admits(&self, message: &PeerRequest) -> bool {
+        match *message {
+            PeerRequest::Append { epoch, .. } | PeerRequest::Install { epoch, .. } => {
+                epoch >= self.promised() && epoch.node != self.id()
+            }
+            PeerRequest::Acquire { epoch } => self.can_grant(epoch),
+            PeerRequest::Release { .. } => true,
         }
+    }
+
+    /// Accepts `from` as the primary of `epoch`, and extends its lease.
+    fn follow_primary(self: &Rc<Self>, from: HostId, epoch: Epoch) {
         self.promise(epoch);
-        self.record_lease(epoch, false);
+        self.record_lease(epoch, LeaseChange::Updated);
+
         let mut volatile = self.volatile.borrow_mut();
         volatile.last_heard_ns = self.host.local_ns();
         volatile.primary = Some(from);
-        true
     }
 
     /// Returns `true` if this node may grant a lease for `epoch`. It may not while another node could still hold a
@@ -94,13 +110,10 @@ impl PrimaryBackupNode {
     pub(crate) fn promise(self: &Rc<Self>, epoch: Epoch) {
         let until_ns = self.host.local_ns() + self.config.takeover_timeout.as_nanos() as u64;
         self.volatile.borrow_mut().granted_until_ns = until_ns;
+
         if self.promised() < epoch {
-            let row = {
-                let mut replica = self.replica.borrow_mut();
-                replica.progress.promised = epoch;
-                replica.progress_change()
-            };
-            self.queue.push(row);
+            self.replica.borrow_mut().progress.promised = epoch;
+            self.queue.push(self.replica.borrow().progress_change());
             self.step_down();
         }
     }
@@ -109,7 +122,7 @@ impl PrimaryBackupNode {
     fn release(&self, epoch: Epoch) {
         if self.config.rules.should_release(self.promised(), epoch) {
             self.volatile.borrow_mut().granted_until_ns = 0;
-            self.record_lease(epoch, false);
+            self.record_lease(epoch, LeaseChange::Updated);
         }
     }
 
@@ -125,6 +138,7 @@ impl PrimaryBackupNode {
         if self.config.policy != ReplicationPolicy::Lease {
             return self.promise(newer);
         }
+
         let own_epoch = self.volatile.borrow().primary_state.as_ref().map(|state| state.epoch);
         self.volatile.borrow_mut().observe_epoch(newer);
         self.step_down();
@@ -135,30 +149,33 @@ impl PrimaryBackupNode {
     }
 
     /// Records a lease that this node has granted, extended or cancelled.
-    fn record_lease(&self, epoch: Epoch, requested: bool) {
+    fn record_lease(&self, epoch: Epoch, change: LeaseChange) {
         let until_ns = self.volatile.borrow().granted_until_ns;
-        self.record_lease_until(epoch, requested, until_ns);
+        self.record_lease_until(epoch, change, until_ns);
     }
 
-    /// Records a lease grant that expires at `until_ns` on this node's clock.
-    pub(crate) fn record_lease_until(&self, Epoch { round: term, node: to }: Epoch, requested: bool, until_ns: u64) {
+    /// Records a lease grant that expires at `until_ns` on this node's clock. Small extensions are omitted.
+    pub(super) fn record_lease_until(&self, epoch: Epoch, change: LeaseChange, until_ns: u64) {
         if self.config.policy != ReplicationPolicy::Lease {
             return;
         }
+
         let mut volatile = self.volatile.borrow_mut();
-        let (last, recorded_ns) = volatile.recorded_lease;
-        let step_ns = self.lease_step_ns();
-        let is_known = last == to && (recorded_ns..recorded_ns + step_ns).contains(&until_ns);
-        if requested || !is_known {
-            volatile.recorded_lease = (to, until_ns);
-            self.host.record(EventKind::Lease {
-                to,
-                term,
-                requested,
-                local_ns: self.host.local_ns(),
-                until_ns,
-            });
+        let (recorded_holder, recorded_ns) = volatile.recorded_lease;
+        let within_one_step = recorded_ns..recorded_ns + self.lease_step_ns();
+        let is_small_extension = recorded_holder == epoch.node && within_one_step.contains(&until_ns);
+        if change == LeaseChange::Updated && is_small_extension {
+            return;
         }
+
+        volatile.recorded_lease = (epoch.node, until_ns);
+        self.host.record(EventKind::Lease {
+            to: epoch.node,
+            term: epoch.round,
+            requested: change == LeaseChange::Requested,
+            local_ns: self.host.local_ns(),
+            until_ns,
+        });
     }
 
     /// Returns the minimum lease extension that is recorded in the trace, in nanoseconds.
@@ -176,48 +193,60 @@ impl PrimaryBackupNode {
             }
             _ => return,
         };
-        extended
-            .into_iter()
-            .for_each(|(by, until_ns)| self.host.record(EventKind::Leased { by, local_ns, until_ns }));
+
+        for (by, until_ns) in extended {
+            self.host.record(EventKind::Leased { by, local_ns, until_ns });
+        }
     }
 
     /// Records a state digest at fixed log indexes, so that nodes can be compared.
-    pub(crate) fn record_state(&self, replica: &Replica) {
-        let UpdatePosition {
-            epoch: Epoch {
-                round: term,
-                node: leader,
-            },
-            index,
-        } = replica.progress.position;
+    fn record_state(&self, replica: &Replica) {
+        let UpdatePosition { epoch, index } = replica.progress.position;
         if index.is_multiple_of(STATE_DIGEST_INTERVAL) {
             self.host.record(EventKind::State {
-                at: LogPosition { term, leader, index },
+                at: LogPosition {
+                    term: epoch.round,
+                    leader: epoch.node,
+                    index,
+                },
                 state: replica.digest(),
             });
         }
     }
 
+    /// Applies the next update to `replica`, queues its changes for the disk, and records it.
+    pub(super) fn apply_update(&self, replica: &mut Replica, update: &Update) {
+        for row in self.config.rules.apply(replica, update) {
+            self.queue.push(row);
+        }
+        self.host.record_apply(update.request_id, update.key);
+        self.record_state(replica);
+    }
+
+    /// Applies those of the `updates` after `previous` that this node lacks. The node is in sync with `epoch` once it has
+    /// the `start` updates with which that epoch began.
     fn append(&self, epoch: Epoch, start: u64, previous: UpdatePosition, updates: &[Update]) {
         let mut replica = self.replica.borrow_mut();
         let current = replica.progress.position;
-        let known_count = updates
-            .iter()
-            .position(|update| update.position == current)
-            .map(|index| index + 1);
-        let skip = if previous == current { Some(0) } else { known_count };
-        let late = updates.iter().filter(|update| update.position.index <= current.index);
-        let rows = late.filter_map(|update| self.config.rules.apply_late(&mut replica, update));
-        rows.for_each(|row| self.queue.push(row));
-        // If this node's position matches neither `previous` nor one of the updates, the updates are stale or there is
-        // a gap. Ignore them. The response tells the primary this node's position.
-        let Some(skip) = skip else { return };
-        for update in &updates[skip..] {
-            let rows = self.config.rules.apply(&mut replica, update);
-            rows.into_iter().for_each(|row| self.queue.push(row));
-            self.host.record_apply(update.request_id, update.key);
-            self.record_state(&replica);
+
+        for late in updates.iter().filter(|update| update.position.index <= current.index) {
+            if let Some(row) = self.config.rules.apply_late(&mut replica, late) {
+                self.queue.push(row);
+            }
         }
+
+        let new_updates = if previous == current {
+            updates
+        } else if let Some(index) = updates.iter().position(|update| update.position == current) {
+            &updates[index + 1..]
+        } else {
+            // The updates are stale or there is a gap. The response tells the primary this node's position.
+            return;
+        };
+        for update in new_updates {
+            self.apply_update(&mut replica, update);
+        }
+
         if replica.progress.synced_epoch < epoch && replica.progress.position.index >= start {
             replica.progress.synced_epoch = epoch;
             self.queue.push(replica.progress_change());
@@ -238,13 +267,14 @@ impl PrimaryBackupNode {
     pub(crate) fn replace_state(&self, replica: &mut Replica, state: Replica, epoch: Epoch) {
         let promised = replica.progress.promised;
         *replica = state;
-        (replica.progress.promised, replica.progress.synced_epoch) = (promised, epoch);
-        replica
-            .snapshot_changes()
-            .into_iter()
-            .for_each(|row| self.queue.push(row));
-        replica
-            .commands()
-            .for_each(|(request_id, key)| self.host.record_apply(request_id, key));
+        replica.progress.promised = promised;
+        replica.progress.synced_epoch = epoch;
+
+        for row in replica.snapshot_changes() {
+            self.queue.push(row);
+        }
+        for (request_id, key) in replica.commands() {
+            self.host.record_apply(request_id, key);
+        }
     }
 }

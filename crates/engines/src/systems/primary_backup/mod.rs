@@ -96,13 +96,12 @@ impl PrimaryBackupCluster {
     ) -> PrimaryBackupCluster {
         let nodes: Vec<HostId> = deployment.nodes().collect();
         let states = NodeStates::new(&nodes);
-        let (heartbeat, takeover_timeout) = (deployment.heartbeat, deployment.takeover_after);
         let config = ClusterConfig {
             nodes,
             policy,
             rules: Box::new(rules),
-            heartbeat,
-            takeover_timeout,
+            heartbeat: deployment.heartbeat,
+            takeover_timeout: deployment.takeover_after,
         };
         PrimaryBackupCluster {
             config: Rc::new(config),

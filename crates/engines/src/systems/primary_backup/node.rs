@@ -40,6 +40,11 @@ impl VolatileState {
     pub(crate) fn observe_epoch(&mut self, epoch: Epoch) {
         self.highest_round = self.highest_round.max(epoch.round);
     }
+
+    /// Returns the primary's state if this node is still primary in `epoch`.
+    pub(crate) fn primary_state_in(&mut self, epoch: Epoch) -> Option<&mut PrimaryState> {
+        self.primary_state.as_mut().filter(|state| state.epoch == epoch)
+    }
 }
 
 /// One process of a primary-backup node.
@@ -66,6 +71,7 @@ impl PrimaryBackupNode {
     ) -> Rc<PrimaryBackupNode> {
         let now_ns = host.local_ns();
         let is_blank = *replica.borrow() == Replica::default();
+
         // A restarted node does not know which lease it granted before.
         let lease_ns = config.takeover_timeout.as_nanos() as u64;
         let granted_until_ns = if is_blank {
@@ -74,15 +80,15 @@ impl PrimaryBackupNode {
             config.rules.first_grant_after_restart_ns(now_ns, lease_ns)
         };
         if !is_blank && config.policy == ReplicationPolicy::Lease {
-            let to = HostId::WORLD;
             host.record(EventKind::Lease {
-                to,
+                to: HostId::WORLD,
                 term: 0,
                 requested: false,
                 local_ns: now_ns,
                 until_ns: granted_until_ns,
             });
         }
+
         let volatile = VolatileState {
             last_heard_ns: now_ns,
             primary: None,
@@ -130,24 +136,30 @@ impl PrimaryBackupNode {
         self.has_failed.get()
     }
 
-    /// Returns the current round if this node may act as primary.
-    pub(crate) fn serving_round(&self) -> Option<u64> {
+    /// Returns the current epoch if this node may act as primary.
+    pub(crate) fn serving_epoch(&self) -> Option<Epoch> {
         let volatile = self.volatile.borrow();
         let primary_state = volatile.primary_state.as_ref()?;
         let is_leased = self.config.policy != ReplicationPolicy::Lease
             || self.config.rules.now_ns(&self.host) < primary_state.leased_until_ns();
-        (is_leased && !self.has_failed()).then_some(primary_state.epoch.round)
+        (is_leased && !self.has_failed()).then_some(primary_state.epoch)
     }
 
     /// Records the node's role if it has changed.
     pub(crate) fn record_role(&self) {
-        let round = self.serving_round();
-        if std::mem::replace(&mut self.volatile.borrow_mut().is_serving, round.is_some()) != round.is_some() {
-            let role = if round.is_some() { Role::Leader } else { Role::Follower };
-            let term = round.unwrap_or_else(|| self.promised().round);
-            self.host.record_role(role, KeyScope::All, term);
-            self.changed.notify_waiters();
+        let serving_epoch = self.serving_epoch();
+        let is_serving = serving_epoch.is_some();
+        if self.volatile.borrow().is_serving == is_serving {
+            return;
         }
+
+        self.volatile.borrow_mut().is_serving = is_serving;
+        let (role, epoch) = match serving_epoch {
+            Some(epoch) => (Role::Leader, epoch),
+            None => (Role::Follower, self.promised()),
+        };
+        self.host.record_role(role, KeyScope::All, epoch.round);
+        self.changed.notify_waiters();
     }
 
     /// Gives up the primary role.
@@ -166,10 +178,13 @@ impl node_supervisor::SupervisedNode for PrimaryBackupNode {
 
     async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
         if incoming.kind == MessageKind::Request {
-            return Some(encode(&self.serve(decode(&incoming.payload)?).await));
+            let reply = self.serve(decode(&incoming.payload)?).await;
+            return Some(encode(&reply));
         }
+
         let message: PeerRequest = decode(&incoming.payload)?;
-        Some(encode(&self.handle_message(incoming.from, message).await?))
+        let response = self.handle_message(incoming.from, message).await?;
+        Some(encode(&response))
     }
 
     async fn wait_for_storage_failure(&self) {

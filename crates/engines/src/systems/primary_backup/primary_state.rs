@@ -23,6 +23,13 @@ struct BackupProgress {
     recorded_until_ns: u64,
 }
 
+/// An update that may be unconfirmed, and the value that it replaced.
+struct UnconfirmedUpdate {
+    index: u64,
+    key: Key,
+    before: Option<Value>,
+}
+
 /// The state that a node keeps while it is primary.
 pub struct PrimaryState {
     /// The epoch in which the node is primary.
@@ -34,8 +41,7 @@ pub struct PrimaryState {
     /// The position before the first update in `log`.
     base: UpdatePosition,
     log: VecDeque<Update>,
-    /// The index, key and previous value of each update that may be unconfirmed.
-    unconfirmed: VecDeque<(u64, Key, Option<Value>)>,
+    unconfirmed: VecDeque<UnconfirmedUpdate>,
     backups: BTreeMap<HostId, BackupProgress>,
     /// See [`PrimaryBackupRules::compares_epochs`](super::safety_rules::PrimaryBackupRules::compares_epochs).
     compares_epochs: bool,
@@ -71,35 +77,46 @@ impl PrimaryState {
 
     /// Appends an update with its key's previous value. `confirmed` is the number of confirmed updates.
     pub fn append_update(&mut self, update: Update, before: Option<Value>, confirmed: u64) {
-        let settled = self.unconfirmed.partition_point(|(index, ..)| *index <= confirmed);
+        let settled = self.unconfirmed.partition_point(|earlier| earlier.index <= confirmed);
         self.unconfirmed.drain(..settled);
-        self.unconfirmed.push_back((update.position.index, update.key, before));
+        self.unconfirmed.push_back(UnconfirmedUpdate {
+            index: update.position.index,
+            key: update.key,
+            before,
+        });
+
         self.log.push_back(update);
         if self.log.len() > MAX_LOG_LEN {
-            self.base = self.log.pop_front().map_or(self.base, |oldest| oldest.position);
+            self.base = self.log[0].position;
+            self.log.pop_front();
         }
     }
 
     /// Returns the value that `key` had before its first unconfirmed update, or `None` if the key has no unconfirmed
     /// update.
     pub fn value_before_unconfirmed(&self, key: Key, confirmed: u64) -> Option<Option<Value>> {
-        let mut unconfirmed = self.unconfirmed.iter();
-        unconfirmed
-            .find(|(index, other, _)| *index > confirmed && *other == key)
-            .map(|(_, _, before)| *before)
+        self.unconfirmed
+            .iter()
+            .find(|update| update.index > confirmed && update.key == key)
+            .map(|update| update.before)
     }
 
     /// Returns `true` if the retained history contains `position`.
     fn contains(&self, position: UpdatePosition) -> bool {
-        let offset = position.index.checked_sub(self.base.index + 1);
-        let matches_position =
-            |own: UpdatePosition| own == position || (!self.compares_epochs && own.index == position.index);
-        matches_position(self.base)
-            || offset.is_some_and(|offset| {
-                self.log
-                    .get(offset as usize)
-                    .is_some_and(|u| matches_position(u.position))
-            })
+        match self.position_at(position.index) {
+            Some(own) if self.compares_epochs => own == position,
+            Some(own) => own.index == position.index,
+            None => false,
+        }
+    }
+
+    /// Returns the position with `index` in the retained history.
+    fn position_at(&self, index: u64) -> Option<UpdatePosition> {
+        if index == self.base.index {
+            return Some(self.base);
+        }
+        let offset = index.checked_sub(self.base.index + 1)?;
+        self.log.get(offset as usize).map(|update| update.position)
     }
 
     fn end(&self) -> UpdatePosition {
@@ -132,15 +149,16 @@ impl PrimaryState {
     /// `clock_lag_ns` is added to each expiry time. It is the amount by which the clock used for lease checks lags
     /// behind the host's clock.
     pub(crate) fn take_extended_grants(&mut self, step_ns: u64, clock_lag_ns: u64) -> Vec<(HostId, u64)> {
-        let if_extended = |(backup, progress): (&HostId, &mut BackupProgress)| {
+        let mut extended = Vec::new();
+        for (backup, progress) in &mut self.backups {
             let until_ns = progress.granted_until_ns + clock_lag_ns;
             let is_extended = progress.granted_until_ns > 0 && until_ns >= progress.recorded_until_ns + step_ns;
-            is_extended.then(|| {
+            if is_extended {
                 progress.recorded_until_ns = until_ns;
-                (*backup, until_ns)
-            })
-        };
-        self.backups.iter_mut().filter_map(if_extended).collect()
+                extended.push((*backup, until_ns));
+            }
+        }
+        extended
     }
 
     /// Records the progress that a backup reported when accepting a message.
@@ -172,7 +190,8 @@ impl PrimaryState {
 
     /// Returns the size of a majority.
     pub fn majority(&self) -> usize {
-        self.backups.len().div_ceil(2) + 1
+        let node_count = self.backups.len() + 1;
+        node_count / 2 + 1
     }
 
     /// Returns the number of updates that at least `nodes` nodes hold durably.
@@ -200,6 +219,6 @@ impl PrimaryState {
             .chain([u64::MAX]);
         let mut grants: Vec<u64> = grants.collect();
         grants.sort_unstable();
-        grants[(grants.len() - 1) / 2]
+        grants[grants.len() - self.majority()]
     }
 }

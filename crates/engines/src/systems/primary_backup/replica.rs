@@ -145,8 +145,12 @@ impl RowBackedState for Replica {
         for (row, encoded) in rows {
             match row {
                 RowKey::Progress => replica.progress = encoded.decode("progress")?,
-                RowKey::Key(key) => drop(replica.records.insert(*key, encoded.decode("key")?)),
-                RowKey::Session(session) => drop(replica.sessions.insert(*session, encoded.decode("session")?)),
+                RowKey::Key(key) => {
+                    replica.records.insert(*key, encoded.decode("key")?);
+                }
+                RowKey::Session(session) => {
+                    replica.sessions.insert(*session, encoded.decode("session")?);
+                }
             }
         }
         Ok(replica)
@@ -163,20 +167,14 @@ impl RowBackedState for Replica {
 impl Replica {
     /// Returns the changes that replace a disk's contents with this state.
     pub fn snapshot_changes(&self) -> Vec<RowChange> {
-        let records = self
-            .records
-            .iter()
-            .map(|(key, record)| RowChange::set(&RowKey::Key(*key), record));
-        let sessions = self
-            .sessions
-            .iter()
-            .map(|(id, session)| RowChange::set(&RowKey::Session(*id), session));
-        let progress = RowChange::set(&RowKey::Progress, &self.progress);
-        [RowChange::Clear, progress]
-            .into_iter()
-            .chain(records)
-            .chain(sessions)
-            .collect()
+        let mut changes = vec![RowChange::Clear, self.progress_change()];
+        for (key, record) in &self.records {
+            changes.push(RowChange::set(&RowKey::Key(*key), record));
+        }
+        for (id, session) in &self.sessions {
+            changes.push(RowChange::set(&RowKey::Session(*id), session));
+        }
+        changes
     }
 
     /// Returns the value of a key.
@@ -192,13 +190,15 @@ impl Replica {
     /// Evaluates a write command as if it were the next update in `epoch`, without changing the state.
     pub fn execute(&self, command: &Command, epoch: Epoch, timestamp: u64) -> ExecutionResult {
         let request_id = command.request_id;
-        match self.sessions.get(&request_id.session) {
-            Some(SessionRecord { session, .. }) if session.last == request_id.sequence => {
+        if let Some(SessionRecord { session, .. }) = self.sessions.get(&request_id.session) {
+            if request_id.sequence == session.last {
                 return ExecutionResult::Duplicate(session.outcome);
             }
-            Some(SessionRecord { session, .. }) if session.last > request_id.sequence => return ExecutionResult::Stale,
-            _ => {}
+            if request_id.sequence < session.last {
+                return ExecutionResult::Stale;
+            }
         }
+
         let key = command.op.key();
         let (outcome, write) = command.op.evaluate(self.get(key));
         let position = UpdatePosition {
@@ -218,6 +218,7 @@ impl Replica {
     /// Applies the next update and returns the changes to write to disk.
     pub fn apply(&mut self, update: &Update) -> Vec<RowChange> {
         self.progress.position = update.position;
+
         let session = ClientSession {
             last: update.request_id.sequence,
             outcome: update.outcome,
@@ -227,9 +228,12 @@ impl Replica {
             key: update.key,
         };
         self.sessions.insert(update.request_id.session, last);
-        let session = RowChange::set(&RowKey::Session(update.request_id.session), &last);
-        let write = self.write(update);
-        [session, self.progress_change()].into_iter().chain(write).collect()
+
+        let session_change = RowChange::set(&RowKey::Session(update.request_id.session), &last);
+        match self.write(update) {
+            Some(key_change) => vec![session_change, self.progress_change(), key_change],
+            None => vec![session_change, self.progress_change()],
+        }
     }
 
     /// Writes an update's value, regardless of its position, and returns the change to write to disk.
@@ -246,19 +250,12 @@ impl Replica {
     /// Returns the commands whose effects this state is known to include. These are the last command of each session
     /// and the last command on each key.
     pub fn commands(&self) -> impl Iterator<Item = (RequestId, Key)> + '_ {
-        let last_of_session = |(session, last): (&u64, &SessionRecord)| {
-            (
-                RequestId {
-                    session: *session,
-                    sequence: last.session.last,
-                },
-                last.key,
-            )
-        };
-        self.sessions
-            .iter()
-            .map(last_of_session)
-            .chain(self.records.iter().map(|(key, record)| (record.request_id, *key)))
+        let of_sessions = self.sessions.iter().map(|(&session, record)| {
+            let sequence = record.session.last;
+            (RequestId { session, sequence }, record.key)
+        });
+        let of_keys = self.records.iter().map(|(key, record)| (record.request_id, *key));
+        of_sessions.chain(of_keys)
     }
 
     /// Returns a hash of the values and sessions, which is equal on all nodes with the same updates.

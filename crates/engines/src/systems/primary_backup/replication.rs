@@ -3,7 +3,7 @@
 use super::messages::{PeerRequest, PeerResponse};
 use super::node::PrimaryBackupNode;
 use super::primary_state::CatchUpPlan;
-use super::replica::Epoch;
+use super::replica::{Epoch, ReplicaProgress};
 use schism_core::trace::HostId;
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,35 +11,37 @@ use std::time::Duration;
 impl PrimaryBackupNode {
     /// Sends missing updates and periodic heartbeats to a backup for as long as this node is primary in `epoch`.
     pub(crate) async fn replicate_to(self: Rc<Self>, peer: HostId, epoch: Epoch) {
-        let mut due_ns = 0;
+        let mut heartbeat_due_ns = 0;
         while !self.has_failed() {
             let update_added = self.update_added.notified();
             let Some(message) = self.message_for(peer, epoch) else {
                 return;
             };
+
             let now_ns = self.host.local_ns();
             let is_idle = matches!(&message, PeerRequest::Append { updates, .. } if updates.is_empty());
-            if is_idle && now_ns < due_ns {
+            if is_idle && now_ns < heartbeat_due_ns {
                 tokio::select! {
                     biased;
                     () = update_added => {}
-                    () = self.host.sleep(Duration::from_nanos(due_ns - now_ns)) => {}
+                    () = self.host.sleep(Duration::from_nanos(heartbeat_due_ns - now_ns)) => {}
                 }
                 continue;
             }
-            due_ns = now_ns + self.config.heartbeat.as_nanos() as u64;
-            if self.send_to_backup(peer, epoch, &message).await.is_none() {
+
+            heartbeat_due_ns = now_ns + self.config.heartbeat.as_nanos() as u64;
+            let accepted = self.send_to_backup(peer, epoch, &message).await;
+            if accepted.is_none() {
                 self.host.sleep(self.config.heartbeat / 4).await;
             }
         }
     }
 
+    /// Returns the next message for `peer`, or `None` if this node is no longer primary in `epoch`.
     fn message_for(&self, peer: HostId, epoch: Epoch) -> Option<PeerRequest> {
-        let volatile = self.volatile.borrow();
-        let primary_state = volatile
-            .primary_state
-            .as_ref()
-            .filter(|primary_state| primary_state.epoch == epoch)?;
+        let mut volatile = self.volatile.borrow_mut();
+        let primary_state = volatile.primary_state_in(epoch)?;
+
         Some(match primary_state.catch_up_plan(peer) {
             CatchUpPlan::Updates(previous, updates) => PeerRequest::Append {
                 epoch,
@@ -58,22 +60,7 @@ impl PrimaryBackupNode {
     async fn send_to_backup(self: &Rc<Self>, peer: HostId, epoch: Epoch, message: &PeerRequest) -> Option<()> {
         let sent_ns = self.host.local_ns();
         match self.call_peer(peer, message).await? {
-            PeerResponse::Accepted(progress) => {
-                let from_ns = self.config.rules.leased_from_ns(sent_ns, self.host.local_ns());
-                {
-                    let mut volatile = self.volatile.borrow_mut();
-                    let primary_state = volatile
-                        .primary_state
-                        .as_mut()
-                        .filter(|primary_state| primary_state.epoch == epoch)?;
-                    primary_state.record_grant(peer, from_ns + self.config.takeover_timeout.as_nanos() as u64);
-                    primary_state.record_progress(peer, &progress);
-                }
-                self.record_held_leases();
-                self.record_role();
-                self.changed.notify_waiters();
-                Some(())
-            }
+            PeerResponse::Accepted(progress) => self.on_accepted(peer, epoch, &progress, sent_ns),
             PeerResponse::Refused(promised) => {
                 if promised > epoch && promised > self.promised() {
                     self.yield_to_epoch(promised);
@@ -82,5 +69,22 @@ impl PrimaryBackupNode {
             }
             PeerResponse::Granted(_) => None,
         }
+    }
+
+    /// Notes a backup's progress, and extends its grant for a message that was sent at `sent_ns`. Returns `None` if this
+    /// node is no longer primary in `epoch`.
+    fn on_accepted(&self, peer: HostId, epoch: Epoch, progress: &ReplicaProgress, sent_ns: u64) -> Option<()> {
+        let from_ns = self.config.rules.leased_from_ns(sent_ns, self.host.local_ns());
+        {
+            let mut volatile = self.volatile.borrow_mut();
+            let primary_state = volatile.primary_state_in(epoch)?;
+            primary_state.record_grant(peer, from_ns + self.config.takeover_timeout.as_nanos() as u64);
+            primary_state.record_progress(peer, progress);
+        }
+
+        self.record_held_leases();
+        self.record_role();
+        self.changed.notify_waiters();
+        Some(())
     }
 }

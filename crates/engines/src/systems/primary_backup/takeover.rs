@@ -1,6 +1,7 @@
 //! Failover: the procedure by which a node becomes primary under each policy.
 
 use super::ReplicationPolicy;
+use super::backup_role::LeaseChange;
 use super::messages::{PeerRequest, PeerResponse};
 use super::node::PrimaryBackupNode;
 use super::primary_state::PrimaryState;
@@ -11,6 +12,40 @@ use schism_core::trace::HostId;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
+
+/// The number of heartbeat intervals by which each node's takeover follows that of the node before it.
+const HEARTBEATS_PER_RANK: u64 = 3;
+
+/// The outcome of a request for a lease.
+struct LeaseResponse {
+    peer: HostId,
+    /// The lease is measured from before the request is sent.
+    sent_ns: u64,
+    response: Option<PeerResponse>,
+}
+
+/// The grants that a node has collected from its peers.
+#[derive(Default)]
+struct Grants {
+    /// The expiry time of each peer's grant.
+    expiries_ns: Vec<(HostId, u64)>,
+    /// The newest state of any of these peers.
+    newest_state: Option<Replica>,
+}
+
+impl Grants {
+    fn add(&mut self, peer: HostId, until_ns: u64, state: Replica) {
+        self.expiries_ns.push((peer, until_ns));
+        if self.newest_state.as_ref().is_none_or(|newest| is_newer(&state, newest)) {
+            self.newest_state = Some(state);
+        }
+    }
+}
+
+fn is_newer(state: &Replica, other: &Replica) -> bool {
+    let recency = |state: &Replica| (state.progress.synced_epoch, state.progress.position.index);
+    recency(state) > recency(other)
+}
 
 impl PrimaryBackupNode {
     /// Periodically checks whether this node should become primary.
@@ -23,8 +58,10 @@ impl PrimaryBackupNode {
                 self.volatile.borrow_mut().last_heard_ns = now_ns;
             }
             last_ns = now_ns;
+
             // The lease may have expired.
             self.record_role();
+
             if self.should_take_over() {
                 match self.config.policy {
                     ReplicationPolicy::Synchronous | ReplicationPolicy::Asynchronous => self.take_over().await,
@@ -32,6 +69,7 @@ impl PrimaryBackupNode {
                 }
                 last_ns = self.host.local_ns();
             }
+
             self.host.sleep(self.next_check_delay()).await;
         }
     }
@@ -56,6 +94,7 @@ impl PrimaryBackupNode {
         if self.volatile.borrow().primary_state.is_some() {
             return false;
         }
+
         let is_first = self.config.nodes.first() == Some(&self.id());
         let promised = self.promised();
         let heard_ns = self.volatile.borrow().last_heard_ns;
@@ -65,12 +104,18 @@ impl PrimaryBackupNode {
             ReplicationPolicy::Asynchronous => heard_ns + self.config.takeover_timeout.as_nanos() as u64,
             ReplicationPolicy::Lease => self.next_grant_ns().max(heard_ns),
         };
-        // Nodes attempt to take over in a fixed order. The last primary goes first, because it may only have restarted.
-        let index_of = |node| self.config.nodes.iter().position(|other| *other == node).unwrap_or(0);
-        let nodes = self.config.nodes.len();
-        let rank = (index_of(self.id()) + nodes - index_of(promised.node)) % nodes;
-        let wait_ns = rank as u64 * 3 * self.config.heartbeat.as_nanos() as u64;
+
+        let wait_ns = self.takeover_rank(promised.node) * HEARTBEATS_PER_RANK * self.config.heartbeat.as_nanos() as u64;
         self.host.local_ns() >= silent_from_ns + wait_ns
+    }
+
+    /// Returns this node's place in the cyclic order in which nodes attempt to take over. The last primary goes first,
+    /// because it may only have restarted.
+    fn takeover_rank(&self, last_primary: HostId) -> u64 {
+        let nodes = &self.config.nodes;
+        let index_of = |node| nodes.iter().position(|other| *other == node).unwrap_or(0);
+        let rank = (index_of(self.id()) + nodes.len() - index_of(last_primary)) % nodes.len();
+        rank as u64
     }
 
     /// Returns a new epoch for this node.
@@ -83,40 +128,47 @@ impl PrimaryBackupNode {
     async fn take_over(self: &Rc<Self>) {
         let epoch = self.next_epoch();
         self.promise(epoch);
-        self.become_primary(epoch, None, &[]).await;
+        self.become_primary(epoch, Grants::default()).await;
     }
 
-    /// Becomes primary with `state`, or with the local state if `state` is `None`. Waits until the state is durable,
-    /// and gives up if a newer epoch has appeared in the meantime.
-    async fn become_primary(self: &Rc<Self>, epoch: Epoch, state: Option<Replica>, grants: &[(HostId, u64)]) {
-        {
-            let mut replica = self.replica.borrow_mut();
-            match state {
-                Some(state) => self.replace_state(&mut replica, state, epoch),
-                None => {
-                    replica.progress.synced_epoch = epoch;
-                    self.queue.push(replica.progress_change());
-                }
+    /// Starts the history of `epoch` with `peer_state` if that is newer than the local state.
+    fn sync_to_epoch(&self, epoch: Epoch, peer_state: Option<Replica>) {
+        let mut replica = self.replica.borrow_mut();
+        match peer_state {
+            Some(state) if is_newer(&state, &replica) => self.replace_state(&mut replica, state, epoch),
+            _ => {
+                replica.progress.synced_epoch = epoch;
+                self.queue.push(replica.progress_change());
             }
         }
-        if self.flushed().await.is_none() || self.promised() != epoch {
+    }
+
+    /// Becomes primary with the newest state of this node and its grantors. Waits until the state is durable,
+    /// and gives up if a newer epoch has appeared in the meantime.
+    async fn become_primary(self: &Rc<Self>, epoch: Epoch, grants: Grants) {
+        self.sync_to_epoch(epoch, grants.newest_state);
+        let is_durable = self.flushed().await.is_some();
+        if !is_durable || self.promised() != epoch {
             return;
         }
+
         let progress = self.replica.borrow().progress;
         let mut primary_state = PrimaryState::new(&progress, self.peers(), self.config.rules.compares_epochs());
-        grants
-            .iter()
-            .for_each(|(peer, until_ns)| primary_state.record_grant(*peer, *until_ns));
+        for (peer, until_ns) in grants.expiries_ns {
+            primary_state.record_grant(peer, until_ns);
+        }
         let leased_until_ns = primary_state.leased_until_ns();
         {
             let mut volatile = self.volatile.borrow_mut();
             volatile.primary = Some(self.id());
             volatile.primary_state = Some(primary_state);
         }
+
         // Record this node's own grant like any other.
-        self.record_lease_until(epoch, true, leased_until_ns);
+        self.record_lease_until(epoch, LeaseChange::Requested, leased_until_ns);
         self.record_held_leases();
         self.record_role();
+
         for peer in self.peers() {
             self.host.spawn(self.clone().replicate_to(peer, epoch));
         }
@@ -126,44 +178,59 @@ impl PrimaryBackupNode {
     /// has.
     async fn acquire_lease(self: &Rc<Self>) {
         let epoch = self.next_epoch();
-        let (response_tx, mut response_rx) = mpsc::unbounded_channel();
+        let mut responses = self.request_grants(epoch);
+
+        match self.collect_majority(&mut responses).await {
+            // This node may have granted a lease to another node in the meantime.
+            Some(grants) if self.can_grant(epoch) => {
+                self.promise(epoch);
+                self.become_primary(epoch, grants).await;
+            }
+            _ => self.abandon_acquire(epoch).await,
+        }
+    }
+
+    /// Asks every peer for a lease. The returned channel closes when all calls have ended.
+    fn request_grants(self: &Rc<Self>, epoch: Epoch) -> mpsc::UnboundedReceiver<LeaseResponse> {
+        let (response_tx, response_rx) = mpsc::unbounded_channel();
         for peer in self.peers() {
-            let (node, response_tx) = (self.clone(), response_tx.clone());
+            let node = self.clone();
+            let response_tx = response_tx.clone();
             self.host.spawn(async move {
-                // The lease is measured from before the request is sent.
                 let sent_ns = node.host.local_ns();
                 let response = node.call_peer(peer, &PeerRequest::Acquire { epoch }).await;
-                drop(response_tx.send((peer, sent_ns, response)));
+                let _ = response_tx.send(LeaseResponse {
+                    peer,
+                    sent_ns,
+                    response,
+                });
             });
         }
-        drop(response_tx);
+        response_rx
+    }
+
+    /// Waits until the grantors form a majority with this node. Returns `None` if the responses end before that.
+    async fn collect_majority(&self, responses: &mut mpsc::UnboundedReceiver<LeaseResponse>) -> Option<Grants> {
         let majority = self.config.nodes.len() / 2 + 1;
         let lease_ns = self.config.takeover_timeout.as_nanos() as u64;
-        let mut grants = Vec::new();
-        let recency = |state: &Replica| (state.progress.synced_epoch, state.progress.position.index);
-        let mut newest: Option<Replica> = None;
-        while let Some((peer, sent_ns, response)) = response_rx.recv().await {
+
+        let mut grants = Grants::default();
+        while let Some(LeaseResponse {
+            peer,
+            sent_ns,
+            response,
+        }) = responses.recv().await
+        {
             match response {
-                Some(PeerResponse::Granted(state)) => {
-                    if newest.as_ref().is_none_or(|newest| recency(&state) > recency(newest)) {
-                        newest = Some(state);
-                    }
-                    grants.push((peer, sent_ns + lease_ns));
-                }
+                Some(PeerResponse::Granted(state)) => grants.add(peer, sent_ns + lease_ns, state),
                 Some(PeerResponse::Refused(promised)) => self.volatile.borrow_mut().observe_epoch(promised),
                 _ => {}
             }
-            if grants.len() + 1 >= majority {
-                // This node may have granted a lease to another node in the meantime.
-                if !self.can_grant(epoch) {
-                    break;
-                }
-                self.promise(epoch);
-                let newest = newest.filter(|newest| recency(newest) > recency(&self.replica.borrow()));
-                return self.become_primary(epoch, newest, &grants).await;
+            if grants.expiries_ns.len() + 1 >= majority {
+                return Some(grants);
             }
         }
-        self.abandon_acquire(epoch).await;
+        None
     }
 
     /// Abandons an attempt to acquire the lease: releases the grants and backs off for a random time.
@@ -171,13 +238,10 @@ impl PrimaryBackupNode {
         // Use a new epoch next time, so that a delayed release from this attempt cannot cancel the next lease.
         self.volatile.borrow_mut().observe_epoch(epoch);
         self.broadcast_release(epoch);
+
         let random = self.host.with_rng(rand::Rng::next_u64);
-        self.host
-            .sleep(Duration::from_nanos(rng::scale_below(
-                random,
-                self.config.takeover_timeout.as_nanos() as u64,
-            )))
-            .await;
+        let backoff_ns = rng::scale_below(random, self.config.takeover_timeout.as_nanos() as u64);
+        self.host.sleep(Duration::from_nanos(backoff_ns)).await;
     }
 
     /// Asks every peer to cancel its lease grant for `epoch`.

@@ -22,43 +22,37 @@ impl QuorumNode {
     /// Serves a client's request.
     pub(crate) async fn serve(self: &Rc<Self>, request: ClientRequest) -> ClientReply {
         let command = request.command;
-        let refused = ClientReply::Refused { hint: None };
-        // Nothing has taken effect yet, because a claim alone changes no value.
         let Some(read) = self.query(&command).await else {
-            return refused;
+            // Nothing has taken effect yet, because a claim alone changes no value.
+            return ClientReply::Refused { hint: None };
         };
-        let key = command.op.key();
         if !read.is_claimed {
             return self.complete_claimed(&command, read.newest).await;
         }
+
         // Another coordinator can read the same version and also succeed, so compare-and-set is not linearizable in this
         // system.
         let (outcome, written) = command.op.evaluate(read.newest.and_then(|record| record.value));
-        let returned = match (written, read.newest) {
-            (Some(value), newest) => {
-                let counter = newest.map_or(0, |record| record.version.counter) + 1;
-                let record = VersionedValue {
-                    version: Version {
-                        counter,
-                        writer: command.request_id,
-                    },
-                    value,
-                };
-                if !self.store_at_majority(key, record).await {
-                    return ClientReply::Unknown;
-                }
-                Some(record)
+        if let Some(value) = written {
+            let counter = read.newest.map_or(0, |record| record.version.counter) + 1;
+            let version = Version {
+                counter,
+                writer: command.request_id,
+            };
+            return self
+                .store_and_acknowledge(&command, outcome, VersionedValue { version, value })
+                .await;
+        }
+
+        // Write back, so that a later read cannot return an older value.
+        let needs_repair = !read.is_stored && self.config.rules.awaits_repair;
+        if needs_repair && let Some(newest) = read.newest {
+            let is_stored = self.store_at_majority(command.op.key(), newest).await;
+            if !is_stored {
+                return ClientReply::Refused { hint: None };
             }
-            // Write back, so that a later read cannot return an older value.
-            (None, Some(newest)) if !read.is_stored && self.config.rules.awaits_repair => {
-                if !self.store_at_majority(key, newest).await {
-                    return refused;
-                }
-                Some(newest)
-            }
-            (None, newest) => newest,
-        };
-        self.acknowledge(&command, outcome, returned)
+        }
+        self.acknowledge(&command, outcome, read.newest)
     }
 
     /// Completes a command that an earlier attempt has claimed. If the earlier attempt's write is visible, stores that
@@ -67,25 +61,34 @@ impl QuorumNode {
         let Some(record) = newest.filter(|record| record.version.writer == command.request_id) else {
             return ClientReply::Unknown;
         };
-        if !self.store_at_majority(command.op.key(), record).await {
-            return ClientReply::Unknown;
-        }
+
         let outcome = if let Op::Cas { .. } = command.op {
             Response::Swapped
         } else {
             Response::Done
         };
+        self.store_and_acknowledge(command, outcome, record).await
+    }
+
+    /// Stores the write of `command` on a majority. If that fails, the outcome is unknown.
+    async fn store_and_acknowledge(
+        self: &Rc<Self>,
+        command: &Command,
+        outcome: Response,
+        record: VersionedValue,
+    ) -> ClientReply {
+        let is_stored = self.store_at_majority(command.op.key(), record).await;
+        if !is_stored {
+            return ClientReply::Unknown;
+        }
         self.acknowledge(command, outcome, Some(record))
     }
 
     /// Records the acknowledgement and the version that was read or written, and builds the reply.
     fn acknowledge(&self, command: &Command, outcome: Response, returned: Option<VersionedValue>) -> ClientReply {
         let key = command.op.key();
-        if let Some(VersionedValue {
-            version: Version { counter, writer },
-            ..
-        }) = returned
-        {
+        if let Some(record) = returned {
+            let Version { counter, writer } = record.version;
             self.host.record(EventKind::Version {
                 key,
                 counter,
@@ -93,6 +96,7 @@ impl QuorumNode {
                 returned: true,
             });
         }
+
         self.host.record_acknowledge(command.request_id, key, 0);
         ClientReply::Ok {
             outcome,
@@ -110,18 +114,22 @@ impl QuorumNode {
     fn broadcast(self: &Rc<Self>, message: ReplicaRequest) -> UnboundedReceiver<ReplicaResponse> {
         let (response_tx, response_rx) = mpsc::unbounded_channel();
         for peer in self.peers() {
-            let (node, response_tx, message) = (self.clone(), response_tx.clone(), message.clone());
+            let node = self.clone();
+            let response_tx = response_tx.clone();
+            let message = message.clone();
             self.host.spawn(async move {
-                node.call(peer, &message)
-                    .await
-                    .map(|response| response_tx.send(response))
+                if let Some(response) = node.call(peer, &message).await {
+                    // The receiver is gone once it has enough responses.
+                    let _ = response_tx.send(response);
+                }
             });
         }
+
         let node = self.clone();
         self.host.spawn(async move {
-            node.handle_peer_request(message)
-                .await
-                .map(|response| response_tx.send(response))
+            if let Some(response) = node.handle_peer_request(message).await {
+                let _ = response_tx.send(response);
+            }
         });
         response_rx
     }
@@ -129,32 +137,29 @@ impl QuorumNode {
     /// Queries the newest version of a command's key and, for a write, claims the command. Returns `None` if no
     /// majority responds.
     async fn query(self: &Rc<Self>, command: &Command) -> Option<QuorumRead> {
-        let (key, request_id) = (command.op.key(), command.request_id);
-        let claim = command.op.is_write().then(|| {
+        let key = command.op.key();
+        let claim = if command.op.is_write() {
+            let sequence = command.request_id.sequence;
             let attempt = self.host.with_rng(rand::Rng::next_u64);
-            (
-                request_id.session,
-                CommandClaim {
-                    sequence: request_id.sequence,
-                    attempt,
-                },
-            )
-        });
+            Some((command.request_id.session, CommandClaim { sequence, attempt }))
+        } else {
+            None
+        };
+
         let mut response_rx = self.broadcast(ReplicaRequest::Query { key, claim });
         let mut responses: Vec<QueryResult> = Vec::new();
         while let Some(response) = response_rx.recv().await {
             if let ReplicaResponse::Found(result) = response {
                 responses.push(result);
             }
-            let claimed = responses.iter().filter(|result| result.is_claimed).count();
-            let is_claim_impossible = responses.len() - claimed > self.config.nodes.len() - self.majority();
-            if claimed >= self.majority() || (is_claim_impossible && responses.len() >= self.majority()) {
+            if self.is_query_decided(&responses) {
                 break;
             }
         }
         if responses.len() < self.majority() {
             return None;
         }
+
         let newest = responses
             .iter()
             .filter_map(|result| result.record)
@@ -166,6 +171,15 @@ impl QuorumNode {
             is_stored: holders >= self.majority(),
             is_claimed: claimed >= self.majority(),
         })
+    }
+
+    /// Returns `true` if a majority has responded, and further responses cannot change whether the claim succeeds.
+    fn is_query_decided(&self, responses: &[QueryResult]) -> bool {
+        let claimed = responses.iter().filter(|result| result.is_claimed).count();
+        let outstanding = self.config.nodes.len() - responses.len();
+        let is_granted = claimed >= self.majority();
+        let is_impossible = claimed + outstanding < self.majority();
+        responses.len() >= self.majority() && (is_granted || is_impossible)
     }
 
     /// Stores a version of a key on a majority. Returns `false` if no majority responds.

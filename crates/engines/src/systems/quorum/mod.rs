@@ -74,13 +74,12 @@ impl QuorumCluster {
     pub fn with_rules(deployment: &Deployment, rules: QuorumRules) -> QuorumCluster {
         let nodes: Vec<HostId> = deployment.nodes().collect();
         let states = NodeStates::new(&nodes);
-        let (rpc_timeout, exchange_interval) = (deployment.takeover_after / 3, deployment.heartbeat * 2);
         QuorumCluster {
             config: Rc::new(QuorumConfig {
                 rules,
                 nodes,
-                rpc_timeout,
-                exchange_interval,
+                rpc_timeout: deployment.takeover_after / 3,
+                exchange_interval: deployment.heartbeat * 2,
             }),
             states,
         }

@@ -61,32 +61,36 @@ impl QuorumNode {
     /// Handles a message from a peer. The response is returned only after the state that it reports is durable. Returns
     /// `None` if the disk has failed.
     pub(crate) async fn handle_peer_request(&self, message: ReplicaRequest) -> Option<ReplicaResponse> {
-        let (response, accessed_key) = match message {
+        match message {
             ReplicaRequest::Query { key, claim } => {
-                let is_claimed = claim.is_none_or(|(session, claim)| self.claim(session, claim));
-                (
-                    ReplicaResponse::Found(QueryResult {
-                        record: self.replica.borrow().record(key),
-                        is_claimed,
-                    }),
-                    Some(key),
-                )
+                let is_claimed = match claim {
+                    Some((session, claim)) => self.claim(session, claim),
+                    None => true,
+                };
+                let record = self.replica.borrow().record(key);
+                self.flush_and_record(key).await?;
+                Some(ReplicaResponse::Found(QueryResult { record, is_claimed }))
             }
             ReplicaRequest::Store { key, record } => {
                 self.store(key, record);
-                (ReplicaResponse::Stored, Some(key))
+                self.flush_and_record(key).await?;
+                Some(ReplicaResponse::Stored)
             }
             ReplicaRequest::Exchange(records) => {
-                records.into_iter().for_each(|(key, record)| self.store(key, record));
-                (ReplicaResponse::AllRecords(self.replica.borrow().all_records()), None)
+                self.store_all(records);
+                let records = self.replica.borrow().all_records();
+                self.wait_until_durable().await?;
+                Some(ReplicaResponse::AllRecords(records))
             }
-        };
-        let version = accessed_key.map(|key| (key, self.version(key)));
+        }
+    }
+
+    /// Waits until the state is durable, and then records the version that `key` had before the wait.
+    async fn flush_and_record(&self, key: Key) -> Option<()> {
+        let version = self.version(key);
         self.wait_until_durable().await?;
-        version
-            .into_iter()
-            .for_each(|(key, version)| self.record_version(key, version));
-        Some(response)
+        self.record_version(key, version);
+        Some(())
     }
 
     /// Returns this node's version of a key, or version 0 if it has none.
@@ -134,6 +138,12 @@ impl QuorumNode {
         self.write(change);
     }
 
+    fn store_all(&self, records: Vec<(Key, VersionedValue)>) {
+        for (key, record) in records {
+            self.store(key, record);
+        }
+    }
+
     fn write(&self, change: Option<RowChange>) {
         if let Some(change) = change {
             self.queue.push(change);
@@ -147,6 +157,7 @@ impl QuorumNode {
         if self.durable.get() >= changes {
             return Some(());
         }
+
         if self.queue.flushed().await.is_err() {
             self.has_failed.set(true);
             self.failure.notify_one();
@@ -180,9 +191,10 @@ impl QuorumNode {
                 if self.has_failed.get() {
                     return;
                 }
+
                 let request = ReplicaRequest::Exchange(self.replica.borrow().all_records());
                 if let Some(ReplicaResponse::AllRecords(records)) = self.call(peer, &request).await {
-                    records.into_iter().for_each(|(key, record)| self.store(key, record));
+                    self.store_all(records);
                 }
             }
         }
@@ -196,9 +208,12 @@ impl node_supervisor::SupervisedNode for QuorumNode {
 
     async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
         if incoming.kind == MessageKind::Request {
-            return Some(encode(&self.serve(decode(&incoming.payload)?).await));
+            let reply = self.serve(decode(&incoming.payload)?).await;
+            return Some(encode(&reply));
         }
-        Some(encode(&self.handle_peer_request(decode(&incoming.payload)?).await?))
+
+        let response = self.handle_peer_request(decode(&incoming.payload)?).await?;
+        Some(encode(&response))
     }
 
     async fn wait_for_storage_failure(&self) {

@@ -100,8 +100,12 @@ impl RowBackedState for Replica {
         let mut replica = Replica::default();
         for (row, encoded) in rows {
             match row {
-                ReplicaRowKey::Key(key) => drop(replica.records.insert(*key, encoded.decode("key")?)),
-                ReplicaRowKey::Session(session) => drop(replica.claims.insert(*session, encoded.decode("session")?)),
+                ReplicaRowKey::Key(key) => {
+                    replica.records.insert(*key, encoded.decode("key")?);
+                }
+                ReplicaRowKey::Session(session) => {
+                    replica.claims.insert(*session, encoded.decode("session")?);
+                }
             }
         }
         Ok(replica)
@@ -140,11 +144,7 @@ impl Replica {
 
     /// Stores a version unless the replica has the same or a newer one. Returns the change to persist, if any.
     pub(crate) fn store(&mut self, key: Key, record: VersionedValue) -> Option<RowChange> {
-        if self
-            .records
-            .get(&key)
-            .is_some_and(|known| known.version >= record.version)
-        {
+        if self.record(key).is_some_and(|known| known.version >= record.version) {
             return None;
         }
         self.records.insert(key, record);
@@ -159,7 +159,11 @@ mod tests {
     #[test]
     fn claim_is_granted_to_first_attempt_only() {
         let mut replica = Replica::default();
-        let mut claim = |sequence, attempt| replica.claim(7, CommandClaim { sequence, attempt }).0;
+        let mut claim = |sequence, attempt| {
+            let (is_granted, _change) = replica.claim(7, CommandClaim { sequence, attempt });
+            is_granted
+        };
+
         assert!(claim(1, 100));
         assert!(claim(1, 100), "a duplicated message is granted again");
         assert!(!claim(1, 200), "a second attempt is rejected");
@@ -177,14 +181,15 @@ mod tests {
             },
             value,
         };
-        let (key, mut replica) = (Key(1), Replica::default());
+        let key = Key(1);
+        let mut replica = Replica::default();
+
         assert!(replica.store(key, record(2, 1, Some(21))).is_some());
         assert!(replica.store(key, record(1, 9, Some(19))).is_none());
         assert!(replica.store(key, record(2, 3, None)).is_some());
         assert!(replica.store(key, record(2, 1, Some(21))).is_none());
-        assert_eq!(
-            (replica.record(key), replica.values().len()),
-            (Some(record(2, 3, None)), 0)
-        );
+
+        assert_eq!(replica.record(key), Some(record(2, 3, None)));
+        assert!(replica.values().is_empty());
     }
 }

@@ -6,13 +6,12 @@ use super::ordered_channel::{ChannelEvent, OrderedChannels};
 use super::storage::{Change, Disk, Effects, Machine, OmniPaxos, PaxosEntry, PaxosStorage, Proposal, log_position};
 use crate::systems::engines::cluster_nodes::StateMachineSlot;
 use crate::systems::engines::node_event_loop::EngineDriver;
-use crate::systems::engines::peer_mailbox::{Mailbox, NetworkInput, OutgoingMessage, ResponseBatch};
+use crate::systems::engines::peer_mailbox::{Mailbox, MessageClass, NetworkInput, OutgoingMessage, ResponseBatch};
 use crate::systems::engines::pending_requests::{PendingProposals, PendingRequest};
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::messages::Message;
 use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
-use omnipaxos::{ClusterConfig, OmniPaxosConfig, ServerConfig};
 use schism_core::host::{Host, lock};
 use schism_core::kv::Command;
 use schism_core::trace::postcard_encoding::hash;
@@ -55,6 +54,7 @@ impl OmniPaxosDriver {
         let (disk, machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
         host.record(EventKind::Restored { upto: machine.applied });
         let promised = disk.vote.unwrap_or_default().promised;
+
         let queue =
             WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
         let log = PaxosStorage {
@@ -64,28 +64,23 @@ impl OmniPaxosDriver {
         };
         let machine = Arc::new(Mutex::new(machine));
         *slot.borrow_mut() = Some(machine.clone());
-        let config = OmniPaxosConfig {
-            cluster_config: ClusterConfig {
-                configuration_id: 1,
-                nodes: node_config.nodes.iter().map(|node| u64::from(node.0)).collect(),
-                ..ClusterConfig::default()
-            },
-            server_config: ServerConfig {
-                pid: u64::from(host.id().0),
-                election_tick_timeout: node_config.election_ticks,
-                resend_message_tick_timeout: node_config.resend_ticks,
-                ..ServerConfig::default()
-            },
-        };
-        let mut paxos = config.build(log.clone())?;
+
+        let mut paxos = node_config.library_config(host.id()).build(log.clone())?;
+
         // Start at a random point of the first round. Otherwise, the rounds of all nodes in all seeds would coincide,
         // and the time of a fault would determine how quickly it is detected.
-        (0..host.random_below(node_config.election_ticks)).for_each(|_| paxos.tick());
+        let elapsed_ticks = host.random_below(node_config.election_ticks);
+        for _ in 0..elapsed_ticks {
+            paxos.tick();
+        }
+
         // As on openraft, the first node wins the first election, so that a scenario has the same leader on both. Every
         // node starts with ballot number 1, and each call raises the number by one.
         if promised == Ballot::default() && node_config.nodes.first() == Some(&host.id()) {
-            (0..2).for_each(|_| paxos.try_become_leader());
+            paxos.try_become_leader();
+            paxos.try_become_leader();
         }
+
         Ok(OmniPaxosDriver {
             host: host.clone(),
             paxos,
@@ -113,7 +108,8 @@ impl OmniPaxosDriver {
     /// Records the promised ballot, which is now durable, and the node's role in that ballot.
     fn record_ballot_and_role(&mut self) {
         let ballot = self.paxos.get_promise();
-        let (term, leader) = (u64::from(ballot.n), HostId(ballot.pid as u16));
+        let term = u64::from(ballot.n);
+        let leader = HostId(ballot.pid as u16);
         if ballot != self.promised {
             self.promised = ballot;
             self.host.record(EventKind::Vote {
@@ -122,14 +118,17 @@ impl OmniPaxosDriver {
                 committed: false,
             });
         }
+
         let is_accepting = self
             .paxos
             .get_current_leader()
             .is_some_and(|(_, is_accepting)| is_accepting);
-        let role = match (leader == self.host.id(), is_accepting) {
-            (true, true) => Role::Leader,
-            (true, false) => Role::Candidate,
-            (false, _) => Role::Follower,
+        let role = if leader != self.host.id() {
+            Role::Follower
+        } else if is_accepting {
+            Role::Leader
+        } else {
+            Role::Candidate
         };
         if self.role != Some((role, term)) {
             self.role = Some((role, term));
@@ -142,6 +141,7 @@ impl OmniPaxosDriver {
         let mut machine = lock(&self.machine);
         let applied = machine.applied.map_or(0, |at| at.index);
         let decided = self.paxos.get_decided_idx() as u64;
+
         // Record every change, so that a checker can detect a decided index that moves backwards.
         if decided != self.decided {
             self.decided = decided;
@@ -152,33 +152,41 @@ impl OmniPaxosDriver {
         if decided <= applied {
             return;
         }
+
         let entries: Vec<PaxosEntry> = lock(&self.log.disk)
             .log
             .range(applied + 1..=decided)
-            .map(|(_, e)| *e)
+            .map(|(_, entry)| *entry)
             .collect();
         let mut effects = Effects::default();
         for entry in entries {
-            let Command { request_id, op } = entry.command;
-            let at = log_position(entry.index);
             let result = machine.apply(entry, DEFAULT_MAX_SESSIONS, &mut effects);
-            let payload = hash(&entry);
-            self.host.record(EventKind::ApplyEntry {
-                at,
-                payload,
-                command: Some(request_id),
-            });
-            if let Some(ApplyResult::Fresh(_)) = result {
-                self.host.record(EventKind::Apply {
-                    request_id,
-                    key: op.key(),
-                    entry: Some(at),
-                });
+            self.record_apply(&entry, result);
+            if let Some(result) = result {
+                self.completed.push((entry.command, result));
             }
-            self.completed.extend(result.map(|result| (entry.command, result)));
         }
+
         // Do not wait for this write: if it is lost, the entries are reapplied from the log.
         self.log.queue.push(Change::Apply(effects));
+    }
+
+    fn record_apply(&self, entry: &PaxosEntry, result: Option<ApplyResult>) {
+        let Command { request_id, op } = entry.command;
+        let at = log_position(entry.index);
+        self.host.record(EventKind::ApplyEntry {
+            at,
+            payload: hash(entry),
+            command: Some(request_id),
+        });
+
+        if let Some(ApplyResult::Fresh(_)) = result {
+            self.host.record(EventKind::Apply {
+                request_id,
+                key: op.key(),
+                entry: Some(at),
+            });
+        }
     }
 
     fn handle_channel_event(&mut self, event: ChannelEvent) {
@@ -189,21 +197,20 @@ impl OmniPaxosDriver {
     }
 }
 
-/// Returns the trace kind of `message` and whether it is a response.
-fn classify(message: &Message<Proposal>) -> (MessageKind, bool) {
+fn classify(message: &Message<Proposal>) -> MessageClass {
     match message {
         Message::BLE(message) => match message.msg {
-            HeartbeatMsg::Request(_) => (MessageKind::Heartbeat, false),
-            HeartbeatMsg::Reply(_) => (MessageKind::Heartbeat, true),
+            HeartbeatMsg::Request(_) => MessageClass::Request(MessageKind::Heartbeat),
+            HeartbeatMsg::Reply(_) => MessageClass::Response(MessageKind::Heartbeat),
         },
         Message::SequencePaxos(message) => match message.msg {
-            PaxosMsg::Prepare(_) => (MessageKind::Vote, false),
-            PaxosMsg::Promise(_) => (MessageKind::Vote, true),
+            PaxosMsg::Prepare(_) => MessageClass::Request(MessageKind::Vote),
+            PaxosMsg::Promise(_) => MessageClass::Response(MessageKind::Vote),
             PaxosMsg::AcceptSync(_) | PaxosMsg::AcceptDecide(_) | PaxosMsg::Decide(_) => {
-                (MessageKind::AppendEntries, false)
+                MessageClass::Request(MessageKind::AppendEntries)
             }
-            PaxosMsg::Accepted(_) | PaxosMsg::NotAccepted(_) => (MessageKind::AppendEntries, true),
-            _ => (MessageKind::Other, false),
+            PaxosMsg::Accepted(_) | PaxosMsg::NotAccepted(_) => MessageClass::Response(MessageKind::AppendEntries),
+            _ => MessageClass::Request(MessageKind::Other),
         },
     }
 }
@@ -212,10 +219,9 @@ impl EngineDriver for OmniPaxosDriver {
     fn handle_input(&mut self, input: NetworkInput) {
         // Ignore call completions: the channel resends unacknowledged messages.
         if let NetworkInput::Message { from, bytes } = input {
-            self.channels
-                .receive_frame(from, &bytes)
-                .into_iter()
-                .for_each(|event| self.handle_channel_event(event));
+            for event in self.channels.receive_frame(from, &bytes) {
+                self.handle_channel_event(event);
+            }
         }
     }
 
@@ -229,6 +235,7 @@ impl EngineDriver for OmniPaxosDriver {
         if !self.is_leader() {
             return request.reject(self.leader_hint());
         }
+
         match self.paxos.append(Proposal(request.command)) {
             Ok(()) => self.pending.insert(request),
             Err(_) => request.reject(self.leader_hint()),
@@ -238,42 +245,38 @@ impl EngineDriver for OmniPaxosDriver {
     async fn process_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
+
         // State must be durable before a message refers to it, and before a leader counts itself towards a decision.
         if self.log.needs_flush.take() {
             self.log.queue.flushed().await?;
         }
         self.record_ballot_and_role();
+
         let now_ns = self.host.local_ns();
-        let (overdue, reset_peers) = self.channels.poll_timeouts(now_ns);
-        reset_peers
-            .into_iter()
-            .for_each(|peer| self.paxos.reconnected(u64::from(peer.0)));
-        for (to, bytes) in overdue {
-            batch.send(
-                mailbox,
-                OutgoingMessage {
-                    to,
-                    kind: MessageKind::Other,
-                    is_response: false,
-                    bytes,
-                    fields: None,
-                },
-            );
+        let timeouts = self.channels.poll_timeouts(now_ns);
+        for peer in timeouts.reset_peers {
+            self.paxos.reconnected(u64::from(peer.0));
+        }
+
+        let mut send = |to, class, bytes| {
+            let message = OutgoingMessage {
+                to,
+                class,
+                bytes,
+                fields: None,
+            };
+            batch.send(mailbox, message);
+        };
+        for (to, bytes) in timeouts.overdue_frames {
+            send(to, MessageClass::Request(MessageKind::Other), bytes);
         }
         for message in messages {
-            let (to, (kind, is_response)) = (HostId(message.get_receiver() as u16), classify(&message));
+            let to = HostId(message.get_receiver() as u16);
+            let class = classify(&message);
             let bytes = self.channels.encode_frame(to, message, now_ns);
-            batch.send(
-                mailbox,
-                OutgoingMessage {
-                    to,
-                    kind,
-                    is_response,
-                    bytes,
-                    fields: None,
-                },
-            );
+            send(to, class, bytes);
         }
+
         self.apply();
         Ok(())
     }
@@ -283,6 +286,7 @@ impl EngineDriver for OmniPaxosDriver {
         for (command, applied) in std::mem::take(&mut self.completed) {
             self.pending.complete(&self.host, &command, applied, term);
         }
+
         if !self.is_leader() {
             // Another leader may still decide these commands.
             self.pending.abandon(PendingRequest::respond_indeterminate);

@@ -19,6 +19,7 @@ mod storage;
 use crate::systems::effective_timeouts;
 use crate::systems::engines::cluster_nodes::ClusterNodes;
 use driver::OmniPaxosDriver;
+use omnipaxos::{ClusterConfig, OmniPaxosConfig, ServerConfig};
 use schism_core::host::Host;
 use schism_core::kv::{Key, Value};
 use schism_core::systems::{
@@ -45,6 +46,25 @@ pub(crate) struct OmniPaxosNodeConfig {
     call_timeout: Duration,
 }
 
+impl OmniPaxosNodeConfig {
+    /// Returns the library's configuration for `node`.
+    fn library_config(&self, node: HostId) -> OmniPaxosConfig {
+        OmniPaxosConfig {
+            cluster_config: ClusterConfig {
+                configuration_id: 1,
+                nodes: self.nodes.iter().map(|node| u64::from(node.0)).collect(),
+                ..ClusterConfig::default()
+            },
+            server_config: ServerConfig {
+                pid: u64::from(node.0),
+                election_tick_timeout: self.election_ticks,
+                resend_message_tick_timeout: self.resend_ticks,
+                ..ServerConfig::default()
+            },
+        }
+    }
+}
+
 /// A cluster of OmniPaxos nodes.
 pub(crate) struct OmniPaxosCluster {
     config: Rc<OmniPaxosNodeConfig>,
@@ -58,6 +78,7 @@ impl OmniPaxosCluster {
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as u64;
         let (election_min, election_max) = deployment.election_timeout;
         let mean_follower_timeout = effective_timeouts::leader_lease(deployment) + (election_min + election_max) / 2;
+
         let config = OmniPaxosNodeConfig {
             nodes: deployment.nodes().collect(),
             tick,
@@ -98,10 +119,10 @@ impl Cluster for OmniPaxosCluster {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
-        let timing = (config.tick, config.call_timeout);
-        self.nodes.process(host, timing, move |host, slot| {
-            OmniPaxosDriver::start(&config, host, slot)
-        })
+        self.nodes
+            .process(host, config.tick, config.call_timeout, move |host, slot| {
+                OmniPaxosDriver::start(&config, host, slot)
+            })
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

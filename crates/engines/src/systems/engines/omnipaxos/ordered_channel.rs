@@ -24,17 +24,25 @@ const RESEND_TIMEOUT_NS: u64 = Duration::from_millis(150).as_nanos() as u64;
 const SESSION_TIMEOUT_NS: u64 = Duration::from_secs(1).as_nanos() as u64;
 /// The maximum number of messages resent to one peer at a time.
 const MAX_RESEND_BATCH: usize = 16;
+/// The sequence number of a heartbeat.
+const UNSEQUENCED: u64 = 0;
+
+/// An acknowledgement of all messages of a session up to a sequence number.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+struct Ack {
+    session: u64,
+    last_delivered: u64,
+}
 
 /// A message with its session and sequence number.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct SequencedMessage {
     /// The session ID, derived from the time at which the sender started the session.
     session: u64,
-    /// The sequence number, starting at 1. Heartbeats use 0.
+    /// The sequence number, starting at 1, or [`UNSEQUENCED`].
     number: u64,
-    /// An acknowledgement of the messages sent in the opposite direction: their session ID and the last sequence number
-    /// delivered.
-    ack: (u64, u64),
+    /// An acknowledgement of the messages sent in the opposite direction.
+    ack: Ack,
     message: Message<Proposal>,
 }
 
@@ -62,6 +70,44 @@ struct ReceiveState {
     out_of_order: BTreeMap<u64, Message<Proposal>>,
 }
 
+impl SendState {
+    /// Keeps `message` until it is acknowledged, and returns its sequence number.
+    fn track(&mut self, message: Message<Proposal>, now_ns: u64) -> u64 {
+        self.last_sent += 1;
+        let unacked = UnackedMessage {
+            message,
+            first_sent_ns: now_ns,
+            last_sent_ns: now_ns,
+        };
+        self.unacked.insert(self.last_sent, unacked);
+        self.last_sent
+    }
+
+    fn acknowledge(&mut self, ack: Ack) {
+        if ack.session == self.session {
+            self.unacked = self.unacked.split_off(&(ack.last_delivered + 1));
+        }
+    }
+}
+
+impl ReceiveState {
+    fn ack(&self) -> Ack {
+        Ack {
+            session: self.session,
+            last_delivered: self.last_delivered,
+        }
+    }
+}
+
+/// The work that has become due.
+#[derive(Default)]
+pub(crate) struct Timeouts {
+    /// The frames to resend, each with its destination.
+    pub overdue_frames: Vec<(HostId, Vec<u8>)>,
+    /// The peers whose sessions timed out.
+    pub reset_peers: Vec<HostId>,
+}
+
 /// An event produced by a received frame.
 pub(crate) enum ChannelEvent {
     /// The next message in order.
@@ -85,66 +131,49 @@ impl OrderedChannels {
             // Session IDs increase across restarts. Add 1 because 0 means that there is no session.
             out.session = now_ns + 1;
         }
-        let mut number = 0;
-        if let Message::SequencePaxos(_) = message {
-            out.last_sent += 1;
-            number = out.last_sent;
-            out.unacked.insert(
-                number,
-                UnackedMessage {
-                    message: message.clone(),
-                    first_sent_ns: now_ns,
-                    last_sent_ns: now_ns,
-                },
-            );
-        }
-        let session = out.session;
+
+        let number = match message {
+            Message::SequencePaxos(_) => out.track(message.clone(), now_ns),
+            Message::BLE(_) => UNSEQUENCED,
+        };
         encode(&SequencedMessage {
-            session,
+            session: out.session,
             number,
-            ack: self.ack_for(to),
+            ack: self.incoming.get(&to).map(ReceiveState::ack).unwrap_or_default(),
             message,
         })
     }
 
-    fn ack_for(&self, peer: HostId) -> (u64, u64) {
-        self.incoming
-            .get(&peer)
-            .map_or((0, 0), |from| (from.session, from.last_delivered))
-    }
-
     /// Decodes a frame from a peer and returns the events that can now be delivered, in order.
     pub(crate) fn receive_frame(&mut self, from: HostId, bytes: &[u8]) -> Vec<ChannelEvent> {
-        let Some(SequencedMessage {
-            session,
-            number,
-            ack,
-            message,
-        }) = decode(bytes)
-        else {
+        let Some(frame): Option<SequencedMessage> = decode(bytes) else {
             return Vec::new();
         };
-        if let Some(out) = self.outgoing.get_mut(&from).filter(|out| out.session == ack.0) {
-            out.unacked = out.unacked.split_off(&(ack.1 + 1));
+        if let Some(out) = self.outgoing.get_mut(&from) {
+            out.acknowledge(frame.ack);
         }
-        if number == 0 {
-            return vec![ChannelEvent::Message(message)];
+        if frame.number == UNSEQUENCED {
+            return vec![ChannelEvent::Message(frame.message)];
         }
+
         let incoming = self.incoming.entry(from).or_default();
         let mut events = Vec::new();
-        if session > incoming.session {
+        if frame.session > incoming.session {
             // The first session does not replace another, so nothing was lost.
             if incoming.session > 0 {
                 events.push(ChannelEvent::Lost(u64::from(from.0)));
             }
             *incoming = ReceiveState {
-                session,
+                session: frame.session,
                 ..ReceiveState::default()
             };
         }
-        if session == incoming.session && number > incoming.last_delivered {
-            incoming.out_of_order.insert(number, message);
+
+        let is_undelivered = frame.session == incoming.session && frame.number > incoming.last_delivered;
+        if is_undelivered {
+            incoming.out_of_order.insert(frame.number, frame.message);
         }
+
         while let Some(message) = incoming.out_of_order.remove(&(incoming.last_delivered + 1)) {
             incoming.last_delivered += 1;
             events.push(ChannelEvent::Message(message));
@@ -153,8 +182,8 @@ impl OrderedChannels {
     }
 
     /// Returns the frames to resend and the peers whose sessions timed out.
-    pub(crate) fn poll_timeouts(&mut self, now_ns: u64) -> (Vec<(HostId, Vec<u8>)>, Vec<HostId>) {
-        let (mut frames, mut reset_peers) = (Vec::new(), Vec::new());
+    pub(crate) fn poll_timeouts(&mut self, now_ns: u64) -> Timeouts {
+        let mut timeouts = Timeouts::default();
         for (to, out) in &mut self.outgoing {
             let Some((_, oldest)) = out.unacked.first_key_value() else {
                 continue;
@@ -164,32 +193,26 @@ impl OrderedChannels {
                     session: now_ns + 1,
                     ..SendState::default()
                 };
-                reset_peers.push(*to);
+                timeouts.reset_peers.push(*to);
                 continue;
             }
+
             let overdue = out
                 .unacked
                 .iter_mut()
                 .filter(|(_, unacked)| now_ns - unacked.last_sent_ns > RESEND_TIMEOUT_NS);
             for (number, unacked) in overdue.take(MAX_RESEND_BATCH) {
                 unacked.last_sent_ns = now_ns;
-                let ack = self
-                    .incoming
-                    .get(to)
-                    .map_or((0, 0), |from| (from.session, from.last_delivered));
-                let (session, number, message) = (out.session, *number, unacked.message.clone());
-                frames.push((
-                    *to,
-                    encode(&SequencedMessage {
-                        session,
-                        number,
-                        ack,
-                        message,
-                    }),
-                ));
+                let frame = SequencedMessage {
+                    session: out.session,
+                    number: *number,
+                    ack: self.incoming.get(to).map(ReceiveState::ack).unwrap_or_default(),
+                    message: unacked.message.clone(),
+                };
+                timeouts.overdue_frames.push((*to, encode(&frame)));
             }
         }
-        (frames, reset_peers)
+        timeouts
     }
 }
 
@@ -202,6 +225,8 @@ mod tests {
     const ONE: HostId = HostId(1);
     const TWO: HostId = HostId(2);
     const NONE: [u32; 0] = [];
+    /// The number that stands for [`ChannelEvent::Lost`].
+    const LOST: u32 = 0;
 
     fn message(n: u32) -> Message<Proposal> {
         let msg = PaxosMsg::PrepareReq(PrepareReq {
@@ -211,21 +236,23 @@ mod tests {
     }
 
     fn numbers(events: Vec<ChannelEvent>) -> Vec<u32> {
-        let number = |events| match events {
+        let number = |event| match event {
             ChannelEvent::Message(Message::SequencePaxos(PaxosMessage {
                 msg: PaxosMsg::PrepareReq(request),
                 ..
             })) => request.n.n,
             ChannelEvent::Message(_) => panic!("unexpected message"),
-            ChannelEvent::Lost(_) => 0,
+            ChannelEvent::Lost(_) => LOST,
         };
         events.into_iter().map(number).collect()
     }
 
     #[test]
     fn messages_are_delivered_once_and_in_order() {
-        let (mut two, mut one) = (OrderedChannels::default(), OrderedChannels::default());
+        let mut one = OrderedChannels::default();
+        let mut two = OrderedChannels::default();
         let frames: Vec<Vec<u8>> = (1..=3).map(|n| two.encode_frame(ONE, message(n), 7)).collect();
+
         assert_eq!(numbers(one.receive_frame(TWO, &frames[0])), [1]);
         assert_eq!(
             numbers(one.receive_frame(TWO, &frames[2])),
@@ -238,35 +265,44 @@ mod tests {
             NONE,
             "duplicates should be dropped"
         );
+
         // Any frame in the opposite direction acknowledges all three.
         let back = one.encode_frame(TWO, message(1), 9);
         two.receive_frame(ONE, &back);
-        assert!(two.poll_timeouts(7 + 2 * RESEND_TIMEOUT_NS).0.is_empty());
+        assert!(two.poll_timeouts(7 + 2 * RESEND_TIMEOUT_NS).overdue_frames.is_empty());
     }
 
     #[test]
     fn lost_message_is_resent_until_session_times_out() {
-        let (mut two, mut one) = (OrderedChannels::default(), OrderedChannels::default());
+        let mut one = OrderedChannels::default();
+        let mut two = OrderedChannels::default();
         let lost = two.encode_frame(ONE, message(1), 0);
         let held = two.encode_frame(ONE, message(2), 0);
         assert_eq!(numbers(one.receive_frame(TWO, &held)), NONE);
+
         assert!(
-            two.poll_timeouts(RESEND_TIMEOUT_NS).0.is_empty(),
+            two.poll_timeouts(RESEND_TIMEOUT_NS).overdue_frames.is_empty(),
             "nothing should be resent before the timeout"
         );
-        let (resent, reset_peers) = two.poll_timeouts(RESEND_TIMEOUT_NS + 1);
-        assert!(reset_peers.is_empty());
-        assert_eq!(resent.len(), 2);
-        assert_eq!(numbers(one.receive_frame(TWO, &resent[0].1)), [1, 2]);
-        let (resent, reset_peers) = two.poll_timeouts(SESSION_TIMEOUT_NS + 1);
-        assert!(
-            resent.is_empty() && reset_peers == [ONE],
+
+        let timeouts = two.poll_timeouts(RESEND_TIMEOUT_NS + 1);
+        assert!(timeouts.reset_peers.is_empty());
+        assert_eq!(timeouts.overdue_frames.len(), 2);
+        let (_, resent) = &timeouts.overdue_frames[0];
+        assert_eq!(numbers(one.receive_frame(TWO, resent)), [1, 2]);
+
+        let timeouts = two.poll_timeouts(SESSION_TIMEOUT_NS + 1);
+        assert!(timeouts.overdue_frames.is_empty());
+        assert_eq!(
+            timeouts.reset_peers,
+            [ONE],
             "the sender should be notified of the loss and start a new session"
         );
+
         let new = two.encode_frame(ONE, message(9), SESSION_TIMEOUT_NS + 2);
         assert_eq!(
             numbers(one.receive_frame(TWO, &new)),
-            [0, 9],
+            [LOST, 9],
             "the receiver should be notified of the loss"
         );
         assert_eq!(

@@ -150,6 +150,7 @@ impl Storage<Proposal> for PaxosStorage {
             .zip(entries)
             .map(|(index, Proposal(command))| PaxosEntry { index, command })
             .collect();
+
         lock(&self.disk)
             .log
             .extend(entries.iter().map(|entry| (entry.index, *entry)));
@@ -194,12 +195,10 @@ impl Storage<Proposal> for PaxosStorage {
         if to > self.len() || from > to {
             return Ok(Vec::new());
         }
+
         let disk = lock(&self.disk);
-        Ok(disk
-            .log
-            .range(from as u64 + 1..to as u64 + 1)
-            .map(|(_, entry)| Proposal(entry.command))
-            .collect())
+        let entries = disk.log.range(from as u64 + 1..to as u64 + 1);
+        Ok(entries.map(|(_, entry)| Proposal(entry.command)).collect())
     }
 
     fn get_log_len(&self) -> StorageResult<usize> {

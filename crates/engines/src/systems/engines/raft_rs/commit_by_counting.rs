@@ -11,19 +11,22 @@ use schism_kv::kv::DEFAULT_MAX_SESSIONS;
 
 /// Commits the entries that are on a majority but that raft-rs has not committed, and returns their results.
 pub(super) fn commit(replica: &mut Replica) -> Vec<Completion> {
-    let on_majority = replica.raw.raft.mut_prs().maximal_committed_index().0;
-    if !replica.is_leader() || on_majority <= replica.recorder.commit_index().max(replica.applied_index()) {
+    let (on_majority, _) = replica.raw.raft.mut_prs().maximal_committed_index();
+    let known_committed = replica.recorder.commit_index().max(replica.applied_index());
+    if !replica.is_leader() || on_majority <= known_committed {
         return Vec::new();
     }
-    let (first, term) = (replica.applied_index() + 1, replica.raw.raft.term);
+
+    let first = replica.applied_index() + 1;
+    let term = replica.raw.raft.term;
     let mut machine = lock(&replica.state.machine).clone();
     let mut completed = Vec::new();
     for (_, entry) in lock(&replica.state.disk).log.range(first..=on_majority) {
         replica.recorder.record_commit(entry.at);
-        let result = entry
-            .command()
-            .zip(machine.apply(entry.clone(), DEFAULT_MAX_SESSIONS, &mut Effects::default()));
-        completed.extend(result.map(|(command, result)| Completion::Command(command, result, term)));
+        let result = machine.apply(entry.clone(), DEFAULT_MAX_SESSIONS, &mut Effects::default());
+        if let (Some(command), Some(result)) = (entry.command(), result) {
+            completed.push(Completion::Command { command, result, term });
+        }
     }
     completed
 }

@@ -14,7 +14,6 @@ use schism_core::host::Host;
 use schism_core::kv::{Op, Response};
 use schism_core::systems::MembershipChange;
 use schism_core::systems::wire_codec::encode;
-use schism_core::trace::MessageKind;
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::write_queue::WriteQueue;
@@ -38,11 +37,9 @@ impl PendingReads {
     fn take_all(&mut self) -> Vec<PendingRequest> {
         let mut all = std::mem::take(&mut self.new);
         all.extend(std::mem::take(&mut self.unconfirmed).into_values());
-        all.extend(
-            std::mem::take(&mut self.confirmed)
-                .into_iter()
-                .map(|(_, request)| request),
-        );
+        for (_, request) in std::mem::take(&mut self.confirmed) {
+            all.push(request);
+        }
         all
     }
 }
@@ -73,6 +70,7 @@ impl RaftRsDriver {
         let (disk, mut machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
         let mut disk = (config.hooks.recover)(disk);
         config.bootstrap[&host.id()].load_or_create_incarnation(host, &database, &mut disk)?;
+
         let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes)
             .with_failure_policy(config.hooks.flush_failure_policy)
             .with_probe(durability_probe(host));
@@ -83,13 +81,14 @@ impl RaftRsDriver {
                 ..Effects::default()
             }));
         }
-        let (disk, machine) = (Arc::new(Mutex::new(disk)), Arc::new(Mutex::new(machine)));
+
         let state = RaftRsStorage {
-            disk,
-            machine,
+            disk: Arc::new(Mutex::new(disk)),
+            machine: Arc::new(Mutex::new(machine)),
             build_snapshot: config.hooks.snapshot,
         };
         *slot.borrow_mut() = Some(state.machine.clone());
+
         Ok(RaftRsDriver {
             host: host.clone(),
             config: config.clone(),
@@ -107,6 +106,7 @@ impl RaftRsDriver {
         if self.reads.new.is_empty() || !self.replica.is_leader() || !self.replica.raw.raft.commit_to_current_term() {
             return;
         }
+
         for request in std::mem::take(&mut self.reads.new) {
             self.reads.last_id += 1;
             self.replica.raw.read_index(encode(&self.reads.last_id));
@@ -117,18 +117,34 @@ impl RaftRsDriver {
 
     fn serve_reads(&mut self) {
         let applied = self.replica.applied_index();
-        let confirmed = std::mem::take(&mut self.reads.confirmed);
-        let (ready, waiting) = confirmed
-            .into_iter()
-            .partition::<Vec<_>, _>(|(index, _)| *index <= applied);
-        self.reads.confirmed = waiting;
-        ready.into_iter().for_each(|(_, request)| self.respond_to_read(request));
+        for (read_index, request) in std::mem::take(&mut self.reads.confirmed) {
+            if read_index <= applied {
+                self.respond_to_read(request);
+            } else {
+                self.reads.confirmed.push((read_index, request));
+            }
+        }
     }
 
     fn respond_to_read(&self, request: PendingRequest) {
-        let (value, term) = (self.replica.read_value(&request.command), self.replica.raw.raft.term);
+        let value = self.replica.read_value(&request.command);
+        let term = self.replica.raw.raft.term;
         let reply = acknowledge(&self.host, &request.command, Response::Value(value), term);
         request.respond(&reply);
+    }
+
+    /// Responds to the requests that only a leader can complete.
+    fn abandon_requests(&mut self) {
+        // In the paper, a client gets no response until its entry is applied, which can still happen.
+        if !self.config.hooks.follows_paper {
+            self.pending.abandon(self.config.hooks.on_deposed);
+        }
+        self.membership_changes.abandon();
+
+        let hint = self.replica.leader_hint();
+        for request in self.reads.take_all() {
+            request.reject(hint);
+        }
     }
 }
 
@@ -137,8 +153,8 @@ impl EngineDriver for RaftRsDriver {
 
     fn apply_election_fault(&mut self, fault: ElectionFault) {
         match fault {
-            // raft-rs ignores the request if the node is leader or cannot campaign.
             ElectionFault::Timeout if self.replica.is_joining() => {}
+            // raft-rs ignores the request if the node is leader or cannot campaign.
             ElectionFault::Timeout => drop(self.replica.raw.campaign()),
             ElectionFault::Transfer(successor) => self.replica.raw.transfer_leader(successor.0.into()),
         }
@@ -152,10 +168,7 @@ impl EngineDriver for RaftRsDriver {
                 peer,
                 kind,
                 has_response,
-            } => {
-                self.replica
-                    .report_call_result(peer, kind == MessageKind::InstallSnapshot, has_response);
-            }
+            } => self.replica.report_call_result(peer, kind, has_response),
         }
     }
 
@@ -164,20 +177,18 @@ impl EngineDriver for RaftRsDriver {
     }
 
     fn handle_request(&mut self, request: PendingRequest) {
-        let is_read = matches!(request.command.op, Op::Get { .. });
         if !self.replica.is_leader() {
             return request.reject(self.replica.leader_hint());
         }
-        if is_read {
-            return match self.config.hooks.confirms_reads {
-                true => self.reads.new.push(request),
-                false => self.respond_to_read(request),
-            };
-        }
-        match self.replica.propose(&request.command) {
-            Ok(()) => self.pending.insert(request),
-            // The entry was not appended, so the command cannot take effect.
-            Err(_) => request.reject(self.replica.leader_hint()),
+
+        match request.command.op {
+            Op::Get { .. } if self.config.hooks.confirms_reads => self.reads.new.push(request),
+            Op::Get { .. } => self.respond_to_read(request),
+            _ => match self.replica.propose(&request.command) {
+                Ok(()) => self.pending.insert(request),
+                // The entry was not appended, so the command cannot take effect.
+                Err(_) => request.reject(self.replica.leader_hint()),
+            },
         }
     }
 
@@ -198,30 +209,21 @@ impl EngineDriver for RaftRsDriver {
     fn respond_to_clients(&mut self) {
         for completion in std::mem::take(&mut self.completed) {
             match completion {
-                Completion::Command(command, applied, term) => {
-                    self.pending.complete(&self.host, &command, applied, term)
+                Completion::Command { command, result, term } => {
+                    self.pending.complete(&self.host, &command, result, term);
                 }
                 Completion::Read(state) => {
-                    let request = self.reads.unconfirmed.remove(&Replica::read_id(&state));
-                    self.reads
-                        .confirmed
-                        .extend(request.map(|request| (state.index, request)));
+                    if let Some(request) = self.reads.unconfirmed.remove(&Replica::read_id(&state)) {
+                        self.reads.confirmed.push((state.index, request));
+                    }
                 }
                 Completion::Members(id) => self.membership_changes.on_applied(&self.replica, id),
             }
         }
+
         self.serve_reads();
         if !self.replica.is_leader() {
-            // In the paper, a client gets no response until its entry is applied, which can still happen.
-            if !self.config.hooks.follows_paper {
-                self.pending.abandon(self.config.hooks.on_deposed);
-            }
-            self.membership_changes.abandon();
-            let hint = self.replica.leader_hint();
-            self.reads
-                .take_all()
-                .into_iter()
-                .for_each(|request| request.reject(hint));
+            self.abandon_requests();
         }
     }
 }

@@ -1,12 +1,11 @@
 //! The engine-independent [injected bugs](crate::systems::injected_bugs) for raft-rs. Each overrides one hook.
 
 use super::behaviour_overrides::RaftRsHooks;
-use super::storage::{Disk, Machine, RaftRs, Vote};
+use super::storage::{Disk, Machine, RaftRs, StoredSnapshot, Vote};
 use crate::systems::injected_bugs::Bug;
 use crate::systems::injected_bugs::buggy_database::open_or_empty;
-use schism_kv::kv::KvStore;
+use crate::systems::injected_bugs::lost_sessions::{forget_all_sessions, forget_session};
 use schism_kv::storage::write_queue::FlushFailurePolicy;
-use std::collections::BTreeMap;
 
 /// Discards the stored vote. The current term is reset to the term of the last log entry, because raft-rs requires the
 /// current term to be at least as high as every term in the log.
@@ -16,6 +15,12 @@ fn forget_vote(disk: Disk) -> Disk {
         candidate: 0,
     });
     Disk { vote, ..disk }
+}
+
+fn snapshot_without_sessions(machine: &Machine) -> Result<StoredSnapshot, postcard::Error> {
+    let mut machine = machine.clone();
+    forget_all_sessions(&mut machine.store);
+    machine.snapshot()
 }
 
 /// Returns the hooks of a node that has `bug`.
@@ -42,22 +47,11 @@ pub(crate) fn hooks_for(bug: Bug) -> RaftRsHooks {
             ..correct
         },
         Bug::SnapshotWithoutSessions => RaftRsHooks {
-            snapshot: |machine| {
-                let store = KvStore::from_parts(machine.store.values().clone(), BTreeMap::new());
-                Machine {
-                    store,
-                    ..machine.clone()
-                }
-                .snapshot()
-            },
+            snapshot: snapshot_without_sessions,
             ..correct
         },
         Bug::RetryAppliedAgain => RaftRsHooks {
-            before_apply: |machine, command| {
-                let mut sessions = machine.store.sessions().clone();
-                sessions.remove(&command.request_id.session);
-                machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
-            },
+            before_apply: |machine, command| forget_session(&mut machine.store, command.request_id.session),
             ..correct
         },
         Bug::ReadWithoutReadIndex => RaftRsHooks {

@@ -8,7 +8,7 @@ use crate::systems::engines::pending_requests::ResponseSender;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
 use schism_core::systems::wire_codec::encode;
 use schism_core::systems::{Members, ReconfigureResult};
-use schism_core::trace::HostSet;
+use schism_core::trace::{HostId, HostSet};
 
 /// A membership change in progress.
 struct PendingChange {
@@ -29,78 +29,52 @@ impl MembershipChanges {
     /// Proposes `members` as the new members. An entry is committed even if they are unchanged, because the commit
     /// proves that this node is still leader.
     pub(crate) fn propose(&mut self, replica: &mut Replica, members: Members, reply_to: ResponseSender) {
-        let Members { voters, learners } = members;
         if !replica.is_leader() || replica.raw.raft.has_pending_conf() {
-            return reply(
-                reply_to,
-                ReconfigureResult::Refused {
-                    hint: replica.leader_hint(),
-                },
-            );
+            return refuse(reply_to, replica.leader_hint());
         }
+
+        let voters = members.voters;
         let mut current: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
         current.sort_unstable();
+
         // raft-rs does not handle the removal of the leader (see `Replica::apply_membership_change`). Like TiKV, refuse
         // the change and transfer leadership instead.
         if !voters.contains(replica.host_id()) {
             let successor = current.into_iter().find(|node| voters.contains(host_id(*node)));
-            successor.into_iter().for_each(|node| replica.raw.transfer_leader(node));
-            return reply(
-                reply_to,
-                ReconfigureResult::Refused {
-                    hint: successor.map(host_id),
-                },
-            );
+            if let Some(successor) = successor {
+                replica.raw.transfer_leader(successor);
+            }
+            return refuse(reply_to, successor.map(host_id));
         }
+
         self.last_id += 1;
         current.extend(replica.raw.raft.prs().conf().learners());
-        let removed = current
-            .into_iter()
-            .filter(|node| !members.nodes().contains(host_id(*node)));
-        let added = voters.iter().map(|node| (u64::from(node.0), ConfChangeType::AddNode));
-        let demoted = learners
-            .iter()
-            .map(|node| (u64::from(node.0), ConfChangeType::AddLearnerNode));
-        let changes = added
-            .chain(demoted)
-            .chain(removed.map(|node| (node, ConfChangeType::RemoveNode)));
         let change = ConfChangeV2 {
             transition: ConfChangeTransition::Auto,
-            changes: changes
-                .map(|(node_id, change_type)| ConfChangeSingle {
-                    node_id,
-                    change_type,
-                    ..ConfChangeSingle::default()
-                })
-                .collect::<Vec<_>>()
-                .into(),
+            changes: changes_between(&current, members).into(),
             context: encode(&self.last_id).into(),
             ..ConfChangeV2::default()
         };
+
         match replica.raw.propose_conf_change(Vec::new(), change) {
-            Ok(()) => {
-                let id = self.last_id;
-                self.pending.push(PendingChange {
-                    id,
-                    voters,
-                    is_applied: false,
-                    reply_to,
-                });
-            }
-            Err(_) => reply(
+            Ok(()) => self.pending.push(PendingChange {
+                id: self.last_id,
+                voters,
+                is_applied: false,
                 reply_to,
-                ReconfigureResult::Refused {
-                    hint: replica.leader_hint(),
-                },
-            ),
+            }),
+            Err(_) => refuse(reply_to, replica.leader_hint()),
         }
     }
 
     /// Handles an applied configuration entry. `id` is `None` for the entry that leaves the joint configuration.
     pub(crate) fn on_applied(&mut self, replica: &Replica, id: Option<u64>) {
         for change in &mut self.pending {
-            change.is_applied |= id == Some(change.id);
+            if id == Some(change.id) {
+                change.is_applied = true;
+            }
         }
+
         let conf = replica.raw.raft.prs().conf().to_conf_state();
         let is_joint = !conf.voters_outgoing.is_empty();
         let voters: HostSet = conf.voters.iter().map(|node| host_id(*node)).collect();
@@ -112,10 +86,37 @@ impl MembershipChanges {
 
     /// Responds to all pending changes with an unknown outcome. Called when the node loses leadership.
     pub(crate) fn abandon(&mut self) {
-        self.pending
-            .drain(..)
-            .for_each(|change| reply(change.reply_to, ReconfigureResult::Unknown));
+        for change in self.pending.drain(..) {
+            reply(change.reply_to, ReconfigureResult::Unknown);
+        }
     }
+}
+
+/// Returns the steps that give each of the `target` members its role, and remove the other `current` nodes.
+fn changes_between(current: &[u64], target: Members) -> Vec<ConfChangeSingle> {
+    let change = |change_type, node_id| ConfChangeSingle {
+        node_id,
+        change_type,
+        ..ConfChangeSingle::default()
+    };
+
+    let mut changes = Vec::new();
+    for node in target.voters.iter() {
+        changes.push(change(ConfChangeType::AddNode, u64::from(node.0)));
+    }
+    for node in target.learners.iter() {
+        changes.push(change(ConfChangeType::AddLearnerNode, u64::from(node.0)));
+    }
+    for &node in current {
+        if !target.nodes().contains(host_id(node)) {
+            changes.push(change(ConfChangeType::RemoveNode, node));
+        }
+    }
+    changes
+}
+
+fn refuse(reply_to: ResponseSender, hint: Option<HostId>) {
+    reply(reply_to, ReconfigureResult::Refused { hint });
 }
 
 fn reply(reply_to: ResponseSender, response: ReconfigureResult) {

@@ -1,6 +1,7 @@
 //! Encodes, decodes, classifies and describes raft-rs messages.
 
 use super::trace_recorder::host_id;
+use crate::systems::engines::peer_mailbox::MessageClass;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, Message, MessageType};
 use schism_core::systems::wire_codec::{decode, encode};
@@ -12,12 +13,13 @@ pub(crate) type LeadersByTerm = BTreeMap<u64, HostId>;
 
 /// Encodes `message` together with the leaders that created its entries, which raft-rs does not track.
 pub(crate) fn encode_message(message: &Message, leaders: &LeadersByTerm) -> Vec<u8> {
-    let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.get_metadata().term);
-    let terms = message.entries.iter().map(|entry| entry.term).chain(snapshot);
+    let snapshot_term = message.snapshot.as_ref().map(|snapshot| snapshot.get_metadata().term);
+    let terms = message.entries.iter().map(|entry| entry.term).chain(snapshot_term);
     let mut entry_leaders: Vec<(u64, HostId)> = terms
         .filter_map(|term| leaders.get(&term).map(|leader| (term, *leader)))
         .collect();
     entry_leaders.dedup();
+
     let bytes = message
         .write_to_bytes()
         .expect("a raft-rs message should always be encodable");
@@ -37,16 +39,18 @@ pub(crate) fn is_heartbeat(message: &Message) -> bool {
 }
 
 /// Returns the trace kind of `message` and whether it is a response.
-pub(crate) fn classify(message: &Message) -> (MessageKind, bool) {
+pub(crate) fn classify(message: &Message) -> MessageClass {
+    use MessageClass::{Request, Response};
+
     match message.get_msg_type() {
-        MessageType::MsgAppend => (MessageKind::AppendEntries, false),
-        MessageType::MsgAppendResponse => (MessageKind::AppendEntries, true),
-        MessageType::MsgHeartbeat => (MessageKind::Heartbeat, false),
-        MessageType::MsgHeartbeatResponse => (MessageKind::Heartbeat, true),
-        MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => (MessageKind::Vote, false),
-        MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse => (MessageKind::Vote, true),
-        MessageType::MsgSnapshot => (MessageKind::InstallSnapshot, false),
-        _ => (MessageKind::Other, false),
+        MessageType::MsgAppend => Request(MessageKind::AppendEntries),
+        MessageType::MsgAppendResponse => Response(MessageKind::AppendEntries),
+        MessageType::MsgHeartbeat => Request(MessageKind::Heartbeat),
+        MessageType::MsgHeartbeatResponse => Response(MessageKind::Heartbeat),
+        MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => Request(MessageKind::Vote),
+        MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse => Response(MessageKind::Vote),
+        MessageType::MsgSnapshot => Request(MessageKind::InstallSnapshot),
+        _ => Request(MessageKind::Other),
     }
 }
 
@@ -68,6 +72,7 @@ pub(crate) fn fields_to_json(message: &Message) -> String {
             host_id(from)
         )
     };
+
     let fields = match message.get_msg_type() {
         MessageType::MsgRequestVote => vote(),
         MessageType::MsgRequestPreVote => vote() + r#","pre_vote":true"#,
@@ -94,5 +99,6 @@ pub(crate) fn fields_to_json(message: &Message) -> String {
         }
         _ => String::new(),
     };
+
     format!(r#"{{"term":{term}{fields}}}"#)
 }

@@ -29,7 +29,7 @@ mod storage;
 mod trace_recorder;
 
 use crate::systems::effective_timeouts;
-use crate::systems::engines::cluster_nodes::ClusterNodes;
+use crate::systems::engines::cluster_nodes::{ClusterNodes, StateMachineSlot};
 use crate::systems::engines::datagram_link::DatagramLink;
 use crate::systems::injected_bugs::Bug;
 use behaviour_overrides::RaftRsHooks;
@@ -46,6 +46,7 @@ use schism_kv::storage::bootstrap::BootstrapFlag;
 use schism_kv::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use storage::{Members, RaftRs};
@@ -61,8 +62,8 @@ pub(crate) struct RaftRsNodeConfig {
     tick: Duration,
     /// The leader lease in ticks, or 0 if there is none. raft-rs also uses it as the period of CheckQuorum.
     lease_ticks: usize,
-    /// The minimum and maximum election timeout, in ticks, excluding the lease.
-    election_ticks: (usize, usize),
+    /// The range of the election timeout, in ticks, excluding the lease.
+    election_ticks: Range<usize>,
     call_timeout: Duration,
     /// The number of applied entries between snapshots.
     snapshot_entries: u64,
@@ -74,13 +75,12 @@ pub(crate) struct RaftRsNodeConfig {
 impl RaftRsNodeConfig {
     /// Returns the library's configuration for a node that has applied the entries up to index `applied`.
     fn library_config(&self, node: HostId, applied: u64) -> raft::Config {
-        let (min_ticks, max_ticks) = self.election_ticks;
         let paper = raft::Config {
             id: u64::from(node.0),
             applied,
-            election_tick: min_ticks,
-            min_election_tick: self.lease_ticks + min_ticks,
-            max_election_tick: self.lease_ticks + max_ticks,
+            election_tick: self.election_ticks.start,
+            min_election_tick: self.lease_ticks + self.election_ticks.start,
+            max_election_tick: self.lease_ticks + self.election_ticks.end,
             heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
             // One entry per message. Otherwise, a leader's no-op would accompany its entries of earlier terms, and the
             // state of figure 8 (c) would not occur.
@@ -92,6 +92,7 @@ impl RaftRsNodeConfig {
         if self.hooks.follows_paper {
             return paper;
         }
+
         raft::Config {
             election_tick: self.lease_ticks,
             max_size_per_msg: 1 << 20,
@@ -117,24 +118,20 @@ impl RaftRsCluster {
 
     /// Creates a cluster in which each process chooses its election timeout only once.
     pub(crate) fn with_fixed_election_timeout(deployment: &Deployment) -> RaftRsCluster {
-        RaftRsCluster::with_hooks(
-            deployment,
-            RaftRsHooks {
-                has_fixed_election_timeout: true,
-                ..RaftRsHooks::default()
-            },
-        )
+        let hooks = RaftRsHooks {
+            has_fixed_election_timeout: true,
+            ..RaftRsHooks::default()
+        };
+        RaftRsCluster::with_hooks(deployment, hooks)
     }
 
     /// Creates a cluster that follows the Raft paper.
     pub(crate) fn following_paper(deployment: &Deployment) -> RaftRsCluster {
-        RaftRsCluster::with_hooks(
-            deployment,
-            RaftRsHooks {
-                follows_paper: true,
-                ..RaftRsHooks::default()
-            },
-        )
+        let hooks = RaftRsHooks {
+            follows_paper: true,
+            ..RaftRsHooks::default()
+        };
+        RaftRsCluster::with_hooks(deployment, hooks)
     }
 
     /// Creates a cluster that follows the Raft paper, except that its leaders commit by counting replicas.
@@ -161,9 +158,14 @@ impl RaftRsCluster {
         } else {
             effective_timeouts::leader_lease(deployment)
         };
+
         let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as usize;
-        let min_ticks = ticks(deployment.election_timeout.0);
+        let (election_min, election_max) = deployment.election_timeout;
+        let min_ticks = ticks(election_min);
+        // raft-rs rejects an empty range.
+        let max_ticks = ticks(election_max).max(min_ticks + 1);
+
         let initial_members = Members {
             voters: deployment.nodes().map(|node| u64::from(node.0)).collect(),
             ..Members::default()
@@ -176,8 +178,8 @@ impl RaftRsCluster {
                 .collect(),
             tick,
             lease_ticks: ticks(lease),
-            election_ticks: (min_ticks, ticks(deployment.election_timeout.1).max(min_ticks + 1)),
-            call_timeout: deployment.election_timeout.0,
+            election_ticks: min_ticks..max_ticks,
+            call_timeout: election_min,
             snapshot_entries: deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT),
             retained_entries: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
             hooks,
@@ -214,16 +216,17 @@ impl Cluster for RaftRsCluster {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
-        let timing = (config.tick, config.call_timeout);
+
         // The link outlives a restart after a storage failure, because its socket stays bound.
         let link = OnceCell::new();
-        self.nodes.process(host, timing, move |host, slot| {
-            let link = config
-                .hooks
-                .follows_paper
-                .then(|| link.get_or_init(|| DatagramLink::start(host)).clone());
-            RaftRsDriver::start(&config, host, slot, link)
-        })
+        let start = move |host: &Host, slot: &StateMachineSlot<RaftRs>| {
+            if config.hooks.follows_paper {
+                link.get_or_init(|| DatagramLink::start(host));
+            }
+            RaftRsDriver::start(&config, host, slot, link.get().cloned())
+        };
+        self.nodes
+            .process(host, self.config.tick, self.config.call_timeout, start)
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

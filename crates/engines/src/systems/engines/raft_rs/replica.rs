@@ -5,14 +5,14 @@ use super::RaftRsNodeConfig;
 use super::behaviour_overrides::RaftRsHooks;
 use super::message_codec::{self, LeadersByTerm};
 use super::storage::{
-    Change, Effects, EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, StoredSnapshot, Vote,
+    Change, Disk, Effects, EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, StoredSnapshot, Vote,
 };
 use super::trace_recorder::{TraceRecorder, host_id};
 use crate::systems::engines::datagram_link::DatagramLink;
-use crate::systems::engines::peer_mailbox::{Mailbox, OutgoingMessage, ResponseBatch};
+use crate::systems::engines::peer_mailbox::{Mailbox, MessageClass, OutgoingMessage, ResponseBatch};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType, Snapshot};
-use raft::{RawNode, ReadState, SnapshotStatus, StateRole};
+use raft::{INVALID_ID, RawNode, ReadState, Ready, SnapshotStatus, StateRole};
 use schism_core::host::{Host, lock};
 use schism_core::kv::{Command, Value};
 use schism_core::systems::wire_codec::{decode, encode};
@@ -21,13 +21,18 @@ use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS};
 use schism_kv::storage::bootstrap::Incarnation;
 use schism_kv::storage::write_queue::WriteQueue;
 use std::io;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// A result of the `Ready` loop that a request may be waiting for.
 pub(crate) enum Completion {
-    /// An applied command, with its result and term.
-    Command(Command, ApplyResult, u64),
+    /// An applied command.
+    Command {
+        command: Command,
+        result: ApplyResult,
+        term: u64,
+    },
     /// An applied membership change, with the ID assigned by its proposer.
     Members(Option<u64>),
     /// A confirmed read, which may be served once its index is applied.
@@ -47,17 +52,36 @@ pub(crate) struct Replica {
     tick: Duration,
     /// The number of ticks since the process started.
     ticks: usize,
-    /// The election timeout in ticks, preceded by the term, role and leader at the time it was chosen.
-    election_timeout: (ElectionState, usize),
-    /// The minimum and maximum election timeout, in ticks, including the leader lease.
-    election_ticks: (usize, usize),
+    /// The election timeout, in ticks.
+    timeout_ticks: usize,
+    /// The state for which `timeout_ticks` was chosen, or `None` before the first choice.
+    timeout_state: Option<ElectionState>,
+    /// The range of the election timeout, in ticks, including the leader lease.
+    election_ticks: Range<usize>,
     snapshot_entries: u64,
     retained_entries: u64,
     completed: Vec<Completion>,
 }
 
 /// The term, role and leader. raft-rs resets its election timeout whenever one of them changes.
-type ElectionState = (u64, StateRole, u64);
+#[derive(Clone, Copy, PartialEq)]
+struct ElectionState {
+    term: u64,
+    role: StateRole,
+    leader: u64,
+}
+
+/// Returns the leaders of all terms that occur in a node's recovered state.
+fn known_leaders(disk: &Disk, applied: Option<LogPosition>) -> LeadersByTerm {
+    let in_log = disk.log.values().map(|entry| entry.at);
+    let positions = in_log.chain(disk.purged).chain(snapshot_position(disk)).chain(applied);
+    positions.map(|at| (at.term, at.leader)).collect()
+}
+
+/// Returns the position of the last entry in the stored snapshot.
+fn snapshot_position(disk: &Disk) -> Option<LogPosition> {
+    disk.snapshot.as_ref()?.meta.upto
+}
 
 impl Replica {
     /// Starts raft-rs on a node's recovered state.
@@ -75,63 +99,69 @@ impl Replica {
         let config = node_config.library_config(host.id(), applied.map_or(0, |at| at.index));
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let raw = RawNode::new(&config, state.clone(), &logger)?;
-        let (leaders, last, vote) = {
-            let disk = lock(&state.disk);
-            let upto = disk.snapshot.as_ref().and_then(|snapshot| snapshot.meta.upto);
-            let known = disk
-                .log
-                .values()
-                .map(|entry| entry.at)
-                .chain(disk.purged)
-                .chain(upto)
-                .chain(applied);
-            (
-                known.map(|at| (at.term, at.leader)).collect(),
-                disk.last_position(),
-                disk.vote.unwrap_or_default(),
-            )
-        };
-        let recorder = TraceRecorder::new(host.clone(), vote.term, vote.candidate);
-        recorder.record_startup(&node_config.initial_members, last, applied);
-        let election_timeout = ((u64::MAX, StateRole::Follower, 0), 0);
-        let (host, hooks) = (host.clone(), node_config.hooks);
+
+        let disk = lock(&state.disk);
+        let leaders = known_leaders(&disk, applied);
+        let vote = disk.vote.unwrap_or_default();
+        let mut recorder = TraceRecorder::new(host.clone(), vote.term, vote.candidate);
+        recorder.record_startup(&node_config.initial_members, disk.last_position(), applied);
+        // Unlike the paper, raft-rs keeps its commit index across restarts.
+        if node_config.hooks.follows_paper
+            && let Some(committed) = disk.log.get(&raw.raft.raft_log.committed)
+        {
+            recorder.record_commit(committed.at);
+        }
+        drop(disk);
+
         let mut replica = Replica {
-            host,
+            host: host.clone(),
             raw,
             state,
             queue,
             link,
-            hooks,
+            hooks: node_config.hooks,
             leaders,
             recorder,
             tick: node_config.tick,
             ticks: 0,
-            election_timeout,
-            election_ticks: (config.min_election_tick, config.max_election_tick),
+            timeout_ticks: 0,
+            timeout_state: None,
+            election_ticks: config.min_election_tick..config.max_election_tick,
             snapshot_entries: node_config.snapshot_entries,
             retained_entries: node_config.retained_entries,
             completed: Vec::new(),
         };
-        // Unlike the paper, raft-rs keeps its commit index across restarts.
-        let committed = lock(&replica.state.disk)
-            .log
-            .get(&replica.raw.raft.raft_log.committed)
-            .map(|entry| entry.at);
-        if let Some(upto) = committed.filter(|_| hooks.follows_paper) {
-            replica.recorder.record_commit(upto);
-        }
-        // As on openraft, the first node starts the first election, so that a scenario has the same leader on both.
-        let is_first = node_config.initial_members.voters.first() == Some(&config.id);
-        if vote.term == 0 && hooks.follows_paper {
-            // In the paper, only a timeout starts an election, so the first node gets the shortest one.
-            let (min, max) = replica.election_ticks;
-            let late_ticks = max - 1 - replica.host.random_below((max - min).div_ceil(2) as u64) as usize;
-            replica.election_timeout = ((0, StateRole::Follower, 0), if is_first { min } else { late_ticks });
-        } else if vote.term == 0 && is_first && !replica.is_joining() {
-            replica.raw.campaign()?;
+        if vote.term == 0 {
+            replica.prepare_first_election(&node_config.initial_members)?;
         }
         replica.after_step();
         Ok(replica)
+    }
+
+    /// Makes the first of the `members` start the first election, as on openraft, so that a scenario has the same leader
+    /// on both.
+    fn prepare_first_election(&mut self, members: &Members) -> raft::Result<()> {
+        let is_first = members.voters.first() == Some(&self.raw.raft.id);
+
+        if self.hooks.follows_paper {
+            // In the paper, only a timeout starts an election, so the first node gets the shortest one. The others get
+            // one from the upper half of the range.
+            let half = self.election_ticks.len().div_ceil(2);
+            let late_ticks = self.election_ticks.end - 1 - self.host.random_below(half as u64) as usize;
+            self.timeout_ticks = if is_first {
+                self.election_ticks.start
+            } else {
+                late_ticks
+            };
+            self.timeout_state = Some(ElectionState {
+                term: 0,
+                role: StateRole::Follower,
+                leader: INVALID_ID,
+            });
+        } else if is_first && !self.is_joining() {
+            self.raw.campaign()?;
+        }
+        Ok(())
     }
 
     /// Returns the ID of this node's host.
@@ -150,29 +180,26 @@ impl Replica {
         lock(&self.state.disk).incarnation != Some(Incarnation::Founder)
     }
 
-    /// Handles a message while [`Replica::is_joining`]. Returns whether to pass it to raft-rs.
-    fn admit_while_joining(&mut self, message: &Message) -> bool {
-        match message.msg_type {
-            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote | MessageType::MsgTimeoutNow => false,
-            // Unlike a heartbeat, an append has the leader's own commit index.
-            MessageType::MsgAppend
-                if message.term >= self.raw.raft.term && self.raw.raft.raft_log.committed >= message.commit =>
-            {
-                // Here, a node keeps its ID, so it now takes the place of the founding member.
-                lock(&self.state.disk).incarnation = Some(Incarnation::Founder);
-                self.enqueue(Change::Incarnation(Incarnation::Founder));
-                true
-            }
-            _ => true,
+    /// Ends [`Replica::is_joining`] if `message` shows that this node has committed as much as the leader.
+    fn join_if_caught_up(&mut self, message: &Message) {
+        let raft = &self.raw.raft;
+        // Unlike a heartbeat, an append has the leader's own commit index.
+        let is_current_append = message.msg_type == MessageType::MsgAppend && message.term >= raft.term;
+
+        if is_current_append && raft.raft_log.committed >= message.commit {
+            // Here, a node keeps its ID, so it now takes the place of the founding member.
+            lock(&self.state.disk).incarnation = Some(Incarnation::Founder);
+            self.enqueue(Change::Incarnation(Incarnation::Founder));
         }
     }
 
     /// Returns the node to which a rejected client should be redirected. Returns `None` if this node has been removed
     /// from the cluster, because its last known leader may also have been removed.
     pub(crate) fn leader_hint(&self) -> Option<HostId> {
-        let (own_id, leader) = (self.raw.raft.id, self.raw.raft.leader_id);
-        let is_member = self.raw.raft.prs().get(own_id).is_some();
-        (is_member && leader != 0 && leader != own_id).then(|| host_id(leader))
+        let raft = &self.raw.raft;
+        let is_member = raft.prs().get(raft.id).is_some();
+        let knows_other_leader = raft.leader_id != INVALID_ID && raft.leader_id != raft.id;
+        (is_member && knows_other_leader).then(|| host_id(raft.leader_id))
     }
 
     /// Returns the index of the last applied entry.
@@ -185,20 +212,26 @@ impl Replica {
     /// # Panics
     /// Panics if the disk has lost entries that this node acknowledged, which raft-rs cannot handle.
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
-        if let Some(message) = message_codec::decode_message(bytes, &mut self.leaders) {
-            if self.is_joining() && !self.admit_while_joining(&message) {
-                return;
+        let Some(message) = message_codec::decode_message(bytes, &mut self.leaders) else {
+            return;
+        };
+        if self.is_joining() {
+            match message.msg_type {
+                MessageType::MsgRequestVote | MessageType::MsgRequestPreVote | MessageType::MsgTimeoutNow => return,
+                _ => self.join_if_caught_up(&message),
             }
-
-            let has_lost_entries = message.commit > self.raw.raft.raft_log.last_index();
-            assert!(
-                !has_lost_entries || !message_codec::is_heartbeat(&message),
-                "the local log has lost committed entry {}, which this node had acknowledged",
-                message.commit
-            );
-            let _ = self.raw.step(message);
-            self.after_step();
         }
+
+        let has_lost_entries =
+            message_codec::is_heartbeat(&message) && message.commit > self.raw.raft.raft_log.last_index();
+        assert!(
+            !has_lost_entries,
+            "the local log has lost committed entry {}, which this node had acknowledged",
+            message.commit
+        );
+
+        let _ = self.raw.step(message);
+        self.after_step();
     }
 
     /// Advances the clock by one tick.
@@ -211,43 +244,54 @@ impl Replica {
     }
 
     /// Reports the result of a call to `peer` to raft-rs.
-    pub(crate) fn report_call_result(&mut self, peer: HostId, is_snapshot: bool, has_response: bool) {
+    pub(crate) fn report_call_result(&mut self, peer: HostId, kind: MessageKind, has_response: bool) {
         let peer = u64::from(peer.0);
-        match (is_snapshot, has_response) {
-            (true, true) => self.raw.report_snapshot(peer, SnapshotStatus::Finish),
-            (true, false) => self.raw.report_snapshot(peer, SnapshotStatus::Failure),
-            (false, false) => self.raw.report_unreachable(peer),
-            (false, true) => {}
+        match kind {
+            MessageKind::InstallSnapshot if has_response => self.raw.report_snapshot(peer, SnapshotStatus::Finish),
+            MessageKind::InstallSnapshot => self.raw.report_snapshot(peer, SnapshotStatus::Failure),
+            _ if has_response => {}
+            _ => self.raw.report_unreachable(peer),
         }
     }
 
     /// Overrides the election timeout and records the role. Must be called after every step of raft-rs.
-    ///
-    /// raft-rs samples a timeout from its own unseeded generator whenever the term, role or leader changes
-    /// (`Raft::reset`). This method replaces that timeout with a sample from the host's seeded stream. Comparing
-    /// timeouts would not reliably detect a reset, because the generator may return the same value twice.
     pub(crate) fn after_step(&mut self) {
-        let raft = &mut self.raw.raft;
-        let key = (raft.term, raft.state, raft.leader_id);
-        if key != self.election_timeout.0 {
-            let (min, max) = self.election_ticks;
-            let is_first = self.election_timeout.1 == 0;
-            self.election_timeout.0 = key;
-            if is_first || !self.hooks.has_fixed_election_timeout {
-                self.election_timeout.1 = min + self.host.random_below((max - min) as u64) as usize;
-            }
-        }
-        raft.set_randomized_election_timeout(self.election_timeout.1);
-        // As on openraft, a node that knows no leader has no lease to wait for.
-        if raft.check_quorum && raft.leader_id == raft::INVALID_ID {
-            raft.election_elapsed = raft.election_elapsed.max(raft.election_timeout());
-        }
+        self.override_election_timeout();
+
+        let raft = &self.raw.raft;
         if raft.state == StateRole::Leader {
             self.leaders.insert(raft.term, self.host.id());
         }
         self.recorder.record_role(raft.state, raft.term);
         if self.hooks.follows_paper {
             self.recorder.record_election_timer(raft, self.ticks, self.tick);
+        }
+    }
+
+    /// raft-rs samples a timeout from its own unseeded generator whenever the term, role or leader changes
+    /// (`Raft::reset`). This method replaces that timeout with a sample from the host's seeded stream. Comparing
+    /// timeouts would not reliably detect a reset, because the generator may return the same value twice.
+    fn override_election_timeout(&mut self) {
+        let raft = &mut self.raw.raft;
+        let state = ElectionState {
+            term: raft.term,
+            role: raft.state,
+            leader: raft.leader_id,
+        };
+        let needs_sample = match self.timeout_state {
+            None => true,
+            Some(previous) => previous != state && !self.hooks.has_fixed_election_timeout,
+        };
+        if needs_sample {
+            let offset = self.host.random_below(self.election_ticks.len() as u64);
+            self.timeout_ticks = self.election_ticks.start + offset as usize;
+            self.timeout_state = Some(state);
+        }
+        raft.set_randomized_election_timeout(self.timeout_ticks);
+
+        // As on openraft, a node that knows no leader has no lease to wait for.
+        if raft.check_quorum && raft.leader_id == INVALID_ID {
+            raft.election_elapsed = raft.election_elapsed.max(raft.election_timeout());
         }
     }
 
@@ -267,43 +311,66 @@ impl Replica {
             if !self.hooks.follows_paper {
                 self.send_messages(std::mem::take(&mut messages), mailbox, batch);
             }
-            self.completed
-                .extend(ready.take_read_states().into_iter().map(Completion::Read));
-            if !ready.snapshot().is_empty() {
-                self.install_snapshot(ready.snapshot()).await?;
+            for read in ready.take_read_states() {
+                self.completed.push(Completion::Read(read));
             }
-            let committed = ready.take_committed_entries();
-            let (from, appended) = self.append(ready.take_entries());
-            let hard_state = ready
-                .hs()
-                .map(|hard_state| (hard_state.term, hard_state.vote, hard_state.commit));
-            if let Some((term, candidate, _)) = hard_state {
-                self.enqueue(Change::Vote(Vote { term, candidate }));
-                lock(&self.state.disk).vote = Some(Vote { term, candidate });
-            }
-            // Record the truncation before syncing: a power loss may keep the new entries, which replace the old ones.
-            from.into_iter().for_each(|from| self.recorder.record_truncate(from));
-            if ready.must_sync() {
-                self.sync().await?;
-            }
-            self.recorder.record_append(&appended);
-            self.record_votes(hard_state);
-            self.commit(hard_state.map(|(_, _, commit)| commit));
-            self.apply(committed);
+
+            self.persist(&mut ready).await?;
+            self.apply(ready.take_committed_entries());
             messages.extend(ready.take_persisted_messages());
             self.send_messages(messages, mailbox, batch);
+
             let mut light = self.raw.advance_append(ready);
-            self.commit(light.commit_index());
+            if let Some(index) = light.commit_index() {
+                self.commit(index);
+            }
             self.send_messages(light.take_messages(), mailbox, batch);
             self.apply(light.take_committed_entries());
             self.raw.advance_apply();
+
             self.after_step();
             self.compact().await?;
         }
+
         if self.hooks.follows_paper {
             self.recorder.record_progress(&self.raw.raft);
         }
         Ok(std::mem::take(&mut self.completed))
+    }
+
+    /// Stores the snapshot, entries, vote and commit index of `ready`, and records them in the trace.
+    async fn persist(&mut self, ready: &mut Ready) -> io::Result<()> {
+        if !ready.snapshot().is_empty() {
+            self.install_snapshot(ready.snapshot()).await?;
+        }
+
+        let entries = ready.take_entries();
+        let entries: Vec<StoredEntry> = entries.into_iter().map(|entry| self.to_stored_entry(entry)).collect();
+        let truncated_from = self.append(&entries);
+
+        let vote = ready.hs().map(|hard_state| Vote {
+            term: hard_state.term,
+            candidate: hard_state.vote,
+        });
+        if let Some(vote) = vote {
+            self.enqueue(Change::Vote(vote));
+            lock(&self.state.disk).vote = Some(vote);
+        }
+
+        // Record the truncation before syncing: a power loss may keep the new entries, which replace the old ones.
+        if let Some(from) = truncated_from {
+            self.recorder.record_truncate(from);
+        }
+        if ready.must_sync() {
+            self.sync().await?;
+        }
+
+        self.recorder.record_append(&entries);
+        self.record_votes(vote);
+        if let Some(hard_state) = ready.hs() {
+            self.commit(hard_state.commit);
+        }
+        Ok(())
     }
 
     /// Waits until all changes are durable.
@@ -324,81 +391,75 @@ impl Replica {
             // raft-rs broadcasts in the order of a hash map, which differs on 32-bit platforms such as WebAssembly.
             messages.sort_by_key(|message| message.to);
         }
+
         for message in messages {
-            let (kind, is_response) = message_codec::classify(&message);
-            let (to, bytes) = (
-                host_id(message.to),
-                message_codec::encode_message(&message, &self.leaders),
-            );
-            let fields = self
-                .host
-                .sim_state()
-                .describes_messages()
-                .then(|| message_codec::fields_to_json(&message));
-            let message = OutgoingMessage {
-                to,
-                kind,
-                is_response,
-                bytes,
-                fields,
-            };
+            let outgoing = self.to_outgoing(&message);
             let Some(link) = &self.link else {
-                batch.send(mailbox, message);
+                batch.send(mailbox, outgoing);
                 continue;
             };
-            link.send(message);
+
+            let is_snapshot = outgoing.class == MessageClass::Request(MessageKind::InstallSnapshot);
+            link.send(outgoing);
             // raft-rs sends nothing more until it is told the outcome. If the datagram is lost, the follower rejects
             // the next entry and is sent the snapshot again.
-            if kind == MessageKind::InstallSnapshot {
-                self.raw.report_snapshot(to.0.into(), SnapshotStatus::Finish);
+            if is_snapshot {
+                self.raw.report_snapshot(message.to, SnapshotStatus::Finish);
             }
+        }
+    }
+
+    fn to_outgoing(&self, message: &Message) -> OutgoingMessage {
+        let is_described = self.host.sim_state().describes_messages();
+        OutgoingMessage {
+            to: host_id(message.to),
+            class: message_codec::classify(message),
+            bytes: message_codec::encode_message(message, &self.leaders),
+            fields: is_described.then(|| message_codec::fields_to_json(message)),
         }
     }
 
     /// Records the node's vote and known leader once they are durable. A node that follows the paper records exactly
     /// its `votedFor`, which is [`HostId::WORLD`] until it votes.
-    fn record_votes(&mut self, hard_state: Option<(u64, u64, u64)>) {
-        if let Some((term, candidate, _)) =
-            hard_state.filter(|(_, candidate, _)| *candidate != 0 || self.hooks.follows_paper)
+    fn record_votes(&mut self, vote: Option<Vote>) {
+        if let Some(Vote { term, candidate }) = vote
+            && (candidate != INVALID_ID || self.hooks.follows_paper)
         {
-            self.recorder.record_vote(term, host_id(candidate), false);
+            self.recorder.record_vote(term, host_id(candidate));
         }
+
         let raft = &self.raw.raft;
-        if raft.leader_id != 0 && !self.hooks.follows_paper {
-            self.recorder.record_vote(raft.term, host_id(raft.leader_id), true);
+        if raft.leader_id != INVALID_ID && !self.hooks.follows_paper {
+            self.recorder.record_leader(raft.term, host_id(raft.leader_id));
         }
     }
 
-    /// Appends `entries`, replacing any conflicting suffix. Returns the truncation index, if any, and the stored
-    /// entries.
-    fn append(&mut self, entries: Vec<Entry>) -> (Option<u64>, Vec<StoredEntry>) {
-        let entries: Vec<StoredEntry> = entries.into_iter().map(|entry| self.to_stored_entry(entry)).collect();
-        let Some(first) = entries.first().map(|entry| entry.at.index) else {
-            return (None, entries);
-        };
+    /// Appends `entries`, replacing any conflicting suffix. Returns the index at which that suffix started.
+    fn append(&mut self, entries: &[StoredEntry]) -> Option<u64> {
+        let first = entries.first()?.at.index;
         let mut disk = lock(&self.state.disk);
-        let conflict = disk
-            .log
-            .last_key_value()
-            .is_some_and(|(last, _)| *last >= first)
-            .then_some(first);
-        if conflict.is_some() {
+
+        let has_conflict = disk.log.last_key_value().is_some_and(|(last, _)| *last >= first);
+        if has_conflict {
             disk.log.split_off(&first);
             self.enqueue(Change::Truncate(first));
         }
-        disk.log
-            .extend(entries.iter().map(|entry| (entry.at.index, entry.clone())));
-        self.enqueue(Change::Append(entries.clone()));
-        (conflict, entries)
+
+        for entry in entries {
+            disk.log.insert(entry.at.index, entry.clone());
+        }
+        self.enqueue(Change::Append(entries.to_vec()));
+        has_conflict.then_some(first)
+    }
+
+    /// Returns a log position with the leader of `term`, if that is known.
+    fn position(&self, term: u64, index: u64) -> LogPosition {
+        let leader = self.leaders.get(&term).copied().unwrap_or(HostId(0));
+        LogPosition { term, leader, index }
     }
 
     fn to_stored_entry(&self, entry: Entry) -> StoredEntry {
-        let leader = self.leaders.get(&entry.term).copied().unwrap_or(HostId(0));
-        let at = LogPosition {
-            term: entry.term,
-            leader,
-            index: entry.index,
-        };
+        let at = self.position(entry.term, entry.index);
         let kind = match entry.get_entry_type() {
             EntryType::EntryNormal => EntryKind::Normal,
             EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => EntryKind::Members,
@@ -412,11 +473,11 @@ impl Replica {
 
     /// Stores and records the commit index. The index need not be durable, because a leader serves no read until it has
     /// committed an entry in its own term.
-    fn commit(&mut self, index: Option<u64>) {
+    fn commit(&mut self, index: u64) {
         let mut disk = lock(&self.state.disk);
-        let Some(upto) = index.and_then(|index| disk.log.get(&index)).map(|entry| entry.at) else {
-            return;
-        };
+        let Some(entry) = disk.log.get(&index) else { return };
+        let upto = entry.at;
+
         disk.committed = Some(upto);
         self.enqueue(Change::Committed(Some(upto)));
         self.recorder.record_commit(upto);
@@ -426,44 +487,42 @@ impl Replica {
         if entries.is_empty() {
             return;
         }
+
         let mut effects = Effects::default();
         for entry in entries {
             let logged = lock(&self.state.disk).log.get(&entry.index).cloned();
             let stored = logged.unwrap_or_else(|| self.to_stored_entry(entry));
-            let applied = {
-                let mut machine = lock(&self.state.machine);
-                stored
-                    .command()
-                    .iter()
-                    .for_each(|command| (self.hooks.before_apply)(&mut machine, command));
-                machine.apply(stored.clone(), DEFAULT_MAX_SESSIONS, &mut effects)
-            };
-            self.recorder.record_apply(&stored, applied);
-            if let (Some(command), Some(applied)) = (stored.command(), applied) {
-                self.completed
-                    .push(Completion::Command(command, applied, stored.at.term));
-            }
-            if stored.kind == EntryKind::Members {
-                self.apply_membership_change(&stored, &mut effects);
-            }
+            self.apply_entry(&stored, &mut effects);
         }
+
         // Do not wait for this write: if it is lost, the entries are reapplied from the log.
         self.enqueue(Change::Apply(effects));
     }
 
+    fn apply_entry(&mut self, entry: &StoredEntry, effects: &mut Effects) {
+        let command = entry.command();
+        if let Some(command) = &command {
+            (self.hooks.before_apply)(&mut lock(&self.state.machine), command);
+        }
+        let result = lock(&self.state.machine).apply(entry.clone(), DEFAULT_MAX_SESSIONS, effects);
+        self.recorder.record_apply(entry, result);
+
+        if let (Some(command), Some(result)) = (command, result) {
+            let term = entry.at.term;
+            self.completed.push(Completion::Command { command, result, term });
+        }
+        if entry.kind == EntryKind::Members {
+            self.apply_membership_change(entry, effects);
+        }
+    }
+
     fn apply_membership_change(&mut self, entry: &StoredEntry, effects: &mut Effects) {
         let change = ConfChangeV2::parse_from_bytes(&entry.data).unwrap_or_default();
+
         // raft-rs rejects a change that is invalid in the current configuration. The membership then stays unchanged.
         if let Ok(conf) = self.raw.apply_conf_change(&change) {
             let members = Members::from(&conf);
-            let own_id = self.raw.raft.id;
-            // raft-rs leaves it to the application to make a removed leader step down.
-            let is_removed = !members.voters.contains(&own_id) && !members.outgoing.contains(&own_id);
-            if self.is_leader() && is_removed {
-                let term = self.raw.raft.term;
-                self.raw.raft.become_follower(term, raft::INVALID_ID);
-                self.after_step();
-            }
+            self.step_down_if_removed(&members);
             self.recorder.record_members(entry.at, &members);
 
             let mut machine = lock(&self.state.machine);
@@ -472,47 +531,52 @@ impl Replica {
             }
             machine.set_membership(members, effects);
         }
+
         self.completed.push(Completion::Members(decode(&change.context)));
+    }
+
+    /// raft-rs leaves it to the application to make a removed leader step down.
+    fn step_down_if_removed(&mut self, members: &Members) {
+        let own_id = self.raw.raft.id;
+        let is_removed = !members.voters.contains(&own_id) && !members.outgoing.contains(&own_id);
+        if self.is_leader() && is_removed {
+            let term = self.raw.raft.term;
+            self.raw.raft.become_follower(term, INVALID_ID);
+            self.after_step();
+        }
     }
 
     /// Replaces the entire state with a snapshot from a peer.
     async fn install_snapshot(&mut self, snapshot: &Snapshot) -> io::Result<()> {
-        let stored = {
-            let meta = snapshot.get_metadata();
-            let leader = self.leaders.get(&meta.term).copied().unwrap_or(HostId(0));
-            let upto = LogPosition {
-                term: meta.term,
-                leader,
-                index: meta.index,
-            };
-            let meta = SnapshotMetadata {
+        let meta = snapshot.get_metadata();
+        let upto = self.position(meta.term, meta.index);
+        let stored = StoredSnapshot {
+            meta: SnapshotMetadata {
                 upto: Some(upto),
                 members: meta.get_conf_state().into(),
-            };
-            StoredSnapshot {
-                meta,
-                data: snapshot.data.to_vec(),
-            }
+            },
+            data: snapshot.data.to_vec(),
         };
         let machine = stored.decode_state().map_err(io::Error::other)?;
-        let upto = stored
-            .meta
-            .upto
-            .expect("the snapshot position should have been set above");
+
         let has_later_entries = {
             let mut disk = lock(&self.state.disk);
             let has_later_entries = disk.log.keys().next_back().is_some_and(|last| *last > upto.index);
             disk.log.clear();
-            (disk.purged, disk.committed, disk.snapshot) = (Some(upto), Some(upto), Some(stored.clone()));
+            disk.purged = Some(upto);
+            disk.committed = Some(upto);
+            disk.snapshot = Some(stored.clone());
             has_later_entries
         };
         *lock(&self.state.machine) = machine.clone();
+
         self.enqueue(Change::Truncate(upto.index + 1));
         self.enqueue(Change::Purge(upto));
         self.enqueue(Change::Committed(Some(upto)));
         self.enqueue(Change::ReplaceState(Box::new(machine)));
         self.enqueue(Change::Snapshot(stored.clone()));
         self.queue.flushed().await?;
+
         if has_later_entries {
             self.recorder.record_truncate(upto.index + 1);
         }
@@ -523,45 +587,39 @@ impl Replica {
 
     /// Builds a snapshot and purges the log if enough entries have been applied since the last snapshot.
     async fn compact(&mut self) -> io::Result<()> {
-        let (snapshot_index, purged_index) = {
-            let disk = lock(&self.state.disk);
-            let upto = disk.snapshot.as_ref().and_then(|snapshot| snapshot.meta.upto);
-            (
-                upto.map_or(0, |upto| upto.index),
-                disk.purged.map_or(0, |purged| purged.index),
-            )
-        };
+        let snapshot_index = snapshot_position(&lock(&self.state.disk)).map_or(0, |upto| upto.index);
         if self.applied_index() < snapshot_index + self.snapshot_entries {
             return Ok(());
         }
+
         let stored = (self.hooks.snapshot)(&lock(&self.state.machine)).map_err(io::Error::other)?;
-        let purge_upto = stored
-            .meta
-            .upto
-            .map_or(0, |upto| upto.index)
-            .saturating_sub(self.retained_entries);
-        let purged = {
-            let mut disk = lock(&self.state.disk);
-            disk.snapshot = Some(stored.clone());
-            let purged = disk
-                .log
-                .get(&purge_upto)
-                .map(|entry| entry.at)
-                .filter(|at| at.index > purged_index);
-            if let Some(purged) = purged {
-                disk.log = disk.log.split_off(&(purge_upto + 1));
-                disk.purged = Some(purged);
-            }
-            purged
-        };
+        lock(&self.state.disk).snapshot = Some(stored.clone());
         self.enqueue(Change::Snapshot(stored.clone()));
-        purged
-            .into_iter()
-            .for_each(|purged| self.enqueue(Change::Purge(purged)));
+
+        let covered_index = stored.meta.upto.map_or(0, |upto| upto.index);
+        let purged = self.purge(covered_index.saturating_sub(self.retained_entries));
         self.queue.flushed().await?;
+
         self.recorder.record_snapshot_built(stored.meta.upto, &stored.data);
-        purged.into_iter().for_each(|purged| self.recorder.record_purge(purged));
+        if let Some(upto) = purged {
+            self.recorder.record_purge(upto);
+        }
         Ok(())
+    }
+
+    /// Removes the entries up to and including `index`. Returns the position of the last, if there were any.
+    fn purge(&mut self, index: u64) -> Option<LogPosition> {
+        let mut disk = lock(&self.state.disk);
+        let upto = disk.log.get(&index)?.at;
+        let purged_index = disk.purged.map_or(0, |purged| purged.index);
+        if upto.index <= purged_index {
+            return None;
+        }
+
+        disk.log = disk.log.split_off(&(index + 1));
+        disk.purged = Some(upto);
+        self.enqueue(Change::Purge(upto));
+        Some(upto)
     }
 
     /// Returns the value of `command`'s key in the local state machine.

@@ -57,9 +57,10 @@ pub(crate) struct StoredEntry {
 impl StoredEntry {
     /// Returns the client command in this entry, if any.
     pub(crate) fn command(&self) -> Option<Command> {
-        (self.kind == EntryKind::Normal && !self.data.is_empty())
-            .then(|| decode(&self.data))
-            .flatten()
+        if self.kind != EntryKind::Normal || self.data.is_empty() {
+            return None;
+        }
+        decode(&self.data)
     }
 
     /// Converts this entry to a raft-rs entry.
@@ -91,6 +92,12 @@ pub(crate) struct Members {
     pub learners_next: Vec<u64>,
     /// Whether the leader ends joint consensus automatically.
     pub auto_leave: bool,
+}
+
+impl Members {
+    fn contains(&self, node: u64) -> bool {
+        self.voters.contains(&node) || self.outgoing.contains(&node) || self.learners.contains(&node)
+    }
 }
 
 impl From<&ConfState> for Members {
@@ -187,10 +194,12 @@ pub(crate) fn to_raft_snapshot(stored: &StoredSnapshot) -> Snapshot {
         data: stored.data.clone().into(),
         ..Snapshot::default()
     };
+
     let meta = snapshot.mut_metadata();
     meta.set_conf_state((&stored.meta.members).into());
     if let Some(upto) = stored.meta.upto {
-        (meta.index, meta.term) = (upto.index, upto.term);
+        meta.index = upto.index;
+        meta.term = upto.term;
     }
     snapshot
 }
@@ -200,12 +209,16 @@ impl Storage for RaftRsStorage {
         let disk = lock(&self.disk);
         let mut hard_state = HardState::default();
         if let Some(vote) = disk.vote {
-            (hard_state.term, hard_state.vote) = (vote.term, vote.candidate);
+            hard_state.term = vote.term;
+            hard_state.vote = vote.candidate;
         }
+
         // Applied and purged entries are also known to be committed.
         let known = [disk.committed, disk.purged, lock(&self.machine).applied];
         hard_state.commit = known.into_iter().flatten().map(|at| at.index).max().unwrap_or(0);
-        Ok(RaftState::new(hard_state, (&lock(&self.machine).membership).into()))
+
+        let conf_state = ConfState::from(&lock(&self.machine).membership);
+        Ok(RaftState::new(hard_state, conf_state))
     }
 
     fn entries(
@@ -219,6 +232,7 @@ impl Storage for RaftRsStorage {
         if disk.purged.is_some_and(|purged| low <= purged.index) {
             return Err(StorageError::Compacted.into());
         }
+
         let mut entries: Vec<Entry> = disk
             .log
             .range(low..high)
@@ -253,26 +267,19 @@ impl Storage for RaftRsStorage {
     /// just joined therefore needs a newer snapshot, which an idle cluster would never build.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let is_usable = |stored: &StoredSnapshot| {
-            let (upto, members) = (stored.meta.upto.map_or(0, |upto| upto.index), &stored.meta.members);
-            let is_member = [&members.voters, &members.outgoing, &members.learners]
-                .iter()
-                .any(|set| set.contains(&to));
-            upto >= request_index.max(1) && is_member
+            let last_index = stored.meta.upto.map_or(0, |upto| upto.index);
+            last_index >= request_index.max(1) && stored.meta.members.contains(to)
         };
-        let latest = lock(&self.disk)
-            .snapshot
-            .as_ref()
-            .filter(|stored| is_usable(stored))
-            .map(to_raft_snapshot);
-        let build = || {
-            (self.build_snapshot)(&lock(&self.machine))
-                .ok()
-                .filter(is_usable)
-                .as_ref()
-                .map(to_raft_snapshot)
-        };
-        latest
-            .or_else(build)
-            .ok_or_else(|| StorageError::SnapshotTemporarilyUnavailable.into())
+
+        if let Some(latest) = &lock(&self.disk).snapshot
+            && is_usable(latest)
+        {
+            return Ok(to_raft_snapshot(latest));
+        }
+
+        match (self.build_snapshot)(&lock(&self.machine)) {
+            Ok(built) if is_usable(&built) => Ok(to_raft_snapshot(&built)),
+            _ => Err(StorageError::SnapshotTemporarilyUnavailable.into()),
+        }
     }
 }

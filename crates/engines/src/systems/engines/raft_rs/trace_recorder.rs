@@ -14,13 +14,28 @@ use std::time::Duration;
 pub(crate) struct TraceRecorder {
     host: Host,
     role: Option<(Role, u64)>,
-    /// The last recorded vote: the term, the candidate, and whether the candidate is known to be leader.
-    vote: (u64, HostId, bool),
+    /// The last recorded vote.
+    vote: RecordedVote,
     commit: u64,
     /// The tick at which the election timer expires, if it is running.
     election_deadline: Option<usize>,
     /// The `nextIndex` and `matchIndex` of each follower, while the node is leader.
-    progress: BTreeMap<u64, (u64, u64)>,
+    progress: BTreeMap<u64, FollowerProgress>,
+}
+
+/// A vote in the trace. Votes are compared in the order of these fields.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RecordedVote {
+    term: u64,
+    candidate: HostId,
+    /// Whether the candidate is known to be leader.
+    committed: bool,
+}
+
+#[derive(PartialEq, Eq)]
+struct FollowerProgress {
+    next_index: u64,
+    match_index: u64,
 }
 
 /// Converts a raft-rs node ID to a host ID.
@@ -34,7 +49,11 @@ impl TraceRecorder {
         TraceRecorder {
             host,
             role: None,
-            vote: (term, host_id(candidate), false),
+            vote: RecordedVote {
+                term,
+                candidate: host_id(candidate),
+                committed: false,
+            },
             commit: 0,
             election_deadline: None,
             progress: BTreeMap::new(),
@@ -49,14 +68,13 @@ impl TraceRecorder {
         applied: Option<LogPosition>,
     ) {
         // The initial configuration has no log entry, so record it at index 0.
-        self.record_members(
-            LogPosition {
-                term: 0,
-                leader: HostId(0),
-                index: 0,
-            },
-            initial_members,
-        );
+        let start = LogPosition {
+            term: 0,
+            leader: HostId(0),
+            index: 0,
+        };
+        self.record_members(start, initial_members);
+
         self.host.record(EventKind::FoundLog { last: log });
         self.host.record(EventKind::Restored { upto: applied });
     }
@@ -71,24 +89,39 @@ impl TraceRecorder {
         if self.role == Some((role, term)) {
             return;
         }
+
         self.role = Some((role, term));
         if role == Role::Leader {
-            self.record_vote(term, self.host.id(), true);
+            self.record_leader(term, self.host.id());
         }
         self.host.record_role(role, KeyScope::All, term);
     }
 
-    /// Records that a vote is durable or, if `committed` is set, that `candidate` is known to be leader. Either event
-    /// can start a new term on a raft-rs node. Does nothing unless `(term, candidate, committed)` is greater than the
-    /// last recorded vote.
-    pub(crate) fn record_vote(&mut self, term: u64, candidate: HostId, committed: bool) {
-        let vote = (term, candidate, committed);
+    /// Records that a vote for `candidate` is durable.
+    pub(crate) fn record_vote(&mut self, term: u64, candidate: HostId) {
+        self.record_if_greater(RecordedVote {
+            term,
+            candidate,
+            committed: false,
+        });
+    }
+
+    /// Records that `leader` is known to lead `term`. Like a vote, this can start a new term on a raft-rs node.
+    pub(crate) fn record_leader(&mut self, term: u64, leader: HostId) {
+        self.record_if_greater(RecordedVote {
+            term,
+            candidate: leader,
+            committed: true,
+        });
+    }
+
+    fn record_if_greater(&mut self, vote: RecordedVote) {
         if vote > self.vote {
             self.vote = vote;
             self.host.record(EventKind::Vote {
-                term,
-                candidate,
-                committed,
+                term: vote.term,
+                candidate: vote.candidate,
+                committed: vote.committed,
             });
         }
     }
@@ -98,33 +131,46 @@ impl TraceRecorder {
     pub(crate) fn record_election_timer(&mut self, raft: &Raft<RaftRsStorage>, ticks: usize, tick: Duration) {
         let remaining = raft.randomized_election_timeout().saturating_sub(raft.election_elapsed);
         // The timer of a node that has been removed from the cluster does not start an election.
-        let deadline = (raft.state != StateRole::Leader && raft.promotable()).then_some(ticks + remaining);
-        if std::mem::replace(&mut self.election_deadline, deadline) != deadline {
-            let after_ns = deadline.map(|_| remaining as u64 * tick.as_nanos() as u64);
-            self.host.record(EventKind::ElectionTimer { after_ns });
+        let is_running = raft.state != StateRole::Leader && raft.promotable();
+        let deadline = is_running.then_some(ticks + remaining);
+        if deadline == self.election_deadline {
+            return;
         }
+
+        self.election_deadline = deadline;
+        let after_ns = is_running.then(|| remaining as u64 * tick.as_nanos() as u64);
+        self.host.record(EventKind::ElectionTimer { after_ns });
     }
 
     /// Records each `nextIndex` and `matchIndex` of a leader that has changed.
     pub(crate) fn record_progress(&mut self, raft: &Raft<RaftRsStorage>) {
-        let followers = raft
-            .prs()
-            .iter()
-            .filter(|(node, _)| raft.state == StateRole::Leader && **node != raft.id);
+        if raft.state != StateRole::Leader {
+            self.progress.clear();
+            return;
+        }
+
         // Sort by node, because the order of raft-rs's hash map depends on the platform.
-        let current = followers
-            .map(|(node, progress)| (*node, (progress.next_idx, progress.matched)))
-            .collect();
-        let previous = std::mem::replace(&mut self.progress, current);
-        for (node, &(next_index, match_index)) in &self.progress {
-            if previous.get(node) != Some(&(next_index, match_index)) {
+        let mut current = BTreeMap::new();
+        for (&node, progress) in raft.prs().iter() {
+            if node != raft.id {
+                let progress = FollowerProgress {
+                    next_index: progress.next_idx,
+                    match_index: progress.matched,
+                };
+                current.insert(node, progress);
+            }
+        }
+
+        for (node, progress) in &current {
+            if self.progress.get(node) != Some(progress) {
                 self.host.record(EventKind::Progress {
                     follower: host_id(*node),
-                    next_index,
-                    match_index,
+                    next_index: progress.next_index,
+                    match_index: progress.match_index,
                 });
             }
         }
+        self.progress = current;
     }
 
     /// Returns the last recorded commit index.
@@ -160,30 +206,29 @@ impl TraceRecorder {
     /// Records that `entry` was applied.
     pub(crate) fn record_apply(&self, entry: &StoredEntry, applied: Option<ApplyResult>) {
         let command = entry.command();
-        let (at, request_id) = (entry.at, command.map(|command| command.request_id));
         self.host.record(EventKind::ApplyEntry {
-            at,
+            at: entry.at,
             payload: hash(entry),
-            command: request_id,
+            command: command.map(|command| command.request_id),
         });
+
         if let (Some(command), Some(ApplyResult::Fresh(_))) = (command, applied) {
             self.host.record(EventKind::Apply {
                 request_id: command.request_id,
                 key: command.op.key(),
-                entry: Some(at),
+                entry: Some(entry.at),
             });
         }
     }
 
     /// Records a new configuration. raft-rs adopts a configuration when its entry is applied, not when it is appended.
     pub(crate) fn record_members(&self, at: LogPosition, members: &Members) {
-        let set = |nodes: &[u64]| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
-        let (voters, joint, learners) = (set(&members.voters), set(&members.outgoing), set(&members.learners));
+        let hosts = |nodes: &[u64]| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
         self.host.record(EventKind::Members {
             at,
-            voters,
-            joint,
-            learners,
+            voters: hosts(&members.voters),
+            joint: hosts(&members.outgoing),
+            learners: hosts(&members.learners),
         });
     }
 

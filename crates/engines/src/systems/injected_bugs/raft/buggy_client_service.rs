@@ -6,7 +6,7 @@ use crate::systems::injected_bugs::raft::stale_caches::ValueCache;
 use openraft::ReadPolicy;
 use openraft::rt::WatchReceiver;
 use schism_core::host::{Host, lock};
-use schism_core::kv::{Command, Key, Op, Response};
+use schism_core::kv::{Command, Key, Op, Response, Value};
 use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::HostId;
@@ -23,6 +23,22 @@ use std::time::Duration;
 /// The lifetime of the cached leadership status, for [`Bug::StaleLeaderCache`].
 const LEADER_CACHE_TTL: Duration = Duration::from_secs(2);
 
+/// A node's cached knowledge of whether it is leader.
+#[derive(Clone, Copy, Default)]
+struct CachedLeadership {
+    /// The expiry time, on the local clock.
+    until_ns: u64,
+    /// The term, or `None` if this node is not leader.
+    term: Option<u64>,
+}
+
+/// The parts of a node's state that the bugs read directly.
+pub(crate) struct LocalState {
+    pub disk: Arc<Mutex<RaftPersistentState>>,
+    pub machine: Arc<Mutex<RaftAppliedState>>,
+    pub values: ValueCache,
+}
+
 /// A client request handler with an injected bug.
 pub(crate) struct BuggyService {
     inner: RaftClientService<BuggyStateMachine>,
@@ -36,9 +52,7 @@ pub(crate) struct BuggyService {
     /// The lease duration. After hearing from the current leader, a follower does not vote for another node for this
     /// long.
     lease: Duration,
-    /// The cached leadership status, as `(expiry, term)`. The expiry is in nanoseconds on the local clock. The term is
-    /// `None` if this node is not leader.
-    cached_leadership: Cell<(u64, Option<u64>)>,
+    cached_leadership: Cell<CachedLeadership>,
     bug: Bug,
 }
 
@@ -48,16 +62,10 @@ impl BuggyService {
         inner: RaftClientService<BuggyStateMachine>,
         host: Host,
         raft: Raft<BuggyStateMachine>,
-        (disk, machine, values): (
-            Arc<Mutex<RaftPersistentState>>,
-            Arc<Mutex<RaftAppliedState>>,
-            ValueCache,
-        ),
+        LocalState { disk, machine, values }: LocalState,
         config: &RaftClusterConfig,
         bug: Bug,
     ) -> BuggyService {
-        let lease = Duration::from_millis(config.config.election_timeout_max);
-        let (locks, cached_leadership) = Default::default();
         BuggyService {
             inner,
             host,
@@ -65,9 +73,9 @@ impl BuggyService {
             disk,
             machine,
             values,
-            locks,
-            lease,
-            cached_leadership,
+            locks: RefCell::default(),
+            lease: Duration::from_millis(config.config.election_timeout_max),
+            cached_leadership: Cell::default(),
             bug,
         }
     }
@@ -89,6 +97,7 @@ impl BuggyService {
         let key = command.op.key();
         let key_lock = self.locks.borrow_mut().entry(key).or_default().clone();
         let _guard = key_lock.lock().await;
+
         let op = match command.op {
             // Bug: after an election, the previous leader's writes may be logged but not yet applied.
             Op::Cas { expected, new, .. } if lock(&self.machine).store.get(key) == expected => {
@@ -97,6 +106,7 @@ impl BuggyService {
             op => op,
         };
         let reply = self.write(Command { op, ..command }).await;
+
         // An earlier attempt at this compare-and-set may have been proposed as an unconditional write. A retry then
         // gets the stored reply to that write, so convert the reply even if this attempt was not rewritten.
         if matches!(command.op, Op::Cas { .. }) {
@@ -107,55 +117,65 @@ impl BuggyService {
     }
 
     async fn write(&self, command: Command) -> ClientReply {
-        match command.op {
-            Op::Cas { key, expected, new } if self.bug == Bug::CasOutsideLog => {
-                let found = lock(&self.machine).store.get(key);
-                match self.leader_term() {
-                    Some(term) if found != expected => {
-                        return self.inner.acknowledge(&command, Response::Mismatch { found }, term);
-                    }
-                    _ => {}
-                }
-                let put = Command {
-                    op: Op::Put { key, value: new },
-                    ..command
-                };
-                to_cas_reply(self.inner.write(put).await)
+        match (self.bug, command.op) {
+            (Bug::CasOutsideLog, Op::Cas { key, expected, new }) => {
+                self.compare_then_put(command, key, expected, new).await
             }
-            Op::Cas { .. } if self.bug == Bug::UnknownCasAcknowledged => match self.inner.write(command).await {
-                ClientReply::Unknown => {
-                    let term = self.raft.metrics().borrow_watched().current_term;
-                    self.inner.acknowledge(&command, Response::Swapped, term)
-                }
+            (Bug::UnknownCasAcknowledged, Op::Cas { .. }) => match self.inner.write(command).await {
+                ClientReply::Unknown => self.inner.acknowledge(&command, Response::Swapped, self.current_term()),
                 known => known,
             },
-            Op::Put { .. } | Op::Delete { .. } if self.bug == Bug::AcknowledgedBeforeCommit => {
-                tokio::select! {
-                    biased;
-                    reply = self.inner.write(command) => reply,
-                    at = self.wait_for_append(command) => self.inner.acknowledge(&command, Response::Done, at.leader_id.term),
-                }
+            (Bug::AcknowledgedBeforeCommit, Op::Put { .. } | Op::Delete { .. }) => {
+                self.acknowledge_on_append(command).await
             }
-            Op::Put { .. } | Op::Delete { .. } if self.bug == Bug::AcknowledgedByIndex => {
-                tokio::select! {
-                    biased;
-                    // The correct service reports a replaced entry as `Unknown`, which this pattern ignores.
-                    reply @ (ClientReply::Ok { .. } | ClientReply::Refused { .. }) = self.inner.write(command) => reply,
-                    Some(term) = self.wait_for_index_applied(command) => self.inner.acknowledge(&command, Response::Done, term),
-                    else => ClientReply::Unknown,
-                }
-            }
-            _ if self.bug == Bug::RefusedAfterAppend => {
-                let result = self.raft.client_write(command).await;
-                match result.as_ref().err().and_then(|error| error.forward_to_leader()) {
-                    // Bug: the error for a discarded entry names the leader too.
-                    Some(forward) => ClientReply::Refused {
-                        hint: forward.leader_id.map(host_id),
-                    },
-                    None => self.inner.reply_to_write(&command, result),
-                }
-            }
+            (Bug::AcknowledgedByIndex, Op::Put { .. } | Op::Delete { .. }) => self.acknowledge_by_index(command).await,
+            (Bug::RefusedAfterAppend, _) => self.refuse_if_deposed(command).await,
             _ => self.inner.write(command).await,
+        }
+    }
+
+    /// Compares with the local state instead of in the log, and then proposes an unconditional write.
+    async fn compare_then_put(&self, command: Command, key: Key, expected: Option<Value>, new: Value) -> ClientReply {
+        let found = lock(&self.machine).store.get(key);
+        if let Some(term) = self.leader_term()
+            && found != expected
+        {
+            return self.inner.acknowledge(&command, Response::Mismatch { found }, term);
+        }
+
+        let put = Command {
+            op: Op::Put { key, value: new },
+            ..command
+        };
+        to_cas_reply(self.inner.write(put).await)
+    }
+
+    async fn acknowledge_on_append(&self, command: Command) -> ClientReply {
+        tokio::select! {
+            biased;
+            reply = self.inner.write(command) => reply,
+            at = self.wait_for_append(command) => self.inner.acknowledge(&command, Response::Done, at.leader_id.term),
+        }
+    }
+
+    async fn acknowledge_by_index(&self, command: Command) -> ClientReply {
+        tokio::select! {
+            biased;
+            // The correct service reports a replaced entry as `Unknown`, which this pattern ignores.
+            reply @ (ClientReply::Ok { .. } | ClientReply::Refused { .. }) = self.inner.write(command) => reply,
+            Some(term) = self.wait_for_index_applied(command) => self.inner.acknowledge(&command, Response::Done, term),
+            else => ClientReply::Unknown,
+        }
+    }
+
+    async fn refuse_if_deposed(&self, command: Command) -> ClientReply {
+        let result = self.raft.client_write(command).await;
+        match result.as_ref().err().and_then(|error| error.forward_to_leader()) {
+            // Bug: the error for a discarded entry names the leader too.
+            Some(forward) => ClientReply::Refused {
+                hint: forward.leader_id.map(host_id),
+            },
+            None => self.inner.reply_to_write(&command, result),
         }
     }
 
@@ -188,6 +208,10 @@ impl BuggyService {
         }
     }
 
+    fn current_term(&self) -> u64 {
+        self.raft.metrics().borrow_watched().current_term
+    }
+
     /// Returns the current term if this node believes that it is leader.
     fn leader_term(&self) -> Option<u64> {
         let metrics = self.raft.metrics();
@@ -196,55 +220,70 @@ impl BuggyService {
     }
 
     async fn read(&self, command: &Command, key: Key) -> ClientReply {
-        if self.bug == Bug::StaleLeaderCache {
-            return self.read_unconfirmed(self.cached_leader_term(), command, key);
+        match self.bug {
+            Bug::StaleLeaderCache => self.read_unconfirmed(self.cached_leader_term(), command, key),
+            Bug::ReadWithoutReadIndex => self.read_unconfirmed(self.leader_term(), command, key),
+            Bug::LeaseRead | Bug::LeaseFromAnswer => self.read_with_lease(command, key).await,
+            _ => self.read_confirmed(command, key).await,
         }
-        if self.bug == Bug::ReadWithoutReadIndex {
-            return self.read_unconfirmed(self.leader_term(), command, key);
-        }
-        let uses_lease = self.bug == Bug::LeaseRead || self.bug == Bug::LeaseFromAnswer;
+    }
+
+    /// Serves a read locally while the lease lasts. Otherwise, confirms leadership, which starts a new lease.
+    async fn read_with_lease(&self, command: &Command, key: Key) -> ClientReply {
         let requested_ns = self.host.local_ns();
-        let (until_ns, cached_term) = self.cached_leadership.get();
-        if uses_lease && requested_ns < until_ns && cached_term == self.leader_term() {
+        let cached = self.cached_leadership.get();
+        if requested_ns < cached.until_ns && cached.term == self.leader_term() {
             return self.inner.read_applied(command, key);
         }
+
         if let Err(hint) = self.confirm_leadership().await {
             return ClientReply::Refused { hint };
         }
-        if uses_lease {
+
+        let from_ns = if self.bug == Bug::LeaseFromAnswer {
             // Bug: the lease starts when the response arrives. The followers started their timers earlier, when they
             // received the request, so they can elect another leader before the lease expires.
-            let from_ns = if self.bug == Bug::LeaseFromAnswer {
-                self.host.local_ns()
-            } else {
-                requested_ns
-            };
-            self.cached_leadership
-                .set((from_ns + self.lease.as_nanos() as u64, self.leader_term()));
+            self.host.local_ns()
+        } else {
+            requested_ns
+        };
+        self.cached_leadership.set(CachedLeadership {
+            until_ns: from_ns + self.lease.as_nanos() as u64,
+            term: self.leader_term(),
+        });
+        self.inner.read_applied(command, key)
+    }
+
+    async fn read_confirmed(&self, command: &Command, key: Key) -> ClientReply {
+        if let Err(hint) = self.confirm_leadership().await {
+            return ClientReply::Refused { hint };
         }
-        match self.values.get(key) {
-            Some(value) if self.bug == Bug::ValueCacheKept => {
-                let term = self.raft.metrics().borrow_watched().current_term;
-                self.inner.acknowledge(command, Response::Value(value), term)
-            }
-            _ => self.inner.read_applied(command, key),
+
+        if self.bug == Bug::ValueCacheKept
+            && let Some(value) = self.values.get(key)
+        {
+            return self
+                .inner
+                .acknowledge(command, Response::Value(value), self.current_term());
         }
+        self.inner.read_applied(command, key)
     }
 
     /// Confirms leadership with a majority and waits for the read index to be applied, unless the injected bug skips a
     /// step. On failure, returns the leader hint as the error.
     async fn confirm_leadership(&self) -> Result<(), Option<HostId>> {
-        let (waits_for_apply, waits_for_noop) = (self.bug != Bug::ReadNotAwaited, self.bug != Bug::ReadBeforeNoop);
-        if waits_for_apply && waits_for_noop {
+        if !matches!(self.bug, Bug::ReadNotAwaited | Bug::ReadBeforeNoop) {
             return self.inner.confirm_leadership().await;
         }
+
         // Bug: at the start of its term, a leader may not know its predecessor's commit index.
         let committed = lock(&self.disk).committed;
         self.raft
             .get_read_log_id(ReadPolicy::ReadIndex)
             .await
             .map_err(|_| None)?;
-        if waits_for_apply {
+
+        if self.bug != Bug::ReadNotAwaited {
             self.raft
                 .wait(None)
                 .applied_index_at_least(committed.map(|committed| committed.index), "read")
@@ -257,13 +296,14 @@ impl BuggyService {
     /// Returns the cached leader term, which may be up to two seconds old.
     fn cached_leader_term(&self) -> Option<u64> {
         let now_ns = self.host.local_ns();
-        let (until_ns, cached_term) = self.cached_leadership.get();
-        if now_ns < until_ns {
-            return cached_term;
+        let cached = self.cached_leadership.get();
+        if now_ns < cached.until_ns {
+            return cached.term;
         }
+
         let term = self.leader_term();
-        self.cached_leadership
-            .set((now_ns + LEADER_CACHE_TTL.as_nanos() as u64, term));
+        let until_ns = now_ns + LEADER_CACHE_TTL.as_nanos() as u64;
+        self.cached_leadership.set(CachedLeadership { until_ns, term });
         term
     }
 

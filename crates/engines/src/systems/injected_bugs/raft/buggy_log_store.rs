@@ -87,6 +87,43 @@ impl BuggyLogStore {
         self.inner.save_vote(vote).await
     }
 
+    /// Saves `vote` in memory, and queues it for the disk only after a delay.
+    fn save_vote_later(&self, vote: Vote) {
+        lock(&self.disk).vote = Some(vote);
+
+        let host = self.host.clone();
+        let queue = self.queue.clone();
+        self.host.spawn(async move {
+            host.sleep(WRITEBACK_DELAY).await;
+            queue.push(RaftStateChange::Vote(vote));
+        });
+    }
+
+    async fn save_vote_with_timeout(&mut self, vote: &Vote) -> io::Result<()> {
+        // Bug: a timeout is treated as success, although the vote is only queued.
+        let host = self.host.clone();
+        tokio::select! {
+            biased;
+            saved = self.save_vote_and_wait(vote) => saved,
+            () = host.sleep(VOTE_FLUSH_TIMEOUT) => Ok(()),
+        }
+    }
+
+    /// Starts a flush, and invokes `callback` when it completes or times out.
+    fn flush_with_timeout(&self, callback: IOFlushed<TypeConfig>) {
+        let host = self.host.clone();
+        let queue = self.queue.clone();
+        self.host.spawn(async move {
+            // Bug: a timeout is treated as success.
+            let result = tokio::select! {
+                biased;
+                flushed = queue.flushed() => flushed,
+                () = host.sleep(APPEND_FLUSH_TIMEOUT) => Ok(()),
+            };
+            callback.io_completed(result);
+        });
+    }
+
     /// Returns `true` if the bug reports this append as durable before it is synced.
     fn skips_sync(&self, entries: &[Entry]) -> bool {
         let closes_segment = |entry: &Entry| entry.log_id.index % SEGMENT_ENTRIES == SEGMENT_ENTRIES - 1;
@@ -101,21 +138,20 @@ impl RaftLogReader<TypeConfig> for BuggyLogStore {
         range: RB,
     ) -> io::Result<Vec<Entry>> {
         let mut entries = read_contiguous(&mut self.inner, range).await?;
-        let is_recovering = self.is_recovering.load(Ordering::Relaxed);
-        if is_recovering && self.bug == Bug::AppendedMembersForgotten {
-            // Bug: these membership entries are hidden from openraft. In Raft, a membership entry takes effect as soon
-            // as it is appended, even if it is not known to be committed.
-            let changes = entries
-                .iter_mut()
-                .filter(|entry| matches!(entry.payload, EntryPayload::Membership(_)));
-            changes.for_each(|entry| entry.payload = EntryPayload::Blank);
+        if !self.is_recovering.load(Ordering::Relaxed) {
+            return Ok(entries);
         }
-        if is_recovering && self.bug == Bug::OldMembersDropped {
-            let committed = lock(&self.disk).committed;
-            entries
-                .iter_mut()
-                .filter(|entry| Some(entry.log_id) > committed)
-                .for_each(leave_joint);
+
+        let committed = lock(&self.disk).committed;
+        for entry in &mut entries {
+            let is_membership = matches!(entry.payload, EntryPayload::Membership(_));
+            match self.bug {
+                // Bug: the entry is hidden from openraft. In Raft, a membership entry takes effect as soon as it is
+                // appended, even if it is not known to be committed.
+                Bug::AppendedMembersForgotten if is_membership => entry.payload = EntryPayload::Blank,
+                Bug::OldMembersDropped if Some(entry.log_id) > committed => leave_joint(entry),
+                _ => {}
+            }
         }
         Ok(entries)
     }
@@ -126,12 +162,15 @@ impl RaftLogReader<TypeConfig> for BuggyLogStore {
         if self.bug != Bug::LogCacheKept {
             return Ok(entries);
         }
+
         let mut cache = lock(&self.cache);
-        // Bug: a truncated entry stays cached and hides its replacement.
-        Ok(entries
-            .into_iter()
-            .map(|entry| cache.entry(entry.log_id.index).or_insert(entry).clone())
-            .collect())
+        let mut cached_entries = Vec::with_capacity(entries.len());
+        for entry in entries {
+            // Bug: a truncated entry stays cached and hides its replacement.
+            let cached = cache.entry(entry.log_id.index).or_insert(entry);
+            cached_entries.push(cached.clone());
+        }
+        Ok(cached_entries)
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -152,24 +191,14 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         check_campaign(self.host.id(), *vote, &lock(&self.disk))?;
-        if self.bug == Bug::VoteNotSynced {
-            lock(&self.disk).vote = Some(*vote);
-            let (host, queue, vote) = (self.host.clone(), self.queue.clone(), *vote);
-            self.host.spawn(async move {
-                host.sleep(WRITEBACK_DELAY).await;
-                queue.push(RaftStateChange::Vote(vote));
-            });
-            return Ok(());
-        }
-        if self.bug != Bug::VoteTimeoutIgnored {
-            return self.save_vote_and_wait(vote).await;
-        }
-        // Bug: a timeout is treated as success, although the vote is only queued.
-        let host = self.host.clone();
-        tokio::select! {
-            biased;
-            saved = self.save_vote_and_wait(vote) => saved,
-            () = host.sleep(VOTE_FLUSH_TIMEOUT) => Ok(()),
+
+        match self.bug {
+            Bug::VoteNotSynced => {
+                self.save_vote_later(*vote);
+                Ok(())
+            }
+            Bug::VoteTimeoutIgnored => self.save_vote_with_timeout(vote).await,
+            _ => self.save_vote_and_wait(vote).await,
         }
     }
 
@@ -187,27 +216,21 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let skips_sync = self.skips_sync(&entries);
-        if !skips_sync && self.bug != Bug::FlushTimeoutIgnored {
+        let has_faulty_flush = self.skips_sync(&entries) || self.bug == Bug::FlushTimeoutIgnored;
+        if !has_faulty_flush {
             return self.inner.append(entries, callback).await;
         }
+
         self.queue.push(RaftStateChange::Append(entries.clone()));
         lock(&self.disk)
             .log
             .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        if !skips_sync {
-            let (host, queue) = (self.host.clone(), self.queue.clone());
-            self.host.spawn(async move {
-                // Bug: a timeout is treated as success.
-                let result = tokio::select! {
-                    biased;
-                    flushed = queue.flushed() => flushed,
-                    () = host.sleep(APPEND_FLUSH_TIMEOUT) => Ok(()),
-                };
-                callback.io_completed(result);
-            });
+
+        if self.bug == Bug::FlushTimeoutIgnored {
+            self.flush_with_timeout(callback);
             return Ok(());
         }
+
         // Bug: the entries are reported as durable before the flush completes, or without any flush.
         if self.bug == Bug::AcknowledgedBeforeSync {
             self.queue.flush(|_| ());
@@ -228,6 +251,7 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
         if self.bug != Bug::PurgePastSnapshot {
             return self.inner.purge(log_id).await;
         }
+
         let range = log_id.index..=log_id.index + EXTRA_PURGED_ENTRIES;
         let last = lock(&self.disk)
             .log

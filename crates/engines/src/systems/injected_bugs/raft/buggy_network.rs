@@ -1,7 +1,7 @@
 //! Injected bugs in message and vote handling.
 
 use crate::systems::injected_bugs::Bug;
-use crate::systems::injected_bugs::raft::invariant_guards::LostAckDetector;
+use crate::systems::injected_bugs::raft::invariant_guards::{LostAckDetector, log_ids};
 use futures_util::Stream;
 use openraft::base::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError};
@@ -20,6 +20,8 @@ use schism_kv::raft::messages::{Envelope, VoteCall};
 use schism_kv::raft::rpc_network::{HostNetworkFactory, PeerClient};
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{LogId, NodeId, RpcResult, Snapshot, TypeConfig, Vote};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -38,40 +40,42 @@ pub(crate) const REWRITING_BUGS: [Bug; 4] = [
 /// Rewrites an incoming RPC so that the correct implementation behaves as if it had `bug`. Returns `None` if the RPC
 /// cannot be decoded.
 pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftPersistentState>, bug: Bug) -> Option<RpcRequest> {
-    let payload = match incoming.kind {
-        MessageKind::AppendEntries if bug == Bug::TruncatedFrameAccepted => {
-            let mut envelope: Envelope<AppendEntriesRequest<TypeConfig>> = decode(&incoming.payload)?;
-            let rpc = &mut envelope.request;
-            rpc.entries.truncate(ENTRIES_PER_READ);
-            encode(&envelope)
+    let payload = match (bug, incoming.kind) {
+        (Bug::TruncatedFrameAccepted, MessageKind::AppendEntries) => {
+            edit_request(&incoming, |append: &mut AppendEntriesRequest<TypeConfig>| {
+                append.entries.truncate(ENTRIES_PER_READ);
+            })?
         }
-        MessageKind::AppendEntries if bug == Bug::CommitPastMatch => {
-            let mut envelope: Envelope<AppendEntriesRequest<TypeConfig>> = decode(&incoming.payload)?;
-            let rpc = &mut envelope.request;
-            if rpc.entries.is_empty() {
-                rpc.prev_log_id = assumed_match(rpc, &lock(disk));
-            }
-            encode(&envelope)
+        (Bug::CommitPastMatch, MessageKind::AppendEntries) => {
+            edit_request(&incoming, |append: &mut AppendEntriesRequest<TypeConfig>| {
+                if append.entries.is_empty() {
+                    append.prev_log_id = assumed_match(append, &lock(disk));
+                }
+            })?
         }
+
         // Bug: the candidate's log always appears up to date (Raft paper, section 5.4.1).
-        MessageKind::Vote if bug == Bug::VoteIgnoresLog => {
-            let mut envelope: Envelope<VoteCall> = decode(&incoming.payload)?;
-            let rpc = &mut envelope.request;
-            rpc.request.last_log_id = Some(LogId::new(rpc.request.vote.leader_id, u64::MAX));
-            encode(&envelope)
-        }
+        (Bug::VoteIgnoresLog, MessageKind::Vote) => edit_request(&incoming, |call: &mut VoteCall| {
+            call.request.last_log_id = Some(LogId::new(call.request.vote.leader_id, u64::MAX));
+        })?,
         // Bug: the candidate's last entry is relabelled with the term of the election, so the voter never rejects the
         // log because of an old term.
-        MessageKind::Vote if bug == Bug::VoteComparesLength => {
-            let mut envelope: Envelope<VoteCall> = decode(&incoming.payload)?;
-            let rpc = &mut envelope.request;
-            let leader = rpc.request.vote.leader_id;
-            rpc.request.last_log_id = rpc.request.last_log_id.map(|last| LogId::new(leader, last.index));
-            encode(&envelope)
-        }
+        (Bug::VoteComparesLength, MessageKind::Vote) => edit_request(&incoming, |call: &mut VoteCall| {
+            if let Some(last) = &mut call.request.last_log_id {
+                last.leader_id = call.request.vote.leader_id;
+            }
+        })?,
+
         _ => return Some(incoming),
     };
     Some(RpcRequest { payload, ..incoming })
+}
+
+/// Returns the payload of `incoming` after `edit` has changed its request, or `None` if that cannot be decoded.
+fn edit_request<R: Serialize + DeserializeOwned>(incoming: &RpcRequest, edit: impl FnOnce(&mut R)) -> Option<Vec<u8>> {
+    let mut envelope: Envelope<R> = decode(&incoming.payload)?;
+    edit(&mut envelope.request);
+    Some(encode(&envelope))
 }
 
 /// Returns the last entry that a follower with [`Bug::CommitPastMatch`] assumes to match the leader's log after a
@@ -79,9 +83,11 @@ pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftPersistentState
 fn assumed_match(heartbeat: &AppendEntriesRequest<TypeConfig>, disk: &RaftPersistentState) -> Option<LogId> {
     let local_id = |index: u64| disk.log.get(&index).map(|entry| entry.log_id);
     let prev_log_id = heartbeat.prev_log_id;
-    if prev_log_id.is_some_and(|prev_log_id| local_id(prev_log_id.index).or(disk.purged) != Some(prev_log_id)) {
+    let has_conflict = prev_log_id.is_some_and(|prev| local_id(prev.index).or(disk.purged) != Some(prev));
+    if has_conflict {
         return prev_log_id;
     }
+
     // Bug: the heartbeat says nothing about the entries after `prev_log_id`.
     let end = disk.last_position()?.index.min(heartbeat.leader_commit?.index);
     if prev_log_id.is_some_and(|prev_log_id| prev_log_id.index >= end) {
@@ -146,20 +152,21 @@ impl BuggyClient {
         request: AppendEntriesRequest<TypeConfig>,
         heartbeat: Duration,
     ) -> RpcResult<AppendResult<TypeConfig>> {
-        let (vote, previous, last) = (request.vote, request.prev_log_id, request.last_log_id());
         // A stale cache causes this, and openraft assumes that it cannot happen.
-        let log_ids = previous
-            .into_iter()
-            .chain(request.entries.iter().map(|entry| entry.log_id));
         assert!(
-            log_ids.is_sorted(),
+            log_ids(&request).is_sorted(),
             "the log returned an entry that is older than its predecessor"
         );
+
+        let vote = request.vote;
+        let previous = request.prev_log_id;
+        let last = request.last_log_id();
         let response = match self.bug {
             Bug::ReplyToWrongRequest => self.append_uncorrelated(request, heartbeat).await?,
             _ => self.inner.append(request, heartbeat).await?,
         };
-        Ok(match response {
+
+        let result = match response {
             Ok(_) => {
                 self.acks.record_ack(self.target, vote, last);
                 Ok(last)
@@ -170,7 +177,8 @@ impl BuggyClient {
                 Err(AppendError::Conflict { log_id, hint: None })
             }
             higher_vote => higher_vote,
-        })
+        };
+        Ok(result)
     }
 
     /// Treats any response as the response to the latest request, like a connection without request IDs.
@@ -185,10 +193,14 @@ impl BuggyClient {
         let late = self.late.clone();
         let (sender, response) = oneshot::channel();
         self.host.spawn(async move {
-            if let Err(Ok(unread)) = sender.send(inner.append(request, heartbeat * 20).await) {
+            // The call outlasts the caller's timeout, so that its response can arrive late.
+            let result = inner.append(request, heartbeat * 20).await;
+            let unsent = sender.send(result).err();
+            if let Some(Ok(unread)) = unsent {
                 *lock(&late) = Some(unread);
             }
         });
+
         if let Some(unread) = lock(&self.late).take() {
             return Ok(unread);
         }

@@ -1,6 +1,7 @@
 //! Injected bugs in the state machine and its snapshots.
 
 use crate::systems::injected_bugs::Bug;
+use crate::systems::injected_bugs::lost_sessions::{forget_all_sessions, forget_session};
 use crate::systems::injected_bugs::raft::stale_caches::ValueCache;
 use futures_util::Stream;
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -58,19 +59,16 @@ pub(crate) fn recover(
     cluster_config: &RaftClusterConfig,
     bug: Bug,
 ) -> RaftAppliedState {
-    if bug == Bug::OldSnapshotRestored
-        && let Some(Ok(restored)) = disk.snapshot.as_ref().map(StoredSnapshot::decode_state)
-    {
-        machine.store = restored.store;
-    }
-    if bug == Bug::AppliedFromCommit {
-        machine.applied = machine.applied.max(disk.committed);
-    }
-    if bug == Bug::MembershipNotSaved && machine.applied.is_some() {
-        machine.membership = initial_membership(cluster_config);
-    }
-    if bug == Bug::SessionsLostAtRestart {
-        machine.store = KvStore::from_parts(machine.store.values().clone(), BTreeMap::new());
+    match bug {
+        Bug::OldSnapshotRestored => {
+            if let Some(Ok(restored)) = disk.snapshot.as_ref().map(StoredSnapshot::decode_state) {
+                machine.store = restored.store;
+            }
+        }
+        Bug::AppliedFromCommit => machine.applied = machine.applied.max(disk.committed),
+        Bug::MembershipNotSaved if machine.applied.is_some() => machine.membership = initial_membership(cluster_config),
+        Bug::SessionsLostAtRestart => forget_all_sessions(&mut machine.store),
+        _ => {}
     }
     machine
 }
@@ -90,9 +88,12 @@ fn apply_with_stale_compare(
     else {
         return machine.apply(entry, max_sessions, effects);
     };
+
     let current = machine.store.get(key);
     set_value(&mut machine.store, key, before.get(&key).copied());
     let applied = machine.apply(entry, max_sessions, effects);
+
+    // Unless the swap has overwritten the stale value, put the current one back.
     if applied != Some(ApplyResult::Fresh(Response::Swapped)) {
         set_value(&mut machine.store, key, current);
         effects.values.push((key, current));
@@ -114,19 +115,19 @@ impl BuggyStateMachine {
     pub(crate) fn new(
         inner: KvStateMachine,
         host: Host,
-        (disk, queue): (Arc<Mutex<RaftPersistentState>>, WriteQueue<RaftStateChange>),
+        disk: Arc<Mutex<RaftPersistentState>>,
+        queue: WriteQueue<RaftStateChange>,
         cluster_config: &RaftClusterConfig,
         bug: Bug,
     ) -> BuggyStateMachine {
-        let (last_used_ns, value_cache) = (Arc::default(), ValueCache::default());
         BuggyStateMachine {
             inner,
             host,
             disk,
             queue,
             initial_membership: initial_membership(cluster_config),
-            last_used_ns,
-            value_cache,
+            last_used_ns: Arc::default(),
+            value_cache: ValueCache::default(),
             max_sessions: cluster_config.state_machine.max_sessions,
             bug,
         }
@@ -137,14 +138,20 @@ impl BuggyStateMachine {
         self.value_cache.clone()
     }
 
-    /// Returns `true` if the injected bug drops `session` before its next command is applied.
-    fn should_drop_session(&self, session: u64) -> bool {
-        if self.bug != Bug::SessionsExpireByClock {
-            return self.bug == Bug::RetryAppliedAgain;
+    /// Drops `session` before its next command is applied, if the injected bug does that.
+    fn expire_session(&self, store: &mut KvStore, session: u64) {
+        let is_expired = match self.bug {
+            Bug::RetryAppliedAgain => true,
+            Bug::SessionsExpireByClock => {
+                let now_ns = self.host.local_ns();
+                let used_ns = lock(&self.last_used_ns).insert(session, now_ns);
+                used_ns.is_some_and(|used_ns| now_ns.saturating_sub(used_ns) > SESSION_IDLE_TIMEOUT_NS)
+            }
+            _ => false,
+        };
+        if is_expired {
+            forget_session(store, session);
         }
-        let now_ns = self.host.local_ns();
-        let used_ns = lock(&self.last_used_ns).insert(session, now_ns);
-        used_ns.is_some_and(|used_ns| now_ns.saturating_sub(used_ns) > SESSION_IDLE_TIMEOUT_NS)
     }
 
     /// Applies an entry with the injected bug. `before` holds the values from before the batch, if the bug uses them.
@@ -163,24 +170,24 @@ impl BuggyStateMachine {
                 ..RaftApplyEffects::default()
             }));
         }
-        if let EntryPayload::Normal(command) = &entry.payload
-            && self.should_drop_session(command.request_id.session)
-        {
-            let mut sessions = machine.store.sessions().clone();
-            sessions.remove(&command.request_id.session);
-            machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
+        if let EntryPayload::Normal(command) = &entry.payload {
+            self.expire_session(&mut machine.store, command.request_id.session);
         }
+
         let applied = match before {
             Some(before) => apply_with_stale_compare(machine, entry, self.max_sessions, before, effects),
             None => machine.apply(entry, self.max_sessions, effects),
         };
         self.value_cache.update(&effects.values);
-        let oldest = |sessions: &BTreeMap<u64, _>| sessions.keys().next().copied();
-        if self.bug == Bug::SessionsCapped && machine.store.sessions().len() > MAX_SESSIONS {
-            let mut sessions = machine.store.sessions().clone();
-            oldest(&sessions).map(|session| sessions.remove(&session));
-            machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
+
+        let sessions = machine.store.sessions();
+        if self.bug == Bug::SessionsCapped
+            && sessions.len() > MAX_SESSIONS
+            && let Some(&oldest) = sessions.keys().next()
+        {
+            forget_session(&mut machine.store, oldest);
         }
+
         match applied {
             // Bug: a duplicate is reported as successful regardless of its stored result.
             Some(ApplyResult::Repeated(Response::Mismatch { .. })) if self.bug == Bug::FailedRetrySucceeds => {
@@ -193,25 +200,26 @@ impl BuggyStateMachine {
     /// Builds a snapshot, injecting the bugs that omit or alter part of the state.
     fn snapshot(&self) -> Result<StoredSnapshot, postcard::Error> {
         let mut machine = lock(&self.inner.shared_state()).clone();
-        if self.bug == Bug::SnapshotWithoutSessions {
-            machine.store = KvStore::from_parts(machine.store.values().clone(), BTreeMap::new());
-        }
-        if self.bug == Bug::MembershipNotSaved && machine.applied.is_some() {
-            machine.membership = self.initial_membership.clone();
-        }
-        if self.bug == Bug::SnapshotOfNewestMembers {
-            let members = |entry: &Entry| match &entry.payload {
-                EntryPayload::Membership(members) => Some(StoredMembership::new(Some(entry.log_id), members.clone())),
-                _ => None,
-            };
-            let newest = lock(&self.disk).log.values().rev().find_map(members);
-            machine.membership = newest.unwrap_or(machine.membership);
+        match self.bug {
+            Bug::SnapshotWithoutSessions => forget_all_sessions(&mut machine.store),
+            Bug::MembershipNotSaved if machine.applied.is_some() => {
+                machine.membership = self.initial_membership.clone()
+            }
+            Bug::SnapshotOfNewestMembers => machine.membership = self.newest_membership().unwrap_or(machine.membership),
+            _ => {}
         }
         machine.snapshot()
     }
-}
 
-impl BuggyStateMachine {
+    /// Returns the last membership in the log, even if it is uncommitted.
+    fn newest_membership(&self) -> Option<StoredMembership> {
+        let disk = lock(&self.disk);
+        disk.log.values().rev().find_map(|entry| match &entry.payload {
+            EntryPayload::Membership(members) => Some(StoredMembership::new(Some(entry.log_id), members.clone())),
+            _ => None,
+        })
+    }
+
     /// Erases the disk, for [`Bug::InstallClearsFirst`]. The snapshot is not written until the next disk commit, so a
     /// crash before that commit loses all state.
     async fn clear(&self) -> io::Result<()> {
@@ -223,25 +231,25 @@ impl BuggyStateMachine {
             ..RaftAppliedState::default()
         };
         let empty_snapshot = blank.snapshot().map_err(io::Error::other)?;
-        let log = [
+
+        let changes = [
             RaftStateChange::Truncate(0),
             RaftStateChange::Purge(start),
             RaftStateChange::Committed(None),
             RaftStateChange::Vote(no_vote),
-        ];
-        let state = [
             RaftStateChange::ReplaceState(Box::new(blank)),
             RaftStateChange::Snapshot(empty_snapshot),
         ];
-        self.inner.persist_with_snapshot(log.into_iter().chain(state)).await?;
+        self.inner.persist_with_snapshot(changes).await?;
+
         // Queue the vote and log again for the next commit.
         let disk = lock(&self.disk);
-        disk.vote
-            .into_iter()
-            .for_each(|vote| self.queue.push(RaftStateChange::Vote(vote)));
-        disk.purged
-            .into_iter()
-            .for_each(|purged| self.queue.push(RaftStateChange::Purge(purged)));
+        if let Some(vote) = disk.vote {
+            self.queue.push(RaftStateChange::Vote(vote));
+        }
+        if let Some(purged) = disk.purged {
+            self.queue.push(RaftStateChange::Purge(purged));
+        }
         self.queue.push(RaftStateChange::Committed(disk.committed));
         self.queue
             .push(RaftStateChange::Append(disk.log.values().cloned().collect()));
@@ -263,6 +271,17 @@ impl BuggyStateMachine {
         }
         self.inner.replace_state(machine, snapshot).await
     }
+
+    async fn install_without_sync(&self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
+        let mut install = std::pin::pin!(self.install(meta, data));
+
+        // Bug: the write is not awaited. A single poll replaces the in-memory state but does not wait for the disk.
+        let poll_once = |context: &mut Context<'_>| match install.as_mut().poll(context) {
+            Poll::Ready(done) => Poll::Ready(done),
+            Poll::Pending => Poll::Ready(Ok(())),
+        };
+        std::future::poll_fn(poll_once).await
+    }
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
@@ -270,19 +289,24 @@ impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let mut snapshot = self.snapshot().map_err(io::Error::other)?;
+
         if self.bug == Bug::SnapshotBehindItsLabel {
             self.inner
                 .persist_with_snapshot([RaftStateChange::Snapshot(snapshot.clone())])
                 .await?;
+
+            // Bug: the label includes the entries that were applied during this write.
             let machine = self.inner.shared_state();
             let machine = lock(&machine);
             snapshot.meta.last_log_id = machine.applied;
             snapshot.meta.last_membership = machine.membership.clone();
         }
+
         if self.bug == Bug::OlderSnapshotKept {
             // Bug: after this write, the snapshot becomes current even if a newer one was installed meanwhile.
             self.inner.persist_with_snapshot([]).await?;
         }
+
         self.inner.save_snapshot(snapshot.clone()).await?;
         Ok(snapshot.into())
     }
@@ -314,35 +338,31 @@ impl RaftStateMachine<TypeConfig> for BuggyStateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
-        if self.bug == Bug::InstallClearsFirst {
-            self.clear().await?;
-        }
-        if self.bug == Bug::FailedInstallTaken {
-            if let Err(error) = self.install(meta, data).await {
-                tracing::warn!("cannot install snapshot: {error}");
+        match self.bug {
+            Bug::InstallClearsFirst => {
+                self.clear().await?;
+                self.install(meta, data).await
             }
-            return Ok(());
+            Bug::FailedInstallTaken => {
+                if let Err(error) = self.install(meta, data).await {
+                    tracing::warn!("cannot install snapshot: {error}");
+                }
+                Ok(())
+            }
+            Bug::OldWritesOverSnapshot => {
+                let older = self.inner.take_effects();
+                self.install(meta, data).await?;
+
+                // Bug: these changes are written with the next entries and overwrite the snapshot's newer values.
+                self.inner.buffer_effects(RaftApplyEffects {
+                    last_applied: None,
+                    ..older
+                });
+                Ok(())
+            }
+            Bug::InstallNotSynced => self.install_without_sync(meta, data).await,
+            _ => self.install(meta, data).await,
         }
-        if self.bug == Bug::OldWritesOverSnapshot {
-            let older = self.inner.take_effects();
-            self.install(meta, data).await?;
-            // Bug: these changes are written with the next entries and overwrite the snapshot's newer values.
-            self.inner.buffer_effects(RaftApplyEffects {
-                last_applied: None,
-                ..older
-            });
-            return Ok(());
-        }
-        let mut install = std::pin::pin!(self.install(meta, data));
-        if self.bug != Bug::InstallNotSynced {
-            return install.await;
-        }
-        // Bug: the write is not awaited. A single poll replaces the in-memory state but does not wait for the disk.
-        let poll_once = |context: &mut Context<'_>| match install.as_mut().poll(context) {
-            Poll::Ready(done) => Poll::Ready(done),
-            Poll::Pending => Poll::Ready(Ok(())),
-        };
-        std::future::poll_fn(poll_once).await
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {

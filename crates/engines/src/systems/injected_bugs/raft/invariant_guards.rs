@@ -42,19 +42,19 @@ impl LostAckDetector {
     }
 }
 
+/// Returns the ID of the entry that precedes those of `request`, if there is one, followed by their own IDs.
+pub(crate) fn log_ids(request: &AppendEntriesRequest<TypeConfig>) -> impl Iterator<Item = LogId> {
+    let own_ids = request.entries.iter().map(|entry| entry.log_id);
+    request.prev_log_id.into_iter().chain(own_ids)
+}
+
 /// Panics if `incoming` shows that the current leader's log lacks an entry that `raft` has committed. Returns `None` if
 /// the request cannot be decoded or the node has stopped.
 pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl StateMachine>) -> Option<()> {
-    let (vote, log_ids): (Vote, Vec<LogId>) = match incoming.kind {
+    let (vote, leader_log_ids): (Vote, Vec<LogId>) = match incoming.kind {
         MessageKind::AppendEntries => {
             let rpc = decode::<Envelope<AppendEntriesRequest<TypeConfig>>>(&incoming.payload)?.request;
-            (
-                rpc.vote,
-                rpc.prev_log_id
-                    .into_iter()
-                    .chain(rpc.entries.iter().map(|entry| entry.log_id))
-                    .collect(),
-            )
+            (rpc.vote, log_ids(&rpc).collect())
         }
         MessageKind::InstallSnapshot => {
             let SnapshotRequest { vote, meta, .. } = decode::<Envelope<_>>(&incoming.payload)?.request;
@@ -62,12 +62,14 @@ pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl S
         }
         _ => return Some(()),
     };
+
     let state = raft.with_raft_state(|state| (*state.vote_ref(), state.local_committed().copied()));
-    if let (own_vote, Some(committed)) = state.await.ok()?
-        && vote >= own_vote
-    {
+    let (own_vote, committed) = state.await.ok()?;
+
+    let is_from_current_leader = vote >= own_vote;
+    if is_from_current_leader && let Some(committed) = committed {
         // Within one log, log IDs increase with the index.
-        let is_consistent = log_ids
+        let is_consistent = leader_log_ids
             .iter()
             .all(|id| id.index.cmp(&committed.index) == id.cmp(&committed));
         assert!(
@@ -80,13 +82,13 @@ pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl S
 
 /// Returns a storage error if `node`, having lost its vote, starts an election in a term that its log has already reached.
 pub(crate) fn check_campaign(node: HostId, vote: Vote, disk: &RaftPersistentState) -> io::Result<()> {
-    let is_campaign =
-        vote.leader_id.node_id.host == node && Some(vote.leader_id) > disk.vote.map(|vote| vote.leader_id);
-    if is_campaign
-        && disk
-            .last_position()
-            .is_some_and(|last| last.leader_id >= vote.leader_id)
-    {
+    let is_for_self = vote.leader_id.node_id.host == node;
+    let is_new = Some(vote.leader_id) > disk.vote.map(|saved| saved.leader_id);
+    let is_reached_by_log = disk
+        .last_position()
+        .is_some_and(|last| last.leader_id >= vote.leader_id);
+
+    if is_for_self && is_new && is_reached_by_log {
         return Err(io::Error::other(format!("the vote {vote} is not newer than the log")));
     }
     Ok(())
@@ -101,6 +103,7 @@ pub(crate) async fn read_contiguous<RB: RangeBounds<u64> + Clone + Debug + Optio
     let (Bound::Included(&from), Bound::Excluded(&end)) = (range.start_bound(), range.end_bound()) else {
         return log.try_get_log_entries(range).await;
     };
+
     let entries = log.try_get_log_entries(from..end.max(from)).await?;
     if from + entries.len() as u64 != end {
         return Err(io::Error::other(format!(

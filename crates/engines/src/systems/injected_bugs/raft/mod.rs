@@ -18,7 +18,7 @@ pub(crate) mod stale_caches;
 
 use crate::systems::injected_bugs::Bug;
 use crate::systems::injected_bugs::buggy_database::open;
-use buggy_client_service::BuggyService;
+use buggy_client_service::{BuggyService, LocalState};
 use buggy_log_store::BuggyLogStore;
 use buggy_network::BuggyNetwork;
 use buggy_state_machine::BuggyStateMachine;
@@ -26,6 +26,7 @@ use openraft::Vote;
 use schism_core::host::{Host, lock};
 use schism_core::kv::{Key, Value};
 use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::systems::row_database::Database;
 use schism_core::systems::{
     Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
@@ -34,7 +35,7 @@ use schism_kv::raft::client_requests::RaftClientService;
 use schism_kv::raft::log_store::LogStore;
 use schism_kv::raft::node::{RaftClusterConfig, RaftNode, SharedNodeState, start_raft};
 use schism_kv::raft::state_machine::KvStateMachine;
-use schism_kv::raft::state_types::RaftPersistentState;
+use schism_kv::raft::state_types::{RaftPersistentState, RaftStateChange};
 use schism_kv::raft::type_config::{Raft, TypeConfig};
 use schism_kv::raft::{RaftCluster, RaftVariant};
 use schism_kv::storage::bootstrap::Incarnation;
@@ -71,11 +72,9 @@ impl Cluster for BuggyRaftCluster {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (config, shared, bug) = (
-            self.cluster.config.clone(),
-            self.cluster.nodes[&host.id()].clone(),
-            self.bug,
-        );
+        let config = self.cluster.config.clone();
+        let shared = self.cluster.nodes[&host.id()].clone();
+        let bug = self.bug;
         Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
             start(&config, host, &shared, bug).await
         }))
@@ -102,6 +101,35 @@ struct BuggyNode {
     bug: Bug,
 }
 
+/// Applies recovery bugs to the vote and the commit index that were loaded from disk.
+fn inject_recovery_bug(disk: &mut RaftPersistentState, bug: Bug) {
+    match bug {
+        Bug::RaftAmnesia => disk.vote = None,
+        Bug::TermFromLog => {
+            // Bug: the vote is derived from the last log entry. This loses any later vote for a candidate from which the
+            // node has received no entries.
+            disk.vote = disk
+                .last_position()
+                .map(|last| Vote::new(last.leader_id.term, last.leader_id.node_id));
+        }
+        // Bug: the whole log is treated as committed. Its last entries may exist on no other node, so the next leader
+        // may overwrite them.
+        Bug::WholeLogCommitted => disk.committed = disk.last_position(),
+        _ => {}
+    }
+}
+
+fn write_queue(host: &Host, database: Database, bug: Bug) -> WriteQueue<RaftStateChange> {
+    let failure_policy = if bug == Bug::SyncErrorIgnored {
+        FlushFailurePolicy::Ignore
+    } else {
+        FlushFailurePolicy::Stop
+    };
+    WriteQueue::new(host.clone(), database, disk_layout::write_changes)
+        .with_failure_policy(failure_policy)
+        .with_probe(durability_probe(host))
+}
+
 /// Starts a node in the same way as the correct store, but with `bug` injected.
 async fn start(
     config: &RaftClusterConfig,
@@ -118,56 +146,30 @@ async fn start(
             .bootstrap
             .load_or_create_incarnation(host, &database, &mut disk)?,
     };
-    if bug == Bug::RaftAmnesia {
-        disk.vote = None;
-    }
-    if bug == Bug::TermFromLog {
-        // Bug: the vote is derived from the last log entry. This loses any later vote for a candidate from which the
-        // node has received no entries.
-        disk.vote = disk
-            .last_position()
-            .map(|last| Vote::new(last.leader_id.term, last.leader_id.node_id));
-    }
-    if bug == Bug::WholeLogCommitted {
-        // Bug: the whole log is treated as committed. Its last entries may exist on no other node, so the next leader
-        // may overwrite them.
-        disk.committed = disk.last_position();
-    }
+    inject_recovery_bug(&mut disk, bug);
+    let recovered = buggy_state_machine::recover(machine, &disk, config, bug);
+
     let disk = Arc::new(Mutex::new(disk));
-    let failure_policy = if bug == Bug::SyncErrorIgnored {
-        FlushFailurePolicy::Ignore
-    } else {
-        FlushFailurePolicy::Stop
-    };
-    let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes)
-        .with_failure_policy(failure_policy)
-        .with_probe(durability_probe(host));
-    let log = BuggyLogStore::new(
-        LogStore::new(disk.clone(), Some(queue.clone())),
-        host.clone(),
-        disk.clone(),
-        queue.clone(),
-        bug,
-    );
-    let machine = buggy_state_machine::recover(machine, &lock(&disk), config, bug);
-    let machine = KvStateMachine::new(host.clone(), machine, disk.clone(), Some(queue.clone()))
+    let queue = write_queue(host, database, bug);
+    let correct_log = LogStore::new(disk.clone(), Some(queue.clone()));
+    let log = BuggyLogStore::new(correct_log, host.clone(), disk.clone(), queue.clone(), bug);
+
+    let correct_machine = KvStateMachine::new(host.clone(), recovered, disk.clone(), Some(queue.clone()))
         .with_options(config.state_machine);
-    let store = machine.shared_state();
+    let store = correct_machine.shared_state();
     *lock(&shared.applied_state) = Some(store.clone());
-    let machine = BuggyStateMachine::new(machine, host.clone(), (disk.clone(), queue), config, bug);
-    let values = machine.value_cache();
-    let raft = start_raft(
-        config,
-        host,
-        incarnation,
-        BuggyNetwork::new(host.clone(), bug),
-        log.clone(),
-        machine,
-    )
-    .await?;
+    let machine = BuggyStateMachine::new(correct_machine, host.clone(), disk.clone(), queue, config, bug);
+    let state = LocalState {
+        disk: disk.clone(),
+        machine: store.clone(),
+        values: machine.value_cache(),
+    };
+
+    let network = BuggyNetwork::new(host.clone(), bug);
+    let raft = start_raft(config, host, incarnation, network, log.clone(), machine).await?;
     log.finish_recovery();
+
     let service = || RaftClientService::new(host.clone(), raft.clone(), store.clone(), config.read_mode);
-    let state = (disk.clone(), store.clone(), values);
     let buggy_service = BuggyService::new(service(), host.clone(), raft.clone(), state, config, bug);
     let node = Rc::new(RaftNode::new(host.clone(), raft.clone(), service()));
     Ok(Rc::new(BuggyNode {
@@ -185,12 +187,14 @@ impl node_supervisor::SupervisedNode for BuggyNode {
         if incoming.kind == MessageKind::Request {
             return self.service.handle_request(&incoming.payload).await;
         }
+
         let is_serialized = buggy_network::REWRITING_BUGS.contains(&self.bug) && incoming.kind != MessageKind::Members;
         let _turn = if is_serialized {
             Some(self.rpc_lock.lock().await)
         } else {
             None
         };
+
         let incoming = buggy_network::rewrite_rpc(incoming, &self.disk, self.bug)?;
         invariant_guards::check_commits_kept(&incoming, &self.raft).await?;
         self.node.clone().handle(incoming).await
