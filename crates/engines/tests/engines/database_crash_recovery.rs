@@ -44,6 +44,7 @@ fn increment_start_count(host: &Host) -> Result<u32, redb::Error> {
     let database = Database::builder()
         .set_cache_size(1 << 20)
         .create_with_backend(SimulatedBackend(host.disk()))?;
+
     let transaction = database.begin_write()?;
     let count = {
         let mut table = transaction.open_table(ROWS)?;
@@ -52,6 +53,7 @@ fn increment_start_count(host: &Host) -> Result<u32, redb::Error> {
         count
     };
     transaction.commit()?;
+
     // Keep the database open until the host crashes. The database's destructor flushes buffered data, and that data
     // must not reach the disk after a power loss.
     host.spawn(async move {
@@ -74,6 +76,7 @@ workload = {{ operations = 1 }}
 faults = [{faults}]
 "#
     );
+
     let scenario = Scenario::parse("lives", &text).unwrap();
     let run_spec = scenario.generate(seed).unwrap();
     simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap();
@@ -92,6 +95,7 @@ fn start_counts(faults: &str) -> Vec<Option<u32>> {
             std::future::pending().await
         })
     };
+
     simulate_single_node(faults, 8000, 5, node);
     let counts = counts.lock().unwrap();
     counts.clone()
@@ -118,6 +122,7 @@ fn unsynced_data_survives_crash_but_not_power_loss() {
     let no_sync = r#"{ fault = "lost_sync", at_ms = 0, target = "n1" }"#;
     assert_eq!(start_counts(&[no_sync, CRASH].join(", ")), [Some(0), Some(1)]);
     assert_eq!(start_counts(&[no_sync, POWER_LOSS].join(", ")), [Some(0), Some(0)]);
+
     // After the crash, the row is only in the page cache, so a later power loss can discard it.
     assert_eq!(
         start_counts(&[no_sync, CRASH, TORN_POWER_LOSS].join(", "))[..2],
@@ -134,6 +139,7 @@ fn commit_is_atomic_under_power_loss() {
                {{ fault = "crash", at_ms = 3000, for_ms = 100, target = "n1" }}"#
         );
         let counts = start_counts(&faults);
+
         // The first commit completed. The second may have been interrupted.
         assert_eq!(counts[0], Some(0), "operation {n}: {counts:?}");
         let last = counts
@@ -153,6 +159,7 @@ fn full_or_failing_disk_loses_no_committed_data() {
                {{ fault = "crash", at_ms = 3000, for_ms = 100, target = "n1" }}"#
         );
         let counts = start_counts(&faults);
+
         assert!(counts[1].is_none() || fault == "full_disk", "{fault}: {counts:?}");
         assert!(counts[2] >= Some(1), "{fault}: {counts:?}");
     }

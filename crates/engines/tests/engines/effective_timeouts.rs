@@ -1,6 +1,7 @@
 //! Tests that the engines interpret the timeouts of a scenario alike.
 
-use schism_core::run::{CompletedRun, RunOptions, System, Verdict, run};
+use crate::runs::{assert_passes, new_role, run_seed};
+use schism_core::run::{CompletedRun, System};
 use schism_core::scenario::{Scenario, load};
 use schism_core::trace::{EventKind, HostId, MessageKind, Role};
 use schism_engines::systems::{OMNIPAXOS, RAFT_RS};
@@ -19,46 +20,37 @@ const SCENARIO: &str = r#"
     faults = [{ fault = "crash", target = "n1", at_ms = 4000, for_ms = 5000 }]
 "#;
 
+const CRASH_NS: u64 = 4_000_000_000;
+
 fn run_crash(system: System, seed: u64) -> CompletedRun {
-    let run = run(
-        &Scenario::parse("crash", SCENARIO).unwrap(),
-        system,
-        seed,
-        &RunOptions::default(),
-    )
-    .unwrap();
-    assert_eq!(
-        run.outcome.verdict,
-        Verdict::Pass,
-        "{system}, seed {seed}: {:?}",
-        run.outcome.inconclusive
-    );
+    let scenario = Scenario::parse("crash", SCENARIO).unwrap();
+    let run = run_seed(&scenario, system, seed);
+    assert_passes(&run.outcome);
     run
+}
+
+/// Returns the time from the leader's crash until a follower starts an election.
+fn detection_ms(system: System, seed: u64) -> u64 {
+    let events = run_crash(system, seed).trace.events;
+    let election = events
+        .iter()
+        .filter(|event| event.host != HostId(1) && event.t_ns > CRASH_NS)
+        .find(|event| matches!(new_role(event.kind), Some(Role::Candidate | Role::Leader)))
+        .expect("a follower should start an election");
+    (election.t_ns - CRASH_NS) / 1_000_000
+}
+
+fn mean_detection_ms(system: System) -> u64 {
+    let seeds = 8;
+    let total_ms: u64 = (0..seeds).map(|seed| detection_ms(system, seed)).sum();
+    total_ms / seeds
 }
 
 #[test]
 fn engines_detect_a_crashed_leader_after_the_same_time() {
-    let mean_ms = |system| {
-        let detection_ms = |seed| {
-            let events = run_crash(system, seed).trace.events;
-            let mut at_followers = events.iter().filter(|event| event.host != HostId(1));
-            let election = at_followers.find(|event| {
-                event.t_ns > 4_000_000_000
-                    && matches!(
-                        event.kind,
-                        EventKind::Role {
-                            role: Role::Candidate | Role::Leader,
-                            ..
-                        }
-                    )
-            });
-            election.expect("a follower should start an election").t_ns / 1_000_000 - 4000
-        };
-        (0..8).map(detection_ms).sum::<u64>() / 8
-    };
-    let expected_ms = mean_ms(RAFT);
+    let expected_ms = mean_detection_ms(RAFT);
     for system in [RAFT_RS, OMNIPAXOS] {
-        let actual_ms = mean_ms(system);
+        let actual_ms = mean_detection_ms(system);
         assert!(
             actual_ms.abs_diff(expected_ms) <= expected_ms / 8,
             "{system}: {actual_ms}, not {expected_ms}"
@@ -72,13 +64,14 @@ fn raft_engines_send_heartbeats_at_the_same_rate() {
         let events = run_crash(system, 0).trace.events;
         let idle = events
             .iter()
-            .filter(|event| (1_000_000_000..4_000_000_000).contains(&event.t_ns));
+            .filter(|event| (1_000_000_000..CRASH_NS).contains(&event.t_ns));
         let heartbeats = idle.filter(|event| match event.kind {
             EventKind::Send {
                 to: HostId(2), class, ..
             } => [MessageKind::Heartbeat, MessageKind::AppendEntries].contains(&class),
             _ => false,
         });
+
         let count = heartbeats.count();
         assert!((29..=31).contains(&count), "{system} sent {count} heartbeats in 3 s");
     }
@@ -88,15 +81,10 @@ fn raft_engines_send_heartbeats_at_the_same_rate() {
 fn engines_replace_a_leader_that_reaches_only_one_follower() {
     let mut scenario = load("partial-partition").unwrap().prefer_fast();
     scenario.workload.operations = 200;
+
     for system in [RAFT, RAFT_RS, OMNIPAXOS] {
-        let outcome = run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome;
-        assert_eq!(
-            outcome.verdict,
-            Verdict::Pass,
-            "{system}: {:?} {:?}",
-            outcome.violations,
-            outcome.inconclusive
-        );
+        let outcome = run_seed(&scenario, system, 0).outcome;
+        assert_passes(&outcome);
         assert!(
             outcome.outages[0].during_ms > 1200,
             "{system} should have had to fail over"

@@ -1,10 +1,11 @@
 //! Tests that injected bugs are detected within a few seeds and that the correct systems pass the same seeds.
 
+use crate::runs::{assert_passes, run_seed};
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::{Crash, DiskErrors};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::fault::trigger::{Trigger, TriggerEvent};
-use schism_core::run::{RunOptions, Verdict, execute, generate, run};
+use schism_core::run::{RunOptions, Verdict, execute, generate};
 use schism_core::scenario::{load, load_input};
 use schism_engines::systems::injected_bugs::Bug;
 use schism_kv::RAFT;
@@ -17,7 +18,7 @@ const PAGE: &str = include_str!("../../../../docs/results/injected-bugs.md");
 #[test]
 fn obvious_bugs_are_detected_and_correct_system_passes() {
     let scenario = load(SCENARIO).unwrap().prefer_fast();
-    let run_seed = |system, seed| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
+
     for (bug, check) in [
         (Bug::VoteNotSynced, CheckName::Monotonic),
         (Bug::RaftAmnesia, CheckName::StorageContract),
@@ -31,19 +32,22 @@ fn obvious_bugs_are_detected_and_correct_system_passes() {
         (Bug::AcknowledgedBeforeCommit, CheckName::Linearizability),
         (Bug::EarlyTakeover, CheckName::LeaseExclusivity),
     ] {
-        let detects = |seed| run_seed(bug.system(), seed).violates(check);
+        let detects = |seed| run_seed(&scenario, bug.system(), seed).outcome.violates(check);
         assert!((0..6).any(detects), "{check:?} did not detect {bug} in 6 seeds");
     }
+
     for seed in 0..6 {
-        let outcome = run_seed(RAFT, seed);
-        assert_eq!(
-            outcome.verdict,
-            Verdict::Pass,
-            "seed {seed}: {:?} {:?}",
-            outcome.violations,
-            outcome.inconclusive
-        );
+        assert_passes(&run_seed(&scenario, RAFT, seed).outcome);
     }
+}
+
+/// Returns `true` if every source location in the description of a panic is in this repository.
+fn names_only_own_code(description: &str) -> bool {
+    let first_locations = description.split(" s: ").skip(1);
+    let other_locations = description.split("also at ").skip(1);
+    first_locations
+        .chain(other_locations)
+        .all(|location| location.starts_with("src/") || location.starts_with("crates/"))
 }
 
 /// A node with an injected bug stops itself before the engine receives input that would make it panic. Once a bug has
@@ -52,6 +56,7 @@ fn obvious_bugs_are_detected_and_correct_system_passes() {
 fn injected_bugs_do_not_panic_the_engine() {
     schism_engines::systems::register_systems();
     let scenario = load(SCENARIO).unwrap().prefer_fast();
+
     for (system, seed) in [
         ("purge-past-snapshot", 0),
         ("reply-to-wrong-request", 0),
@@ -62,25 +67,14 @@ fn injected_bugs_do_not_panic_the_engine() {
         ("raft-rs-amnesia", 0),
         ("raft-rs-blank-start", 14),
     ] {
-        let outcome = run(
-            &scenario,
-            format!("bug:{system}").parse().unwrap(),
-            seed,
-            &RunOptions::default(),
-        )
-        .unwrap()
-        .outcome;
-        for panic in outcome
-            .violations
-            .iter()
-            .filter(|violation| violation.check == CheckName::Panic)
-        {
-            let message = panic.certificate.to_string();
-            let mut locations = message.split(" s: ").skip(1).chain(message.split("also at ").skip(1));
-            assert!(
-                locations.all(|location| ["src/", "crates/"].iter().any(|own| location.starts_with(own))),
-                "{system}, seed {seed}: {message}"
-            );
+        let buggy = format!("bug:{system}").parse().unwrap();
+        let outcome = run_seed(&scenario, buggy, seed).outcome;
+
+        for violation in &outcome.violations {
+            if violation.check == CheckName::Panic {
+                let message = violation.certificate.to_string();
+                assert!(names_only_own_code(&message), "{system}, seed {seed}: {message}");
+            }
         }
     }
 }
@@ -90,17 +84,13 @@ fn injected_bugs_do_not_panic_the_engine() {
 fn durability_bugs_are_detected_without_faults() {
     let mut scenario = load(SCENARIO).unwrap().prefer_fast();
     scenario.nemesis = None;
-    (scenario.settings.timing.duration_ms, scenario.workload.operations) = (5000, 600);
-    let checks = |bug: Option<Bug>| {
-        let system = bug.map_or(RAFT, |bug| bug.system());
-        run(&scenario, system, 0, &RunOptions::default())
-            .unwrap()
-            .outcome
-            .failed_checks()
-    };
-    assert_eq!(checks(None), []);
-    assert_eq!(checks(Some(Bug::VoteRewrittenInPlace)), [CheckName::Monotonic]);
-    assert_eq!(checks(Some(Bug::AcknowledgedBeforeSync)), [CheckName::LogDurability]);
+    scenario.settings.timing.duration_ms = 5000;
+    scenario.workload.operations = 600;
+
+    let checks = |system| run_seed(&scenario, system, 0).outcome.failed_checks();
+    assert_eq!(checks(RAFT), []);
+    assert_eq!(checks(Bug::VoteRewrittenInPlace.system()), [CheckName::Monotonic]);
+    assert_eq!(checks(Bug::AcknowledgedBeforeSync.system()), [CheckName::LogDurability]);
 }
 
 /// Asserts that `bug` violates linearizability or liveness in this run, and that the base system passes.
@@ -112,12 +102,9 @@ fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
     let buggy = outcome(bug.system());
     assert_eq!(buggy.verdict, Verdict::Violation, "{bug} under {scenario}");
     let failed = buggy.failed_checks();
-    assert!(
-        [CheckName::Linearizability, CheckName::Liveness]
-            .iter()
-            .any(|check| failed.iter().any(|name| name == check)),
-        "{failed:?}"
-    );
+    let is_client_visible = failed.contains(&CheckName::Linearizability) || failed.contains(&CheckName::Liveness);
+    assert!(is_client_visible, "{failed:?}");
+
     let correct = outcome(bug.info().base.system());
     assert_eq!(correct.failed_checks(), [], "{scenario} without {bug}");
 }
@@ -134,11 +121,8 @@ fn rarely_triggered_bugs_are_client_visible() {
         (Bug::OwnGrantGivenAway, 0),
         (Bug::RefusedAfterAppend, 1),
     ] {
-        assert_client_visible(
-            bug,
-            &format!("{}/tests/recordings/{bug}.toml", env!("CARGO_MANIFEST_DIR")),
-            seed,
-        );
+        let recording = format!("{}/tests/recordings/{bug}.toml", env!("CARGO_MANIFEST_DIR"));
+        assert_client_visible(bug, &recording, seed);
     }
     assert_client_visible(Bug::GrantForgotten, "rolling-restart", 0);
 }
@@ -146,12 +130,12 @@ fn rarely_triggered_bugs_are_client_visible() {
 /// Bugs that `every-fault` does not trigger are detected by the scenario that the documentation names.
 #[test]
 fn clock_bugs_are_detected_by_their_documented_scenario() {
-    for (name, bug, seed) in [
-        ("clock-drift", Bug::LeaseRead, 0),
-        ("clock-drift", Bug::LeaseFromAnswer, 0),
-        ("clock-set-back", Bug::LeaseByWallClock, 0),
+    for (name, bug) in [
+        ("clock-drift", Bug::LeaseRead),
+        ("clock-drift", Bug::LeaseFromAnswer),
+        ("clock-set-back", Bug::LeaseByWallClock),
     ] {
-        assert_client_visible(bug, name, seed);
+        assert_client_visible(bug, name, 0);
         assert!(PAGE.contains(&format!("sweep {name} --system bug:{bug}")), "{bug}");
     }
 }
@@ -165,7 +149,7 @@ fn power_loss_scenario_detects_storage_bugs() {
         (Bug::HeaderBeforeRows, 10, CheckName::Liveness),
         (Bug::OlderSnapshotKept, 21, CheckName::LogDurability),
     ] {
-        let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
+        let outcome = |system| run_seed(&scenario, system, seed).outcome;
         assert!(outcome(bug.system()).violates(check), "{bug}");
         assert_eq!(outcome(RAFT).failed_checks(), [], "{bug}");
         assert!(PAGE.contains(&format!("sweep power-loss --system bug:{bug}")), "{bug}");
@@ -184,9 +168,7 @@ fn lease_and_state_checks_detect_bugs_invisible_to_clients() {
         (Bug::LateDuplicateApplied, 0, CheckName::SnapshotAgreement),
         (Bug::SnapshotBehindItsLabel, 3, CheckName::SnapshotAgreement),
     ] {
-        let outcome = run(&scenario, bug.system(), seed, &RunOptions::default())
-            .unwrap()
-            .outcome;
+        let outcome = run_seed(&scenario, bug.system(), seed).outcome;
         assert_eq!(outcome.failed_checks(), [check], "{bug}");
     }
 }
@@ -198,6 +180,7 @@ fn documentation_describes_every_bug_and_links_to_a_real_one() {
         .filter(|line| line.starts_with("| `") && line.contains("](https://"))
         .collect();
     assert_eq!(rows.len(), Bug::ALL.len());
+
     for (row, bug) in rows.iter().zip(Bug::ALL) {
         let info = bug.info();
         assert!(
@@ -217,6 +200,7 @@ fn single_disk_error_hits_snapshot_installation() {
     let mut scenario = load("every-fault").unwrap().prefer_fast();
     scenario.nemesis = None;
     scenario.settings.timing.duration_ms = 12_000;
+
     let crash = Crash {
         target: Target("n3".into()),
     };
@@ -234,12 +218,10 @@ fn single_disk_error_hits_snapshot_installation() {
             ..Fault::new(3500, Some(600), disk_errors)
         },
     ];
-    let verdicts = [RAFT, Bug::FailedInstallTaken.system()].map(|system| {
-        let outcome = run(&scenario, system, 2, &RunOptions::default()).unwrap().outcome;
-        outcome
-            .violations
-            .iter()
-            .any(|violation| violation.check == CheckName::LogDurability)
-    });
-    assert_eq!(verdicts, [false, true]);
+
+    let correct = run_seed(&scenario, RAFT, 2).outcome;
+    assert!(!correct.violates(CheckName::LogDurability));
+
+    let buggy = run_seed(&scenario, Bug::FailedInstallTaken.system(), 2).outcome;
+    assert!(buggy.violates(CheckName::LogDurability));
 }

@@ -10,3 +10,4 @@ mod membership;
 mod primary_backup;
 mod quorum;
 mod recording_replay;
+mod runs;

@@ -1,8 +1,9 @@
 //! Tests of raft-rs with replaced machines and learners.
 
+use crate::runs::{assert_passes, run_seed};
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::Membership;
-use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
+use schism_core::run::CompletedRun;
 use schism_core::scenario::{Scenario, load};
 use schism_core::trace::{EventKind, HostId};
 use schism_engines::systems::RAFT_RS;
@@ -14,14 +15,8 @@ fn retired_site() -> Scenario {
 
 fn passing_run(mut scenario: Scenario) -> CompletedRun {
     scenario.settings.bootstrap = None;
-    let run = run(&scenario, RAFT_RS, 0, &RunOptions::default()).unwrap();
-    assert_eq!(
-        run.outcome.verdict,
-        Verdict::Pass,
-        "{:?} {:?}",
-        run.outcome.violations,
-        run.outcome.inconclusive
-    );
+    let run = run_seed(&scenario, RAFT_RS, 0);
+    assert_passes(&run.outcome);
     run
 }
 
@@ -29,7 +24,7 @@ fn passing_run(mut scenario: Scenario) -> CompletedRun {
 fn nodes_with_new_disks_found_a_cluster_only_if_they_are_told_to() {
     passing_run(retired_site());
 
-    let founded_twice = run(&retired_site(), RAFT_RS, 0, &RunOptions::default()).unwrap();
+    let founded_twice = run_seed(&retired_site(), RAFT_RS, 0);
     assert!(founded_twice.outcome.violates(CheckName::SplitBrain));
 }
 

@@ -1,13 +1,13 @@
 //! Tests of the guarantees of each replication policy.
 
+use crate::runs::{assert_clean, new_role, run_cluster, use_short_nemesis};
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
-use schism_core::fault::nemesis::Nemesis;
-use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use schism_core::fault::schedule::{Fault, MessageChaos};
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, execute_target};
+use schism_core::run::CompletedRun;
 use schism_core::scenario::{Scenario, load};
-use schism_core::systems::{Cluster, Deployment};
+use schism_core::systems::Deployment;
 use schism_core::trace::{EventKind, Role};
 use schism_engines::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 
@@ -29,42 +29,20 @@ fn fault_free_scenario() -> Scenario {
 fn nemesis_scenario(name: &str, without: &[FaultKindId]) -> Scenario {
     let mut scenario = load(name).unwrap();
     scenario.settings.expect.clear();
-    scenario.settings.timing.duration_ms = 20_000;
-    scenario.workload.operations = 1600;
     scenario
         .faults
         .retain(|fault| fault.end_ms().is_some_and(|end| end <= 20_000));
-    let kinds = scenario.nemesis.take().unwrap().kinds;
-    let kinds = kinds.into_iter().filter(|kind| !without.contains(kind)).collect();
-    let (start_ms, until_ms, min_ms, max_ms) = (3000, 17_000, 500, 4000);
-    scenario.nemesis = Some(Nemesis {
-        start_ms,
-        until_ms,
-        min_ms,
-        max_ms,
-        kinds,
-        ..Nemesis::default()
-    });
+
+    let mut kinds = scenario.nemesis.take().unwrap().kinds;
+    kinds.retain(|kind| !without.contains(kind));
+    use_short_nemesis(&mut scenario, kinds);
     scenario
-}
-
-fn fault(at_ms: u64, for_ms: u64, kind: FaultKind) -> Fault {
-    Fault::new(at_ms, Some(for_ms), kind)
-}
-
-fn n1() -> Target {
-    Target("n1".to_owned())
 }
 
 fn run(scenario: &Scenario, policy: ReplicationPolicy, seed: u64) -> CompletedRun {
     let deployment = Deployment::new(&scenario.settings);
-    let cluster: Box<dyn Cluster> = Box::new(PrimaryBackupCluster::new(&deployment, policy));
-    let target = RunTarget {
-        name: format!("{policy:?}"),
-        cluster: cluster.into(),
-        checker: None,
-    };
-    execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default()).unwrap()
+    let cluster = PrimaryBackupCluster::new(&deployment, policy);
+    run_cluster(scenario, &format!("{policy:?}"), cluster, seed)
 }
 
 fn is_safe(run: &CompletedRun) -> bool {
@@ -72,18 +50,6 @@ fn is_safe(run: &CompletedRun) -> bool {
         .violations
         .iter()
         .any(|violation| violation.check.is_safety())
-}
-
-/// Asserts that no check failed and that the nodes converged.
-fn assert_clean(run: &CompletedRun) {
-    let (seed, system) = (run.outcome.seed, &run.outcome.system);
-    assert_ne!(
-        run.outcome.verdict,
-        Verdict::Violation,
-        "{system}, seed {seed}: {:?}",
-        run.outcome.violations
-    );
-    assert_eq!(run.outcome.converged, Some(true), "{system}, seed {seed}");
 }
 
 const POLICIES: [ReplicationPolicy; 3] = [
@@ -94,7 +60,8 @@ const POLICIES: [ReplicationPolicy; 3] = [
 
 #[test]
 fn healthy_cluster_is_linearizable_without_failover() {
-    let (quiet, mut lossy) = (fault_free_scenario(), fault_free_scenario());
+    let quiet = fault_free_scenario();
+    let mut lossy = fault_free_scenario();
     lossy.settings.messages = MessageChaos {
         loss_ppm: 10_000,
         reorder_ppm: 30_000,
@@ -102,11 +69,14 @@ fn healthy_cluster_is_linearizable_without_failover() {
         duplicate_ppm: 20_000,
         jitter_ms: 2,
     };
+
     for policy in POLICIES {
         for seed in SeedRange::from_env(6).unwrap().iter() {
-            let run = run(if seed % 2 == 0 { &quiet } else { &lossy }, policy, seed);
+            let scenario = if seed % 2 == 0 { &quiet } else { &lossy };
+            let run = run(scenario, policy, seed);
             assert_clean(&run);
             assert_eq!(run.outcome.leader_changes, 0, "{policy:?}, seed {seed}");
+
             // A synchronous primary is delayed by every lost message.
             let min_acked = if policy == ReplicationPolicy::Synchronous {
                 250
@@ -150,6 +120,7 @@ fn lease_and_sync_are_safe_under_power_loss_and_disk_faults() {
             FaultKindId::Pause,
         ],
     );
+
     let mut power_losses = 0;
     for seed in 0..20 {
         let lease = run(&chaos, ReplicationPolicy::Lease, seed);
@@ -162,32 +133,18 @@ fn lease_and_sync_are_safe_under_power_loss_and_disk_faults() {
 
 #[test]
 fn cluster_wide_power_loss_loses_no_acknowledged_write() {
+    let power_loss = |target: &str| PowerLoss {
+        target: target.into(),
+        torn: true,
+        at_operation: None,
+        from_seek: false,
+    };
     let mut blackout = fault_free_scenario();
-    let target = || Target("east.nodes".to_owned());
     blackout.faults = vec![
-        fault(
-            4000,
-            700,
-            PowerLoss {
-                target: target(),
-                torn: true,
-                at_operation: None,
-                from_seek: false,
-            }
-            .into(),
-        ),
-        fault(
-            4000,
-            900,
-            PowerLoss {
-                target: Target("west.nodes".into()),
-                torn: true,
-                at_operation: None,
-                from_seek: false,
-            }
-            .into(),
-        ),
+        Fault::new(4000, Some(700), power_loss("east.nodes")),
+        Fault::new(4000, Some(900), power_loss("west.nodes")),
     ];
+
     for seed in 0..5 {
         for policy in POLICIES {
             assert_clean(&run(&blackout, policy, seed));
@@ -197,19 +154,17 @@ fn cluster_wide_power_loss_loses_no_acknowledged_write() {
 
 #[test]
 fn node_restarts_after_a_disk_failure() {
+    let disk_errors = DiskErrors {
+        target: "n1".into(),
+        at_operation: None,
+    };
     let mut broken = fault_free_scenario();
-    broken.faults = vec![fault(
-        3000,
-        1500,
-        DiskErrors {
-            target: n1(),
-            at_operation: None,
-        }
-        .into(),
-    )];
+    broken.faults = vec![Fault::new(3000, Some(1500), disk_errors)];
+
     for policy in POLICIES {
         let run = run(&broken, policy, 1);
         assert_clean(&run);
+
         let starts = run
             .trace
             .events
@@ -247,6 +202,7 @@ fn lease_is_unsafe_under_clock_drift() {
     for seed in 0..3 {
         assert!(!is_safe(&run(&drift, ReplicationPolicy::Lease, seed)), "seed {seed}");
         assert_clean(&run(&drift, ReplicationPolicy::Synchronous, seed));
+
         let mut without_drift = drift.clone();
         without_drift.faults.remove(0);
         assert_clean(&run(&without_drift, ReplicationPolicy::Lease, seed));
@@ -255,29 +211,19 @@ fn lease_is_unsafe_under_clock_drift() {
 
 #[test]
 fn unrenewed_lease_expires_before_the_next_starts() {
+    let isolate_primary = Isolate {
+        target: "n1".into(),
+        from_clients: false,
+    };
     let mut isolation = fault_free_scenario();
-    isolation.faults = vec![fault(
-        2500,
-        4000,
-        Isolate {
-            target: n1(),
-            from_clients: false,
-        }
-        .into(),
-    )];
+    isolation.faults = vec![Fault::new(2500, Some(4000), isolate_primary)];
+
     let run = run(&isolation, ReplicationPolicy::Lease, 4);
     assert_clean(&run);
     assert!(run.outcome.leader_changes >= 1);
     assert_eq!(run.outcome.leader_overlap_s, 0.0);
-    let lapses = run.trace.events.iter().filter(|event| {
-        event.host.0 == 1
-            && matches!(
-                event.kind,
-                EventKind::Role {
-                    role: Role::Follower,
-                    ..
-                }
-            )
-    });
-    assert!(lapses.count() >= 1, "n1 steps down on its own when its lease expires");
+
+    let mut at_n1 = run.trace.events.iter().filter(|event| event.host.0 == 1);
+    let has_stepped_down = at_n1.any(|event| new_role(event.kind) == Some(Role::Follower));
+    assert!(has_stepped_down, "n1 steps down on its own when its lease expires");
 }

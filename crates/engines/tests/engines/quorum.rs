@@ -1,26 +1,20 @@
 //! Tests of the guarantees and limits of overlapping quorums.
 
+use crate::runs::{assert_clean, assert_passes, run_cluster, run_seed, use_short_nemesis};
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::{FaultKindId, Isolate};
-use schism_core::fault::nemesis::Nemesis;
-use schism_core::fault::schedule::{Fault, Target};
+use schism_core::fault::schedule::Fault;
 use schism_core::fault::topology::TargetRole;
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, execute, execute_target, run};
+use schism_core::run::{CompletedRun, RunOptions, Verdict, execute};
 use schism_core::scenario::{Scenario, load};
-use schism_core::systems::{Cluster, Deployment};
+use schism_core::systems::Deployment;
 use schism_engines::systems::QUORUM;
 use schism_engines::systems::quorum::{QuorumCluster, QuorumRules};
 
 fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {
-    let run = run(scenario, QUORUM, seed, &RunOptions::default()).unwrap();
-    assert_ne!(
-        run.outcome.verdict,
-        Verdict::Violation,
-        "seed {seed}: {:?}",
-        run.outcome.violations
-    );
-    assert_eq!(run.outcome.converged, Some(true), "seed {seed}");
+    let run = run_seed(scenario, QUORUM, seed);
+    assert_clean(&run);
     run
 }
 
@@ -28,26 +22,16 @@ fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {
 fn without_cas(name: &str) -> Scenario {
     let mut scenario = load(name).unwrap();
     scenario.settings.expect.clear();
-    scenario.workload.put += std::mem::take(&mut scenario.workload.cas);
+    scenario.workload.put += scenario.workload.cas;
+    scenario.workload.cas = 0;
     scenario
 }
 
 /// Returns a 20-second version of the scenario whose nemesis injects the given fault kinds.
 fn with_nemesis(name: &str, kinds: &[FaultKindId]) -> Scenario {
     let mut scenario = without_cas(name);
-    scenario.settings.timing.duration_ms = 20_000;
-    scenario.workload.operations = 1600;
     scenario.faults.clear();
-    let kinds = kinds.to_vec();
-    let (start_ms, until_ms, min_ms, max_ms) = (3000, 17_000, 500, 4000);
-    scenario.nemesis = Some(Nemesis {
-        start_ms,
-        until_ms,
-        min_ms,
-        max_ms,
-        kinds,
-        ..Nemesis::default()
-    });
+    use_short_nemesis(&mut scenario, kinds.to_vec());
     scenario
 }
 
@@ -55,14 +39,10 @@ fn with_nemesis(name: &str, kinds: &[FaultKindId]) -> Scenario {
 fn single_node_runs_without_peers() {
     let mut scenario = without_cas("concurrent-cas");
     scenario.settings.sites.truncate(1);
-    (scenario.settings.sites[0].nodes, scenario.settings.names) = (1, Default::default());
-    assert_eq!(
-        run(&scenario, QUORUM, 0, &RunOptions::default())
-            .unwrap()
-            .outcome
-            .verdict,
-        Verdict::Pass
-    );
+    scenario.settings.sites[0].nodes = 1;
+    scenario.settings.names = Default::default();
+
+    assert_passes(&run_seed(&scenario, QUORUM, 0).outcome);
 }
 
 #[test]
@@ -99,6 +79,7 @@ fn reads_and_writes_are_linearizable_under_network_process_and_clock_faults() {
         FaultKindId::PowerLoss,
         FaultKindId::Clock,
     ];
+
     for seed in SeedRange::from_env(5).unwrap().iter() {
         assert_no_violation(&with_nemesis("chaos", &links), seed);
         assert_no_violation(&with_nemesis("power-loss", &power), seed);
@@ -109,7 +90,7 @@ fn reads_and_writes_are_linearizable_under_network_process_and_clock_faults() {
 fn conflicting_cas_operations_can_both_succeed() {
     let scenario = load("concurrent-cas").unwrap();
     for seed in 0..5 {
-        let run = run(&scenario, QUORUM, seed, &RunOptions::default()).unwrap();
+        let run = run_seed(&scenario, QUORUM, seed);
         assert!(run.outcome.violates(CheckName::Linearizability), "seed {seed}");
     }
 }
@@ -117,75 +98,52 @@ fn conflicting_cas_operations_can_both_succeed() {
 #[test]
 fn runs_are_deterministic() {
     let scenario = with_nemesis("chaos", &[FaultKindId::Partition, FaultKindId::Crash]);
-    let digest = || {
-        run(&scenario, QUORUM, 3, &RunOptions::default())
-            .unwrap()
-            .outcome
-            .digest
-    };
+    let digest = || run_seed(&scenario, QUORUM, 3).outcome.digest;
     assert_eq!(digest(), digest());
+}
+
+fn registers_with_membership_faults() -> Scenario {
+    let mut scenario = load("registers").unwrap();
+    scenario.nemesis.as_mut().unwrap().kinds.push(FaultKindId::Membership);
+    scenario
 }
 
 /// The nemesis generates leader and membership faults, which do not apply to this system. They have no effect and must
 /// not invalidate the other faults.
 #[test]
 fn run_is_conclusive_if_some_generated_faults_take_effect() {
-    let run_scenario = |scenario: &Scenario| run(scenario, QUORUM, 3, &RunOptions::default()).unwrap();
-    let mut scenario = load("registers").unwrap();
-    scenario.nemesis.as_mut().unwrap().kinds.push(FaultKindId::Membership);
-    let run = run_scenario(&scenario);
-    assert!(
-        run.plan
-            .faults()
-            .iter()
-            .any(|fault| fault.kind.targets_role(TargetRole::Leader)),
-        "expected a fault on the leader"
-    );
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
+    let run = run_seed(&registers_with_membership_faults(), QUORUM, 3);
+
+    let faults = run.plan.faults();
+    let has_leader_fault = faults.iter().any(|fault| fault.kind.targets_role(TargetRole::Leader));
+    assert!(has_leader_fault, "expected a fault on the leader");
+    assert_passes(&run.outcome);
 
     let replayed = execute(&run.to_recording().spec, QUORUM, &RunOptions::default()).unwrap();
     assert_eq!(replayed.outcome.verdict, Verdict::Pass, "replay of the recording");
+}
 
-    let leader_isolation = Isolate {
-        target: Target("@leader".to_owned()),
+#[test]
+fn run_is_inconclusive_if_a_scheduled_fault_has_no_effect() {
+    let isolate = |target: &str| Isolate {
+        target: target.into(),
         from_clients: false,
     };
-    let harmless = Fault::new(
-        10_000,
-        Some(2000),
-        Isolate {
-            target: Target("n1".to_owned()),
-            from_clients: false,
-        },
-    );
-    assert_eq!(
-        run_scenario(&Scenario {
-            faults: vec![harmless],
-            ..scenario.clone()
-        })
-        .outcome
-        .verdict,
-        Verdict::Pass,
-        "n1 exists"
-    );
-    let faults = vec![Fault::new(2000, Some(500), leader_isolation)];
-    assert_eq!(
-        run_scenario(&Scenario {
-            faults,
-            ..scenario.clone()
-        })
-        .outcome
-        .verdict,
-        Verdict::Inconclusive,
-        "an explicitly scheduled fault had no effect"
-    );
+    let mut scenario = registers_with_membership_faults();
 
+    scenario.faults = vec![Fault::new(10_000, Some(2000), isolate("n1"))];
+    assert_passes(&run_seed(&scenario, QUORUM, 3).outcome);
+
+    scenario.faults = vec![Fault::new(2000, Some(500), isolate("@leader"))];
+    assert_eq!(run_seed(&scenario, QUORUM, 3).outcome.verdict, Verdict::Inconclusive);
+}
+
+#[test]
+fn run_is_inconclusive_if_no_generated_fault_takes_effect() {
+    let mut scenario = load("registers").unwrap();
     scenario.nemesis.as_mut().unwrap().kinds = vec![FaultKindId::Membership];
-    assert_eq!(
-        run_scenario(&scenario).outcome.verdict,
-        Verdict::Inconclusive,
-        "no fault could take effect"
-    );
+
+    assert_eq!(run_seed(&scenario, QUORUM, 3).outcome.verdict, Verdict::Inconclusive);
 }
 
 /// With non-blocking read repair, a read can return a value that only a minority of replicas has stored. Cassandra can
@@ -194,21 +152,17 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
 #[test]
 fn non_blocking_read_repair_is_detected_before_a_stale_read() {
     let scenario = load("registers").unwrap();
-    let failed = |awaits_repair, seed| {
-        let deployment = Deployment::new(&scenario.settings);
-        let cluster: Box<dyn Cluster> = Box::new(QuorumCluster::with_rules(&deployment, QuorumRules { awaits_repair }));
-        let target = RunTarget {
-            name: "quorum".to_owned(),
-            cluster: cluster.into(),
-            checker: None,
-        };
-        execute_target(&scenario.generate(seed).unwrap(), &target, &RunOptions::default())
-            .unwrap()
-            .outcome
-            .failed_checks()
+    let deployment = Deployment::new(&scenario.settings);
+    let failed_checks = |rules, seed| {
+        let cluster = QuorumCluster::with_rules(&deployment, rules);
+        run_cluster(&scenario, "quorum", cluster, seed).outcome.failed_checks()
     };
+
+    let non_blocking = QuorumRules { awaits_repair: false };
     let seed = (0..10)
-        .find(|seed| failed(false, *seed) == [CheckName::VersionQuorum])
+        .find(|seed| failed_checks(non_blocking, *seed) == [CheckName::VersionQuorum])
         .expect("one of ten seeds should expose the bug");
-    assert!(failed(true, seed).is_empty());
+
+    let blocking = QuorumRules { awaits_repair: true };
+    assert!(failed_checks(blocking, seed).is_empty());
 }

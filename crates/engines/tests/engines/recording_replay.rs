@@ -13,8 +13,9 @@ fn recordings_replay_with_recorded_verdict() {
         let outcome = execute(&recording.spec, system, &RunOptions::default())
             .unwrap()
             .outcome;
-        let recorded = (recording.verdict.verdict, recording.verdict.checks.clone());
-        assert_eq!((outcome.verdict, outcome.failed_checks()), recorded, "{name}");
+
+        assert_eq!(outcome.verdict, recording.verdict.verdict, "{name}");
+        assert_eq!(outcome.failed_checks(), recording.verdict.checks, "{name}");
     }
 }
 

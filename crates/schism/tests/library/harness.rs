@@ -19,7 +19,7 @@ use schism::kv::{Command, Op, Response};
 use schism::run::{CompletedRun, RunOptions, execute_target};
 use schism::scenario::Scenario;
 use schism::trace::EventKind;
-use schism_kv::kv::{DEFAULT_MAX_SESSIONS, KvStore};
+use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use serde::{Serialize, de::DeserializeOwned};
 use std::process::{Command as Process, Output};
 use std::rc::Rc;
@@ -74,6 +74,7 @@ async fn send_request<R: DeserializeOwned>(client: &Host, node: &str, request: &
         Ok(stream) => stream,
         Err(error) => return error.into(),
     };
+
     write_frame(&mut stream, &postcard::to_stdvec(request).unwrap()).await;
     let Some(response) = read_frame(&mut stream).await else {
         return CallResult::Unknown;
@@ -83,9 +84,11 @@ async fn send_request<R: DeserializeOwned>(client: &Host, node: &str, request: &
 
 /// Serves each connection to `port` in its own task, which replies to one request after another.
 async fn serve<Q: DeserializeOwned, R: Serialize>(host: &Host, port: u16, respond: impl AsyncFn(Q) -> R + 'static) {
-    let (listener, respond) = (host.listen(port).unwrap(), Rc::new(respond));
+    let listener = host.listen(port).unwrap();
+    let respond = Rc::new(respond);
     loop {
-        let (mut stream, respond) = (listener.accept().await, respond.clone());
+        let mut stream = listener.accept().await;
+        let respond = respond.clone();
         host.spawn(async move {
             while let Some(request) = read_frame(&mut stream).await {
                 let response = respond(postcard::from_bytes(&request).unwrap()).await;
@@ -110,61 +113,49 @@ impl Service for SingleServer {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
+        match self.bug {
+            InjectedBug::SpawnsOnRuntime => spawn_drop_recorders(&host),
+            InjectedBug::Exits => {
+                eprintln!("no configuration");
+                std::process::exit(3);
+            }
+            InjectedBug::LeaksPid => host.record(EventKind::Sync {
+                writes: std::process::id(),
+            }),
+            _ => {}
+        }
+
         let store = match self.bug {
             InjectedBug::LosesData => Arc::default(),
             _ => self.disk.clone(),
         };
-        if self.bug == InjectedBug::SpawnsOnRuntime {
-            for writes in 0..40 {
-                let guard = DropRecorder(host.clone(), writes);
-                tokio::spawn(async move {
-                    std::future::pending::<()>().await;
-                    drop(guard);
-                });
-            }
-        }
-        if self.bug == InjectedBug::Exits {
-            eprintln!("no configuration");
-            std::process::exit(3);
-        }
-        if self.bug == InjectedBug::LeaksPid {
-            host.record(EventKind::Sync {
-                writes: std::process::id(),
-            });
-        }
         let is_leader = host.name() == "n1";
         let respond = async move |command: Command| {
-            assert!(
-                self.bug != InjectedBug::Panics || command.op.written_value() != Some(60),
-                "sixty is too much"
-            );
-            is_leader.then(|| store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS))
+            let hits_bug = self.bug == InjectedBug::Panics && command.op.written_value() == Some(60);
+            assert!(!hits_bug, "sixty is too much");
+
+            if !is_leader {
+                return None;
+            }
+            Some(store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS))
         };
         serve(&host, 7, respond).await;
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
-        let mut stream = match client.connect(call.node, 7).await {
-            Ok(stream) => stream,
-            Err(error) => return error.into(),
-        };
-        let command = postcard::to_stdvec(&Command {
+        let command = Command {
             request_id: call.request_id,
             op: *call.op,
-        })
-        .unwrap();
-        write_frame(&mut stream, &command).await;
-        let Some(response) = read_frame(&mut stream).await else {
-            return CallResult::Unknown;
         };
-        match postcard::from_bytes::<Option<schism_kv::kv::ApplyResult>>(&response).unwrap() {
-            None => CallResult::Refused {
-                leader_hint: Some("n1".into()),
-            },
-            Some(schism_kv::kv::ApplyResult::Fresh(outcome) | schism_kv::kv::ApplyResult::Repeated(outcome)) => {
+        match send_request(client, call.node, &command).await {
+            CallResult::Ok(Some(ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome))) => {
                 CallResult::Ok(outcome)
             }
-            Some(_) => CallResult::Unknown,
+            CallResult::Ok(None) => CallResult::Refused {
+                leader_hint: Some("n1".into()),
+            },
+            CallResult::Refused { leader_hint } => CallResult::Refused { leader_hint },
+            _ => CallResult::Unknown,
         }
     }
 
@@ -177,11 +168,28 @@ impl Service for SingleServer {
 impl SystemUnderTest for SingleServer {}
 
 /// A guard that records an event when dropped, which exposes the order in which a crash drops tasks.
-pub(crate) struct DropRecorder(pub Host, pub u32);
+struct DropRecorder {
+    host: Host,
+    number: u32,
+}
 
 impl Drop for DropRecorder {
     fn drop(&mut self) {
-        self.0.record(EventKind::Sync { writes: self.1 });
+        self.host.record(EventKind::Sync { writes: self.number });
+    }
+}
+
+/// Spawns idle tasks directly on the tokio runtime, each of which holds a [`DropRecorder`].
+pub(crate) fn spawn_drop_recorders(host: &Host) {
+    for number in 0..40 {
+        let guard = DropRecorder {
+            host: host.clone(),
+            number,
+        };
+        tokio::spawn(async move {
+            std::future::pending::<()>().await;
+            drop(guard);
+        });
     }
 }
 
@@ -283,13 +291,12 @@ fn duplicated() -> SingleServer {
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn relocated() {
     let manifest_dir: &str = std::env::var("PACKAGE_ROOT").unwrap().leak();
-    let (module, function, package, file) = (module_path!(), "relocated", "schism", file!());
     let location = TestLocation {
-        module,
-        function,
-        package,
+        module: module_path!(),
+        function: "relocated",
+        package: "schism",
         manifest_dir,
-        file,
+        file: file!(),
         features: &[],
     };
     let scenario = concat!(
@@ -315,6 +322,7 @@ fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
     let output = run(name, variables);
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(!output.status.success(), "{name} should fail: {text}");
+
     let (_, rest) = text
         .split_once("stdout ----\n")
         .unwrap_or_else(|| panic!("{name} printed nothing: {text}"));
@@ -327,17 +335,37 @@ fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
     lines
 }
 
+/// Returns the rest of the first line that starts with `label`.
+#[track_caller]
+fn text_after<'a>(lines: &'a [String], label: &str) -> &'a str {
+    match lines.iter().find_map(|line| line.strip_prefix(label)) {
+        Some(text) => text,
+        None => panic!("no line starts with `{label}`: {lines:#?}"),
+    }
+}
+
+#[track_caller]
+fn assert_any_line(lines: &[String], is_expected: impl Fn(&String) -> bool) {
+    assert!(lines.iter().any(is_expected), "{lines:#?}");
+}
+
+/// Undoes the wrapping and indentation of `text`.
+fn unwrapped(text: &str) -> String {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    words.join(" ")
+}
+
 /// Finds the line that starts with `label`, and returns the name and value of the environment variable that its command
 /// sets.
 fn env_assignment(lines: &[String], label: &str) -> (String, String) {
-    let line = lines
-        .iter()
-        .find_map(|line| line.strip_prefix(label))
-        .unwrap_or_else(|| panic!("{lines:#?}"));
+    let line = text_after(lines, label);
+
     // The features that follow depend on the packages under test.
     let (_, flags) = line.split_once("cargo test -p schism --test library ").expect(line);
     assert!(flags.contains("-- --include-ignored --exact harness::"), "{line}");
-    let (name, value) = line.trim().split(' ').next().unwrap().split_once('=').unwrap();
+
+    let assignment = line.split_whitespace().next().unwrap();
+    let (name, value) = assignment.split_once('=').unwrap();
     (name.to_owned(), value.to_owned())
 }
 
@@ -345,22 +373,14 @@ fn env_assignment(lines: &[String], label: &str) -> (String, String) {
 fn bug_is_found_shrunk_and_replayed() {
     let first_report = failure_output("loses_data", &[]);
     assert!(first_report[0].starts_with("harness::loses_data failed with seed 0 (1 of 4): lost_write"));
-    assert!(
-        first_report
-            .iter()
-            .any(|line| line.starts_with("minimized to 1 of 3 faults")),
-        "{first_report:#?}"
-    );
-    assert!(
-        first_report
-            .iter()
-            .any(|line| line.contains("n1") && line.contains("without it")),
-        "{first_report:#?}"
-    );
+    assert_any_line(&first_report, |line| line.starts_with("minimized to 1 of 3 faults"));
+    assert_any_line(&first_report, |line| line.contains("n1") && line.contains("without it"));
+
     for label in ["reproduce:", "minimized:"] {
         let (name, value) = env_assignment(&first_report, label);
         let replayed = failure_output("loses_data", &[(&name, &value), ("SCHISM_SHRINK", "0")]);
         assert!(replayed[0].contains("linearizability"), "{replayed:#?}");
+
         // The same run passes on a server without the bug.
         let fixed = run("durable_server_passes", &[(&name, &value)]);
         assert!(fixed.status.success(), "{fixed:?}");
@@ -371,27 +391,23 @@ fn bug_is_found_shrunk_and_replayed() {
 fn saved_regression_is_replayed_before_the_seeds() {
     let dir = tempfile::tempdir().unwrap();
     let root = ("PACKAGE_ROOT", dir.path().to_str().unwrap());
+
     let first = failure_output("relocated", &[root, ("SCHISM_SAVE", "1"), ("SCHISM_SHRINK", "0")]);
-    let saved = first
-        .iter()
-        .find_map(|line| line.strip_prefix("saved:"))
-        .unwrap_or_else(|| panic!("{first:#?}"));
+    let saved = text_after(&first, "saved:");
+
     let second = failure_output("relocated", &[root]).join(" ");
-    assert!(
-        second.contains("failed on regression") && second.contains(saved.trim()),
-        "{second}"
-    );
+    assert!(second.contains("failed on regression"), "{second}");
+    assert!(second.contains(saved.trim()), "{second}");
 }
 
 #[test]
 fn failing_run_writes_html_report_on_request() {
     let lines = failure_output("loses_data", &[("SCHISM_HTML", "1"), ("SCHISM_SHRINK", "0")]);
-    let path = lines
-        .iter()
-        .find_map(|line| line.strip_prefix("report:    "))
-        .unwrap_or_else(|| panic!("{lines:#?}"));
+    let path = text_after(&lines, "report:    ");
+
     let html = std::fs::read_to_string(path).unwrap();
-    assert!(html.contains("data-verdict=\"violation\"") && html.contains("SCHISM_SEED=0 cargo test"));
+    assert!(html.contains("data-verdict=\"violation\""));
+    assert!(html.contains("SCHISM_SEED=0 cargo test"));
     std::fs::remove_file(path).unwrap();
 }
 
@@ -400,28 +416,21 @@ fn panic_is_reported_and_shrunk() {
     for name in ["panicking", "panicking_on_a_thread"] {
         let lines = failure_output(name, &[]);
         assert!(lines[0].contains("panic"), "{lines:#?}");
-        assert!(
-            lines
-                .iter()
-                .any(|line| line.starts_with("minimized to 0 of 3 faults, 1 of 100 operations")),
-            "{lines:#?}"
-        );
-        assert!(
-            lines.iter().any(|line| line.contains("sixty is too much")),
-            "{lines:#?}"
-        );
+        assert_any_line(&lines, |line| {
+            line.starts_with("minimized to 0 of 3 faults, 1 of 100 operations")
+        });
+        assert_any_line(&lines, |line| line.contains("sixty is too much"));
     }
 }
 
 #[test]
 fn process_exit_is_reported_with_status_and_stderr_tail() {
     let lines = failure_output("exiting", &[("SCHISM_SHRINK", "0")]);
+    assert!(lines[0].ends_with("panic"), "{lines:#?}");
+    assert!(lines[1].contains("called `std::process::exit` (exit "), "{lines:#?}");
+    assert!(lines[1].contains(": 3)"), "{lines:#?}");
     assert!(
-        lines[0].ends_with("panic") && lines[1].contains("called `std::process::exit` (exit "),
-        "{lines:#?}"
-    );
-    assert!(
-        lines[1].contains(": 3)") && lines[2].ends_with("`host.exit`; its last output: no configuration"),
+        lines[2].ends_with("`host.exit`; its last output: no configuration"),
         "{lines:#?}"
     );
 }
@@ -431,9 +440,11 @@ fn nondeterministic_run_is_reported() {
     for name in ["leaking_its_pid", "spawning_on_a_thread"] {
         let lines = failure_output(name, &[]);
         assert!(lines[0].contains("is not deterministic"), "{lines:#?}");
+
         // The report shows both versions of the first differing event.
         let all = lines.join(" ");
-        assert!(all.contains("s n1 syncs") && all.contains("`, found `"), "{all}");
+        assert!(all.contains("s n1 syncs"), "{all}");
+        assert!(all.contains("`, found `"), "{all}");
     }
 }
 
@@ -463,23 +474,20 @@ fn leader_fault_targets_writing_node_if_no_leader_is_reported() {
 fn configuration_errors_suggest_a_fix() {
     let no_scenario = failure_output("without_a_scenario", &[]);
     assert!(no_scenario.join(" ").contains("no-such-file.toml"), "{no_scenario:#?}");
+
     let typo = failure_output("with_a_typo", &[]);
     assert!(
         typo[1].contains("typo.toml:6:12: unknown field `duraton_ms`"),
         "{typo:#?}"
     );
-    assert!(
-        typo[2].starts_with("6 | timing") && typo[3].ends_with("           ^^^^^^^^^^"),
-        "{typo:#?}"
-    );
+    assert!(typo[2].starts_with("6 | timing"), "{typo:#?}");
+    assert!(typo[3].ends_with("           ^^^^^^^^^^"), "{typo:#?}");
     assert!(typo[4].starts_with("help: did you mean `duration_ms`?"), "{typo:#?}");
+
     let budget = failure_output("loses_data", &[("SCHISM_SHRINK", "lots")]);
-    assert!(
-        budget
-            .join(" ")
-            .contains("invalid SCHISM_SHRINK value `lots`: expected a budget in simulated seconds"),
-        "{budget:#?}"
-    );
+    let expected = "invalid SCHISM_SHRINK value `lots`: expected a budget in simulated seconds";
+    assert!(budget.join(" ").contains(expected), "{budget:#?}");
+
     let no_number = failure_output("loses_data", &[("SCHISM_SEEDS", "many")]);
     assert!(
         no_number.join(" ").contains("`many` is not a range of seeds"),

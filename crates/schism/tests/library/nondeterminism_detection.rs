@@ -1,7 +1,7 @@
 //! Tests that the determinism check detects nondeterminism. When a source of nondeterminism is injected into a small
 //! cluster, repeated runs must differ. Without one, they must be identical.
 
-use crate::harness::DropRecorder;
+use crate::harness::spawn_drop_recorders;
 use schism::host::Host;
 use schism::kv::{Command, Key, Value};
 use schism::scenario::Scenario;
@@ -37,6 +37,7 @@ enum NondeterminismSource {
 }
 
 /// A cluster in which n1 acknowledges each command and then notifies the other nodes, which only redirect clients.
+#[derive(Clone)]
 struct LeakyCluster {
     leak: NondeterminismSource,
     nodes: Vec<HostId>,
@@ -91,35 +92,17 @@ impl Cluster for LeakyCluster {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let this = Rc::new(LeakyCluster {
-            leak: self.leak,
-            nodes: self.nodes.clone(),
-            store: self.store.clone(),
-            started: self.started,
-        });
+        let this = Rc::new(self.clone());
         Box::pin(async move {
             if this.leak == NondeterminismSource::TokioSpawn {
-                for number in 0..40 {
-                    let guard = DropRecorder(host.clone(), number);
-                    tokio::spawn(async move {
-                        std::future::pending::<()>().await;
-                        drop(guard);
-                    });
-                }
+                spawn_drop_recorders(&host);
             }
-            let serving = host.clone();
-            let handler = Rc::new(move |incoming: RpcRequest| {
-                let (this, host) = (this.clone(), host.clone());
-                let response: Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> = Box::pin(async move {
-                    if incoming.kind != MessageKind::Request {
-                        return Some(Vec::new());
-                    }
-                    let ClientRequest { command } = postcard::from_bytes(&incoming.payload).ok()?;
-                    postcard::to_stdvec(&this.handle(&host, command).await).ok()
-                });
-                response
-            });
-            serving.serve(handler).await.unwrap();
+
+            let handler_host = host.clone();
+            let handler = move |incoming: RpcRequest| -> Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> {
+                Box::pin(this.clone().handle_rpc(handler_host.clone(), incoming))
+            };
+            host.serve(Rc::new(handler)).await.unwrap();
         })
     }
 
@@ -131,15 +114,27 @@ impl Cluster for LeakyCluster {
 impl SystemUnderTest for LeakyCluster {}
 
 impl LeakyCluster {
+    async fn handle_rpc(self: Rc<Self>, host: Host, incoming: RpcRequest) -> Option<Vec<u8>> {
+        if incoming.kind != MessageKind::Request {
+            return Some(Vec::new());
+        }
+
+        let ClientRequest { command } = postcard::from_bytes(&incoming.payload).ok()?;
+        let reply = self.handle(&host, command).await;
+        postcard::to_stdvec(&reply).ok()
+    }
+
     async fn handle(&self, host: &Host, command: Command) -> ClientReply {
         if host.id() != self.nodes[0] {
             return ClientReply::Refused {
                 hint: Some(self.nodes[0]),
             };
         }
+
         let applied = self.store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS);
         for peer in self.peers() {
-            let payload = postcard::to_stdvec(&(command, self.leaked_value().await)).unwrap();
+            let leaked = self.leaked_value().await;
+            let payload = postcard::to_stdvec(&(command, leaked)).unwrap();
             let transport = host.transport();
             host.spawn(async move {
                 let timeout = Duration::from_millis(200);
@@ -148,6 +143,7 @@ impl LeakyCluster {
                     .await;
             });
         }
+
         match applied {
             ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => ClientReply::Ok {
                 outcome,
@@ -181,13 +177,17 @@ fn simulate_with(leak: NondeterminismSource, seed: u64) -> Trace {
         store: Arc::default(),
         started: Instant::now(),
     };
+
     let clients = ClusterSimulation::new(&plan.spec, &plan.load, Arc::new(cluster), None);
-    simulate(&plan.spec, &Rc::new(clients)).unwrap().0.trace
+    let (output, _) = simulate(&plan.spec, &Rc::new(clients)).unwrap();
+    output.trace
 }
 
 fn digest(trace: &Trace) -> Digest {
     let mut hasher = DigestHasher::default();
-    trace.events.iter().for_each(|event| hasher.add(event));
+    for event in &trace.events {
+        hasher.add(event);
+    }
     hasher.finish()
 }
 
@@ -195,14 +195,16 @@ fn digest(trace: &Trace) -> Digest {
 fn is_detected(leak: NondeterminismSource) -> bool {
     let run = |seed| Ok::<_, ()>(digest(&simulate_with(leak, seed)));
     let first = run(7).unwrap();
+
     // Process-wide state may return to the same value by chance, so allow several rounds.
     let rounds = if leak == NondeterminismSource::None { 1 } else { 10 };
-    (0..rounds).any(|_| {
-        determinism::repeat_in_process(7, run)
-            .unwrap()
-            .iter()
-            .any(|(_, replayed)| *replayed != first)
-    })
+    for _ in 0..rounds {
+        let repetitions = determinism::repeat_in_process(7, run).unwrap();
+        if repetitions.iter().any(|(_, replayed)| *replayed != first) {
+            return true;
+        }
+    }
+    false
 }
 
 #[test]
@@ -245,9 +247,9 @@ fn swapping_deliveries_within_a_tick_changes_digest() {
     let index =
         (1..trace.events.len()).find(|index| delivered(*index).is_some() && delivered(*index) == delivered(index - 1));
     let index = index.expect("some host should receive two frames in one tick");
+
     let mut swapped = trace.clone();
-    let (first, second) = (trace.events[index - 1].kind, trace.events[index].kind);
-    swapped.events[index - 1].kind = second;
-    swapped.events[index].kind = first;
+    swapped.events[index - 1].kind = trace.events[index].kind;
+    swapped.events[index].kind = trace.events[index - 1].kind;
     assert_ne!(digest(&swapped), digest(&trace));
 }

@@ -26,7 +26,10 @@ enum Reaction {
 }
 
 /// A service whose nodes sync their disks in a loop. Clients are served without the nodes.
-struct SyncLoop(Reaction, Mutex<KvStore>);
+struct SyncLoop {
+    reaction: Reaction,
+    store: Mutex<KvStore>,
+}
 
 impl Service for SyncLoop {
     type Model = KeyValue;
@@ -37,18 +40,20 @@ impl Service for SyncLoop {
 
     async fn run_node(self: Arc<Self>, host: Host) {
         let disk = host.disk();
-        match (self.0, disk.is_empty()) {
+        match (self.reaction, disk.is_empty()) {
             (Reaction::ExitOnRestart, Ok(false)) => host.exit("bad header"),
             (Reaction::PanicOnRestart, Ok(false)) => panic!("bad header"),
             _ => {}
         }
+
         let error = loop {
             host.sleep(Duration::from_millis(50)).await;
             if let Err(error) = disk.write(0, b"x").and_then(|()| disk.sync_data()) {
                 break error;
             }
         };
-        match self.0 {
+
+        match self.reaction {
             Reaction::Exit => host.exit(error),
             Reaction::PanicLater => host.sleep(Duration::from_millis(500)).await,
             _ => {}
@@ -63,7 +68,7 @@ impl Service for SyncLoop {
             request_id: call.request_id,
             op: *call.op,
         };
-        match self.1.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS) {
+        match self.store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS) {
             ApplyResult::Fresh(response) => CallResult::Ok(response),
             _ => CallResult::Unknown,
         }
@@ -83,11 +88,10 @@ timing = {{ duration_ms = 6000 }}
 workload = {{ operations = 20 }}
 faults = [{{ at_ms = 1000, for_ms = 2500, target = "n1", {fault} }}]"#
     );
-    run_service(
-        SyncLoop(reaction, Mutex::default()),
-        &Scenario::parse("stops", &text).unwrap(),
-        1,
-    )
+    let scenario = Scenario::parse("stops", &text).unwrap();
+
+    let store = Mutex::default();
+    run_service(SyncLoop { reaction, store }, &scenario, 1)
 }
 
 fn count(run: &CompletedRun, is_counted: fn(&EventKind) -> bool) -> usize {
@@ -107,11 +111,10 @@ fn code_after_a_power_loss_has_no_effect() {
     for reaction in [Reaction::Panic, Reaction::Exit] {
         let run = run(reaction, r#"fault = "power_loss", at_operation = 2"#);
         assert_eq!(run.outcome.violations, []);
+
         let is_effect = |kind: &_| matches!(kind, EventKind::Role { .. } | EventKind::Send { .. } | EventKind::Panic);
-        assert_eq!(
-            (count(&run, is_effect), count(&run, |kind| *kind == EventKind::Start)),
-            (0, 2)
-        );
+        assert_eq!(count(&run, is_effect), 0);
+        assert_eq!(count(&run, |kind| *kind == EventKind::Start), 2);
     }
 }
 
@@ -129,10 +132,8 @@ fn node_that_stops_on_a_disk_error_is_restarted_and_passes() {
 fn panic_long_after_a_disk_error_fails_and_names_the_remedy() {
     let run = run(Reaction::PanicLater, r#"fault = "disk_errors", at_operation = 2"#);
     let (check, explanation) = violation(&run);
-    assert!(
-        check == CheckName::Panic && explanation.ends_with("call `host.exit(error)`"),
-        "{explanation}"
-    );
+    assert_eq!(check, CheckName::Panic, "{explanation}");
+    assert!(explanation.ends_with("call `host.exit(error)`"), "{explanation}");
 }
 
 #[test]
@@ -144,9 +145,7 @@ fn node_that_cannot_start_is_reported_with_its_error() {
         let run = run(reaction, r#"fault = "crash""#);
         let (check, explanation) = violation(&run);
         assert_eq!(check, expected);
-        assert!(
-            explanation.starts_with("n1 cannot start: ") && explanation.contains("bad header"),
-            "{explanation}"
-        );
+        assert!(explanation.starts_with("n1 cannot start: "), "{explanation}");
+        assert!(explanation.contains("bad header"), "{explanation}");
     }
 }

@@ -41,6 +41,7 @@ mod simulated {
             "version = 1\nname = \"one\"\ntitle = \"One node\"\nsites = [{ name = \"a\", nodes = 1, clients = 1 }]";
         let run_spec = Scenario::parse("one", text).unwrap().prefer_fast().generate(0).unwrap();
         let mut spec = RunPlan::new(&run_spec).spec;
+
         for latency_ms in [0, 5] {
             spec.latency_ns.fill(latency_ms * 1_000_000);
             let has_finished = Rc::new(Cell::new(false));
@@ -52,6 +53,7 @@ mod simulated {
                     flag.set(true);
                 })
             };
+
             let (output, ()) = simulate(&spec, &Rc::new(node)).unwrap();
             assert_eq!(output.panics.first(), None, "with a latency of {latency_ms} ms");
             assert!(

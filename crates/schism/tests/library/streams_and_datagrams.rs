@@ -7,21 +7,32 @@ use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::event_recorder::EventRecorder;
 use schism_core::run::RunPlan;
 use schism_core::sim::{SimWorkload, SimulationSpec, simulate};
-use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// The observations of a program, each with its time in milliseconds.
-type Log = Arc<Mutex<Vec<(u64, String)>>>;
+/// Something that a program has observed.
+#[derive(Debug, Clone, PartialEq)]
+struct Observation {
+    at_ms: u64,
+    text: String,
+}
+
+fn at(at_ms: u64, text: impl Into<String>) -> Observation {
+    let text = text.into();
+    Observation { at_ms, text }
+}
+
+type Log = Arc<Mutex<Vec<Observation>>>;
 type Program = fn(Host, Log) -> ProcessFuture;
 
 /// Returns a workload that runs one program on `n1` and the other on `n2`.
 fn two_nodes(programs: [Program; 2], log: &Log) -> impl Fn(Host) -> ProcessFuture + use<> {
     let log = log.clone();
     move |host| {
-        let (program, log) = (programs[usize::from(host.id().0) - 1], log.clone());
+        let program = programs[usize::from(host.id().0) - 1];
+        let log = log.clone();
         Box::pin(async move {
             program(host, log).await;
             std::future::pending().await
@@ -51,7 +62,7 @@ fn simulation(faults: &str) -> SimulationSpec {
     RunPlan::new(&spec).spec
 }
 
-fn observe(faults: &str, server: Program, client: Program) -> Vec<(u64, String)> {
+fn observe(faults: &str, server: Program, client: Program) -> Vec<Observation> {
     let log = Log::default();
     simulate(&simulation(faults), &Rc::new(two_nodes([server, client], &log))).unwrap();
     let log = log.lock().unwrap();
@@ -59,7 +70,7 @@ fn observe(faults: &str, server: Program, client: Program) -> Vec<(u64, String)>
 }
 
 fn record(host: &Host, log: &Log, text: impl Into<String>) {
-    log.lock().unwrap().push((host.now_ns() / 1_000_000, text.into()));
+    log.lock().unwrap().push(at(host.now_ns() / 1_000_000, text));
 }
 
 /// Accepts connections and records the data received on each until it closes.
@@ -68,7 +79,8 @@ fn listener(host: Host, log: Log) -> ProcessFuture {
         let listener = host.listen(80).unwrap();
         loop {
             let mut stream = listener.accept().await;
-            let (host, log) = (host.clone(), log.clone());
+            let host = host.clone();
+            let log = log.clone();
             host.clone().spawn(async move {
                 let mut buffer = [0; 4096];
                 loop {
@@ -94,21 +106,23 @@ fn counter(host: Host, log: Log) -> ProcessFuture {
     })
 }
 
-fn joined_texts(log: &[(u64, String)]) -> String {
-    log.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join(" ")
+fn joined_texts(log: &[Observation]) -> String {
+    let texts: Vec<&str> = log.iter().map(|seen| seen.text.as_str()).collect();
+    texts.join(" ")
 }
 
-fn time_of(log: &[(u64, String)], text: &str) -> u64 {
-    log.iter()
-        .find(|(_, seen)| seen == text)
-        .unwrap_or_else(|| panic!("no `{text}` in {log:?}"))
-        .0
+fn time_of(log: &[Observation], text: &str) -> u64 {
+    match log.iter().find(|seen| seen.text == text) {
+        Some(seen) => seen.at_ms,
+        None => panic!("no `{text}` in {log:?}"),
+    }
 }
 
 #[test]
 fn bytes_arrive_in_order_one_latency_later() {
     let log = observe("", listener, counter);
     assert_eq!(joined_texts(&log), "connected 0 1 2 3 4 5 6 7 8 9 end");
+
     // The run does not start exactly at zero; all later times are exact.
     let connected = time_of(&log, "connected");
     assert!(
@@ -124,10 +138,11 @@ fn bytes_sent_during_partition_arrive_after_it() {
     let log = observe(partition, listener, counter);
     assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
     assert!(time_of(&log, "2") < 1200, "{log:?}");
+
     // The digit 3 is first sent at 1.52 s and retransmitted 200, 600, 1400 and 3000 ms later.
-    let three = log.iter().find(|(_, text)| text.starts_with('3')).unwrap();
+    let three = log.iter().find(|seen| seen.text.starts_with('3')).unwrap();
     assert!(
-        (4_520..4_560).contains(&three.0),
+        (4_520..4_560).contains(&three.at_ms),
         "expected delivery at the first retransmission after the partition: {log:?}"
     );
 }
@@ -136,8 +151,8 @@ fn bytes_sent_during_partition_arrive_after_it() {
 fn held_bytes_arrive_without_retransmission() {
     let hold = r#"faults = [{ fault = "hold", at_ms = 1200, for_ms = 2000, a = ["n1"], b = ["n2"] }]"#;
     let log = observe(hold, listener, counter);
-    let three = log.iter().find(|(_, text)| text.starts_with('3')).unwrap();
-    assert!((3_200..3_230).contains(&three.0), "{log:?}");
+    let three = log.iter().find(|seen| seen.text.starts_with('3')).unwrap();
+    assert!((3_200..3_230).contains(&three.at_ms), "{log:?}");
 }
 
 #[test]
@@ -145,11 +160,13 @@ fn loss_and_reordering_only_delay_a_stream() {
     let messages = r#"messages = { loss_ppm = 300000, reorder_ppm = 300000, reorder_ms = 900 }"#;
     let log = observe(messages, listener, counter);
     assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
-    let late = (0..10).filter(|number| {
-        log.iter()
-            .any(|(t, text)| text.contains(&number.to_string()) && *t > time_of(&log, "connected") + 500 * number + 50)
-    });
-    assert!(late.count() > 2, "{log:?}");
+
+    let is_late = |number: &u64| {
+        let sent_ms = time_of(&log, "connected") + 500 * number;
+        let arrival = log.iter().find(|seen| seen.text.contains(&number.to_string())).unwrap();
+        arrival.at_ms > sent_ms + 50
+    };
+    assert!((0..10).filter(is_late).count() > 2, "{log:?}");
 }
 
 #[test]
@@ -158,21 +175,26 @@ fn connect_is_refused_without_listener_and_blocks_during_partition() {
         Box::pin(async move {
             let refused = host.connect("n1", 81).await.unwrap_err();
             record(&host, &log, format!("{:?}", refused.kind()));
+
             let unknown = host.connect("n7", 80).await.unwrap_err();
             record(&host, &log, format!("{:?}", unknown.kind()));
+
             host.sleep(Duration::from_millis(1000)).await;
             let timed = tokio::time::timeout(Duration::from_millis(300), host.connect("n1", 80)).await;
             record(&host, &log, if timed.is_err() { "hangs" } else { "answers" });
+
             host.connect("n1", 80).await.unwrap();
             record(&host, &log, "connected");
         })
     }
+
     let partition = r#"faults = [{ fault = "partition", at_ms = 500, for_ms = 2500, groups = [["n1"], ["n2"]] }]"#;
     let log = observe(partition, listener, client);
     assert!(
         joined_texts(&log).starts_with("ConnectionRefused NotFound hangs connected"),
         "{log:?}"
     );
+
     // Attempts are made at 1.32 s, 2.32 s and 4.32 s.
     assert!((4_320..4_360).contains(&time_of(&log, "connected")), "{log:?}");
 }
@@ -184,16 +206,20 @@ fn crash_closes_streams_and_restart_accepts_connections() {
             let mut stream = host.connect("n1", 80).await.unwrap();
             let ended = stream.read(&mut [0; 8]).await.unwrap();
             record(&host, &log, format!("read {ended}"));
+
             stream.write_all(b"causes a reset").await.unwrap();
             host.sleep(Duration::from_millis(100)).await;
             let broken = stream.write_all(b"anyone there?").await.unwrap_err();
             record(&host, &log, format!("{:?}", broken.kind()));
+
             let refused = host.connect("n1", 80).await.unwrap_err();
             record(&host, &log, format!("{:?}", refused.kind()));
+
             host.sleep(Duration::from_millis(2000)).await;
             host.connect("n1", 80).await.unwrap().write_all(b"again").await.unwrap();
         })
     }
+
     let crash = r#"faults = [{ fault = "crash", at_ms = 1000, for_ms = 1000, target = "n1" }]"#;
     let log = observe(crash, listener, client);
     assert!(
@@ -214,6 +240,7 @@ fn writer_learns_after_partition_that_its_peer_has_crashed() {
             record(&host, &log, "broken");
         })
     }
+
     let faults = r#"faults = [
         { fault = "partition", at_ms = 500, for_ms = 2000, groups = [["n1"], ["n2"]] },
         { fault = "crash", at_ms = 1000, for_ms = 100, target = "n1" },
@@ -234,17 +261,18 @@ fn slow_reader_applies_backpressure() {
             record(&host, &log, format!("{} bytes", all.len()));
         })
     }
+
     fn client(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let mut stream = host.connect("n1", 80).await.unwrap();
-            let written: io::Result<()> = stream.write_all(&[7; 300_000]).await;
-            written.unwrap();
+            stream.write_all(&[7; 300_000]).await.unwrap();
             record(&host, &log, "written");
         })
     }
+
     let log = observe("", idle, client);
     assert!(time_of(&log, "written") > 3_000, "{log:?}");
-    time_of(&log, "300000 bytes");
+    assert_eq!(count(&log, "300000 bytes"), 1, "{log:?}");
 }
 
 /// This is how the verdict recognizes a run in which duplication has no effect.
@@ -253,19 +281,12 @@ fn streams_send_only_segments() {
     let spec = simulation("messages = { duplicate_ppm = 500000, reorder_ms = 5 }");
     let (output, ()) = simulate(&spec, &Rc::new(two_nodes([listener, counter], &Log::default()))).unwrap();
 
-    let sent_kind = |kind| {
-        if let EventKind::Send { class, .. } = kind {
-            Some(class)
-        } else {
-            None
+    let mut kinds = Vec::new();
+    for event in &output.trace.events {
+        if let EventKind::Send { class, .. } = event.kind {
+            kinds.push(class);
         }
-    };
-    let mut kinds: Vec<MessageKind> = output
-        .trace
-        .events
-        .iter()
-        .filter_map(|event| sent_kind(event.kind))
-        .collect();
+    }
     kinds.dedup();
     assert_eq!(kinds, [MessageKind::Segment]);
 }
@@ -303,32 +324,30 @@ fn clock(host: Host, log: Log) -> ProcessFuture {
     })
 }
 
+/// Returns what [`clock`] records on a node that has `fault` from 1.2 s to 3.2 s.
+fn clock_readings(fault: &str) -> Vec<Observation> {
+    let log = Log::default();
+    let faults = format!(r#"faults = [{{ fault = "{fault}", at_ms = 1200, for_ms = 2000, target = "n1" }}]"#);
+    let workload = RuntimePerHost(two_nodes([clock, counter], &log));
+    simulate(&simulation(&faults), &Rc::new(workload)).unwrap();
+
+    let mut readings = log.lock().unwrap().clone();
+    readings.retain(|seen| seen.text.ends_with(" ms"));
+    readings
+}
+
 #[test]
 fn runtime_tasks_pause_and_crash_with_their_node() {
-    let observations = |fault: &str| -> Vec<(u64, String)> {
-        let log = Log::default();
-        let faults = format!(r#"faults = [{{ fault = "{fault}", at_ms = 1200, for_ms = 2000, target = "n1" }}]"#);
-        simulate(
-            &simulation(&faults),
-            &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log))),
-        )
-        .unwrap();
-        let observations = log.lock().unwrap();
-        observations
-            .iter()
-            .filter(|(_, text)| text.ends_with(" ms"))
-            .take(4)
-            .cloned()
-            .collect()
-    };
-    let expected = |third: (u64, &str), fourth: (u64, &str)| {
-        [(500, "500 ms"), (1000, "1000 ms"), third, fourth]
-            .map(|(at, text)| (at, text.to_owned()))
-            .to_vec()
-    };
+    let before_fault = [at(500, "500 ms"), at(1000, "1000 ms")];
+
     // A timer that expired during the pause fires late, as after SIGSTOP, and the clock has kept running.
-    assert_eq!(observations("pause"), expected((3200, "3200 ms"), (3700, "3700 ms")));
-    assert_eq!(observations("crash"), expected((3700, "500 ms"), (4200, "1000 ms")));
+    let paused = clock_readings("pause");
+    assert_eq!(paused[..2], before_fault);
+    assert_eq!(paused[2..4], [at(3200, "3200 ms"), at(3700, "3700 ms")]);
+
+    let crashed = clock_readings("crash");
+    assert_eq!(crashed[..2], before_fault);
+    assert_eq!(crashed[2..4], [at(3700, "500 ms"), at(4200, "1000 ms")]);
 }
 
 #[test]
@@ -341,6 +360,7 @@ fn tick_larger_than_latency_adds_no_delay() {
         let observations = log.lock().unwrap();
         observations.clone()
     };
+
     assert!(observations(1).len() > 5);
     assert_eq!(observations(50), observations(1));
 }
@@ -370,30 +390,27 @@ fn sender(host: Host, log: Log) -> ProcessFuture {
             socket.send(format!("{number}").as_bytes(), (HostId(1), 53));
             let next = tokio::time::Instant::now() + Duration::from_millis(500);
             while let Ok(datagram) = tokio::time::timeout_at(next, socket.receive()).await {
-                assert_eq!((datagram.from, &datagram.bytes[..]), ((HostId(1), 53), &b"answer"[..]));
+                assert_eq!(datagram.from, (HostId(1), 53));
+                assert_eq!(datagram.bytes, b"answer");
                 record(&host, &log, "answered");
             }
         }
     })
 }
 
-fn count(seen: &[(u64, String)], text: &str) -> usize {
-    seen.iter().filter(|(_, found)| found == text).count()
+fn count(log: &[Observation], text: &str) -> usize {
+    log.iter().filter(|seen| seen.text == text).count()
 }
 
 #[test]
 fn datagram_arrives_once_after_its_latency() {
     let seen = observe("", receiver, sender);
-    let numbers: Vec<&(u64, String)> = seen.iter().filter(|(_, text)| text != "answered").collect();
-    assert_eq!(
-        numbers
-            .iter()
-            .map(|(_, text)| text.clone())
-            .collect::<Vec<_>>()
-            .concat(),
-        "0123456789"
-    );
-    for (number, (at_ms, _)) in numbers.iter().enumerate() {
+
+    let numbers: Vec<&Observation> = seen.iter().filter(|seen| seen.text != "answered").collect();
+    let digits: String = numbers.iter().map(|seen| seen.text.as_str()).collect();
+    assert_eq!(digits, "0123456789");
+
+    for (number, Observation { at_ms, .. }) in numbers.iter().enumerate() {
         let expected = 500 * number as u64 + 10;
         assert!((expected..=expected + 2).contains(at_ms), "{number} at {at_ms} ms");
     }
@@ -415,7 +432,8 @@ fn datagram_sent_during_partition_is_lost() {
 fn datagram_in_flight_when_partition_starts_is_lost() {
     let partition = r#"faults = [{ at_ms = 2005, for_ms = 100, fault = "one_way", from = ["n2"], to = ["n1"] }]"#;
     let seen = observe(partition, receiver, sender);
-    assert_eq!((count(&seen, "4"), count(&seen, "answered")), (0, 9), "{seen:?}");
+    assert_eq!(count(&seen, "4"), 0, "{seen:?}");
+    assert_eq!(count(&seen, "answered"), 9, "{seen:?}");
 }
 
 #[test]
@@ -423,11 +441,7 @@ fn held_datagram_arrives_when_link_is_released() {
     let hold = r#"faults = [{ at_ms = 1900, for_ms = 1200, fault = "hold", a = ["n1"], b = ["n2"] }]"#;
     let seen = observe(hold, receiver, sender);
     for number in ["4", "5", "6"] {
-        let at_ms = seen.iter().find(|(_, text)| text == number).map(|(at_ms, _)| *at_ms);
-        assert!(
-            at_ms.is_some_and(|at_ms| (3110..3115).contains(&at_ms)),
-            "{number}: {seen:?}"
-        );
+        assert!((3110..3115).contains(&time_of(&seen, number)), "{number}: {seen:?}");
     }
     assert_eq!(count(&seen, "answered"), 10);
 }
@@ -438,13 +452,9 @@ fn datagrams_are_lost_and_duplicated_as_scheduled() {
         format!(r#"faults = [{{ at_ms = 0, fault = "messages", from = ["n2"], to = ["n1"], {settings} }}]"#)
     };
     assert_eq!(observe(&messages("loss_ppm = 1000000"), receiver, sender), []);
+
     let duplicated = observe(&messages("duplicate_ppm = 1000000, reorder_ms = 50"), receiver, sender);
-    assert_eq!(
-        (
-            count(&duplicated, "0"),
-            count(&duplicated, "9"),
-            count(&duplicated, "answered")
-        ),
-        (2, 2, 20)
-    );
+    assert_eq!(count(&duplicated, "0"), 2);
+    assert_eq!(count(&duplicated, "9"), 2);
+    assert_eq!(count(&duplicated, "answered"), 20);
 }

@@ -7,7 +7,7 @@
 
 use schism::host::lock;
 use schism::prelude::*;
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,7 +16,19 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const CASE_VAR: &str = "TEST_CASE";
 
 /// A counter on `n1`. Without a program, the nodes run in the test's process and use their files from another thread.
-struct Server(Mutex<Option<Program>>);
+struct Server {
+    program: Mutex<Option<Program>>,
+}
+
+/// Sends `amount` to the counter, and returns the text of its response.
+async fn add(client: &Host, amount: u64) -> io::Result<String> {
+    let mut stream = client.connect("n1", 80).await?;
+    stream.write_all(amount.to_string().as_bytes()).await?;
+
+    let mut total = String::new();
+    stream.read_to_string(&mut total).await?;
+    Ok(total)
+}
 
 impl Service for Server {
     type Model = Counter;
@@ -26,7 +38,7 @@ impl Service for Server {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let Some(program) = lock(&self.0).clone() else {
+        let Some(program) = lock(&self.program).clone() else {
             let path = host.data_dir().join("file");
             return std::thread::spawn(|| std::fs::write(path, "")).join().unwrap().unwrap();
         };
@@ -34,29 +46,28 @@ impl Service for Server {
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<Option<u64>> {
-        let amount = if let CounterOp::Add(amount) = call.op {
-            *amount
-        } else {
-            0
+        let amount = match *call.op {
+            CounterOp::Add(amount) => amount,
+            CounterOp::Read => 0,
         };
-        let exchange = async {
-            let (mut stream, mut total) = (client.connect("n1", 80).await?, String::new());
-            stream.write_all(amount.to_string().as_bytes()).await?;
-            stream.read_to_string(&mut total).await?;
-            std::io::Result::Ok(
-                total
-                    .parse()
-                    .map_or(CallResult::Unknown, |total| CallResult::Ok(Some(total))),
-            )
+        let response = match add(client, amount).await {
+            Ok(response) => response,
+            Err(error) => return error.into(),
         };
-        exchange.await.unwrap_or_else(CallResult::from)
+
+        match response.parse() {
+            Ok(total) => CallResult::Ok(Some(total)),
+            Err(_) => CallResult::Unknown,
+        }
     }
 }
 
 impl SystemUnderTest for Server {}
 
 fn server(program: Program) -> Server {
-    Server(Mutex::new(Some(program)))
+    Server {
+        program: Mutex::new(Some(program)),
+    }
 }
 
 fn python_counter(syncs: bool) -> Program {
@@ -107,9 +118,11 @@ async fn synced_data_survives_a_power_loss(cluster: Cluster<Server>) -> Result<(
 #[schism::test(nodes = 1, seeds = 1, service = server(python_counter(true)))]
 async fn restart_can_use_another_binary(cluster: Cluster<Server>) -> Result<(), ClientError> {
     cluster.call_any(CounterOp::Add(3)).await?;
-    *lock(&cluster.service().0) = Some(rust_program("rust_counter"));
+
+    *lock(&cluster.service().program) = Some(rust_program("rust_counter"));
     cluster.restart("n1");
     assert_eq!(cluster.call_any(CounterOp::Read).await?, Some(3));
+
     let mut stream = cluster.client_host().connect("n1", 80).await.unwrap();
     stream.write_all(b"0").await.unwrap();
     assert_eq!(
@@ -131,7 +144,11 @@ fn selected_server() -> Server {
         "not started" => shell("no-such-command"),
         "missing" => Program::new("no-such-program"),
         "varies" => python_counter(true).file("log", ".".repeat(std::process::id() as usize % 10_000)),
-        _ => return Server(Mutex::new(None)),
+        _ => {
+            return Server {
+                program: Mutex::new(None),
+            };
+        }
     })
 }
 
@@ -175,8 +192,9 @@ fn failures_of_a_program_are_reported() {
         ("panic", "panic", "\n    lost the lease\n"),
     ] {
         let (passed, report) = run("scripted", &[(CASE_VAR, case)]);
+        assert!(!passed, "{report}");
         assert!(
-            !passed && report.contains(&format!("failed with seed 0 (1 of 1): {check}")),
+            report.contains(&format!("failed with seed 0 (1 of 1): {check}")),
             "{report}"
         );
         assert!(report.contains(evidence), "{report}");
@@ -185,37 +203,35 @@ fn failures_of_a_program_are_reported() {
 
 #[test]
 fn limits_are_not_verdicts() {
-    for (test, case, reason) in [
-        (
-            "generated",
-            "missing",
-            "could not start: program `no-such-program` not found",
-        ),
-        ("generated", "not started", "no-such-command: "),
-        (
-            "generated",
-            "placeholder",
-            "unknown placeholder {port}; expected one of: address, data, dir, election_ms",
-        ),
-        (
-            "generated",
-            "thread",
-            "used host.data_dir() of n1, so the run cannot be repeated",
-        ),
-        (
-            "scripted",
-            "varies",
-            "a limit of the simulator and not a verdict on the program",
-        ),
-    ] {
+    let assert_not_run = |test: &str, case: &str, reason: &str| {
         let (passed, report) = run(test, &[(CASE_VAR, case)]);
         let report = report.replace('\n', " ");
-        assert!(
-            !passed && report.starts_with(&format!("{test} could not be run")),
-            "{report}"
-        );
+        assert!(!passed, "{report}");
+        assert!(report.starts_with(&format!("{test} could not be run")), "{report}");
         assert!(report.contains(reason), "{report}");
-    }
+    };
+
+    assert_not_run(
+        "generated",
+        "missing",
+        "could not start: program `no-such-program` not found",
+    );
+    assert_not_run("generated", "not started", "no-such-command: ");
+    assert_not_run(
+        "generated",
+        "placeholder",
+        "unknown placeholder {port}; expected one of: address, data, dir, election_ms",
+    );
+    assert_not_run(
+        "generated",
+        "thread",
+        "used host.data_dir() of n1, so the run cannot be repeated",
+    );
+    assert_not_run(
+        "scripted",
+        "varies",
+        "a limit of the simulator and not a verdict on the program",
+    );
 }
 
 #[test]
@@ -225,39 +241,49 @@ fn single_seed_shows_labelled_output() {
         .lines()
         .find(|line| line.starts_with("[n2 0."))
         .unwrap_or_default();
+    assert!(passed, "{output}");
     assert!(
-        passed && line.ends_with(" s] serving with { n2 is 2 of n1=10.0.0.1,n2=10.0.0.2 }"),
+        line.ends_with(" s] serving with { n2 is 2 of n1=10.0.0.1,n2=10.0.0.2 }"),
         "{output}"
     );
 }
 
-#[test]
-fn vanished_failure_does_not_pass_with_the_same_executable_and_programs() {
+/// Like [`run`] for [`power_loss`], but undoes the wrapping of the report.
+fn run_power_loss(case: &str, variable: (&str, &str)) -> (bool, String) {
+    let (passed, report) = run("power_loss", &[(CASE_VAR, case), ("SCHISM_SHRINK", "20"), variable]);
+    (passed, report.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+/// Replays the text of a recording with the counter that syncs.
+fn replay_without_bug(recording: &str) -> (bool, String) {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let file = dir.path().join("recording.toml");
-    let run = |case, variable: (&str, &str)| {
-        let (passed, report) = run("power_loss", &[(CASE_VAR, case), ("SCHISM_SHRINK", "20"), variable]);
-        (passed, report.split_whitespace().collect::<Vec<_>>().join(" "))
-    };
-    let (_, report) = run("no sync", ("SCHISM_SEED", "0"));
-    let saved = report
-        .split_once("SCHISM_REPLAY=")
-        .expect(&report)
-        .1
-        .split(' ')
-        .next()
-        .unwrap();
+    std::fs::write(&file, recording).unwrap();
+    run_power_loss("sync", ("SCHISM_REPLAY", file.to_str().unwrap()))
+}
+
+/// Returns the part of `text` between `start` and the next `end`.
+fn between<'a>(text: &'a str, start: &str, end: char) -> &'a str {
+    let (_, rest) = text.split_once(start).expect(text);
+    rest.split(end).next().unwrap()
+}
+
+#[test]
+fn vanished_failure_does_not_pass_with_the_same_executable_and_programs() {
+    let (_, report) = run_power_loss("no sync", ("SCHISM_SEED", "0"));
+    let saved = between(&report, "SCHISM_REPLAY=", ' ');
     let recording = std::fs::read_to_string(saved).unwrap();
-    let replay = |case, text: &str| {
-        std::fs::write(&file, text).unwrap();
-        run(case, ("SCHISM_REPLAY", file.to_str().unwrap()))
-    };
-    let (passed, report) = replay("sync", &recording);
+
+    let (passed, report) = replay_without_bug(&recording);
+    assert!(!passed, "{report}");
     assert!(
-        !passed && report.contains("no recorded file of the system has changed"),
+        report.contains("no recorded file of the system has changed"),
         "{report}"
     );
-    let hash = &recording.split_once("test_executable = \"").unwrap().1[..32];
-    let (passed, report) = replay("sync", &recording.replace(hash, &"0".repeat(32)));
-    assert!(passed && report.contains("20 of 20 other schedules passed"), "{report}");
+
+    let hash = between(&recording, "test_executable = \"", '"');
+    let from_other_executable = recording.replace(hash, &"0".repeat(hash.len()));
+    let (passed, report) = replay_without_bug(&from_other_executable);
+    assert!(passed, "{report}");
+    assert!(report.contains("20 of 20 other schedules passed"), "{report}");
 }

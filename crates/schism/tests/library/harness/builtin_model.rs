@@ -1,6 +1,6 @@
 //! Tests a service against a built-in model, so that only the service needs to be written.
 
-use super::{failure_output, run_service, send_request, serve};
+use super::{assert_any_line, failure_output, run_service, send_request, serve};
 use schism::prelude::*;
 use schism::run::Verdict;
 use std::sync::{Arc, Mutex};
@@ -35,7 +35,9 @@ impl Service for LogService {
         } else {
             self.log.clone()
         };
-        let (task_host, request_lock) = (host.clone(), tokio::sync::Mutex::new(()));
+        let task_host = host.clone();
+        let request_lock = tokio::sync::Mutex::new(());
+
         let respond = async move |op: LogOp| {
             let _guard = request_lock.lock().await;
             if self.durability == Durability::NonAtomic {
@@ -92,15 +94,14 @@ fn lost_record_is_reported_and_shrunk_result_is_reused() {
     let first = failure_output("builtin_model::loses_records", &[]);
     assert!(first[2].contains(" was lost: client "), "{first:#?}");
     let marked: Vec<&String> = first.iter().filter(|line| line.starts_with("> client ")).collect();
-    assert!(marked.len() == 2 && marked[0].contains("Append"), "{first:#?}");
+    assert_eq!(marked.len(), 2, "{first:#?}");
+    assert!(marked[0].contains("Append"), "{first:#?}");
+
     let second = failure_output("builtin_model::loses_records", &[]);
-    assert!(
-        second
-            .iter()
-            .any(|line| line.contains("(cached from an earlier run; still fails)")),
-        "{second:#?}"
-    );
-    assert!(second.iter().any(|line| marked.contains(&line)), "{second:#?}");
+    assert_any_line(&second, |line| {
+        line.contains("(cached from an earlier run; still fails)")
+    });
+    assert_any_line(&second, |line| marked.contains(&line));
 }
 
 #[test]
@@ -109,18 +110,14 @@ fn default_scenario_hits_two_millisecond_window() {
     // A target serves only one run, so it cannot be measured first.
     scenario.swarm = None;
 
-    let verdict = |durability, seed| {
-        run_service(
-            LogService {
-                log: Arc::default(),
-                durability,
-            },
-            &scenario,
-            seed,
-        )
-        .outcome
-        .verdict
+    let fails = |durability, seed| {
+        let service = LogService {
+            log: Arc::default(),
+            durability,
+        };
+        run_service(service, &scenario, seed).outcome.verdict == Verdict::Violation
     };
-    let fails = |durability, seeds: u64| (0..seeds).any(|seed| verdict(durability, seed) == Verdict::Violation);
-    assert!(fails(Durability::NonAtomic, 20) && !fails(Durability::Durable, 5));
+
+    assert!((0..20).any(|seed| fails(Durability::NonAtomic, seed)));
+    assert!(!(0..5).any(|seed| fails(Durability::Durable, seed)));
 }

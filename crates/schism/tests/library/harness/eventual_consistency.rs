@@ -12,6 +12,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(100);
+const GOSSIP_PORT: u16 = 1;
+const CLIENT_PORT: u16 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Bug {
@@ -48,30 +50,43 @@ impl<M: WorkloadModel> Gossip<M> {
         f(self.disks.lock().unwrap().entry(host.name().to_owned()).or_default())
     }
 
-    fn handle(&self, host: &Host, op: M::Op, updates: &mut Updates<M>) -> M::Ret {
-        let mut known: Vec<&M::Op> = updates
-            .values()
-            .filter(|known| self.model.key(known) == self.model.key(&op))
-            .collect();
+    /// Returns the state of `key` after the `updates` that the node on `host` knows.
+    fn state_of(&self, key: u64, host: &Host, updates: &Updates<M>) -> M::State {
+        let mut known: Vec<&M::Op> = updates.values().filter(|known| self.model.key(known) == key).collect();
         match self.bug {
             Bug::FirstWriterWins => known.reverse(),
             Bug::AppliesTwice if host.name() == "n2" => known.extend(known.clone()),
             _ => {}
         }
-        let state = known.iter().fold(self.model.initial(), |state, op| {
-            self.model.step(&state, op, None).unwrap()
-        });
+
+        let mut state = self.model.initial();
+        for op in known {
+            state = self.model.step(&state, op, None).unwrap();
+        }
+        state
+    }
+
+    fn handle(&self, host: &Host, op: M::Op, updates: &mut Updates<M>) -> M::Ret {
+        let state = self.state_of(self.model.key(&op), host, updates);
         let response = (self.respond)(&state, &op);
-        if let Some(op) = (self.to_update)(&state, op).filter(|op| !self.model.is_read(op)) {
-            updates.insert(
-                (
-                    updates.last_key_value().map_or(0, |((time, _), _)| time + 1),
-                    host.id().0,
-                ),
-                op,
-            );
+
+        if let Some(update) = (self.to_update)(&state, op)
+            && !self.model.is_read(&update)
+        {
+            let time = updates.keys().next_back().map_or(0, |(last_time, _)| last_time + 1);
+            updates.insert((time, host.id().0), update);
         }
         response
+    }
+
+    /// Returns the updates for the next round of gossip. With [`Bug::SendsOnce`], `sent` collects those of all rounds.
+    fn updates_to_send(&self, host: &Host, sent: &mut Updates<M>) -> Updates<M> {
+        let mut updates = self.with_updates(host, |updates| updates.clone());
+        if self.bug == Bug::SendsOnce {
+            updates.retain(|id, _| !sent.contains_key(id));
+            sent.extend(updates.clone());
+        }
+        updates
     }
 }
 
@@ -96,25 +111,26 @@ where
         if self.bug == Bug::Volatile {
             self.with_updates(&host, BTreeMap::clear);
         }
-        let (peers, clients) = (
-            UdpSocket::bind("0.0.0.0:1").await.unwrap(),
-            UdpSocket::bind("0.0.0.0:2").await.unwrap(),
-        );
-        let (mut gossip, mut request) = (vec![0; 65_536], [0; 64]);
-        let (mut timer, mut sent) = (tokio::time::interval(GOSSIP_INTERVAL), Updates::<M>::new());
+
+        let peers = UdpSocket::bind(("0.0.0.0", GOSSIP_PORT)).await.unwrap();
+        let clients = UdpSocket::bind(("0.0.0.0", CLIENT_PORT)).await.unwrap();
+        let mut gossip = vec![0; 65_536];
+        let mut request = [0; 64];
+        let mut timer = tokio::time::interval(GOSSIP_INTERVAL);
+        let mut sent = Updates::<M>::new();
+
         loop {
             tokio::select! {
                 _ = timer.tick() => {
-                    let mut updates = self.with_updates(&host, |updates| updates.clone());
-                    if self.bug == Bug::SendsOnce {
-                        updates.retain(|id, op| sent.insert(*id, op.clone()).is_none());
-                    }
+                    let updates = self.updates_to_send(&host, &mut sent);
+                    let message = postcard::to_stdvec(&updates).unwrap();
                     for node in host.nodes().into_iter().filter(|node| node != host.name()) {
-                        peers.send_to(&postcard::to_stdvec(&updates).unwrap(), (node, 1)).await.unwrap();
+                        peers.send_to(&message, (node, GOSSIP_PORT)).await.unwrap();
                     }
                 }
                 _ = peers.recv(&mut gossip) => {
-                    self.with_updates(&host, |updates| updates.append(&mut postcard::from_bytes(&gossip).unwrap()));
+                    let mut received = postcard::from_bytes(&gossip).unwrap();
+                    self.with_updates(&host, |updates| updates.append(&mut received));
                 }
                 Ok((_, client)) = clients.recv_from(&mut request) => {
                     let op = postcard::from_bytes(&request).unwrap();
@@ -129,11 +145,12 @@ where
         if self.bug == Bug::Refuses && call.node == "n2" {
             return CallResult::refused();
         }
-        let (socket, mut response) = (UdpSocket::bind("0.0.0.0:0").await.unwrap(), vec![0; 4096]);
-        socket
-            .send_to(&postcard::to_stdvec(call.op).unwrap(), (call.node, 2))
-            .await
-            .unwrap();
+
+        let socket = UdpSocket::bind("0.0.0.0:0").await.unwrap();
+        let request = postcard::to_stdvec(call.op).unwrap();
+        socket.send_to(&request, (call.node, CLIENT_PORT)).await.unwrap();
+
+        let mut response = vec![0; 4096];
         socket.recv(&mut response).await.unwrap();
         CallResult::Ok(postcard::from_bytes(&response).unwrap())
     }
@@ -177,6 +194,7 @@ fn key_value(bug: Bug) -> Gossip<KeyValue> {
         Op::Cas { key, expected, new } => (expected == *value).then_some(Op::Put { key, value: new }),
         op => Some(op),
     };
+
     Gossip {
         model: KeyValue,
         bug,
@@ -194,10 +212,8 @@ fn scenario() -> Scenario {
 fn assert_fails(service: impl Service, check: &str, text: &str) {
     let outcome = run_service(service, &scenario(), 0).outcome;
     let first = outcome.violations.first().expect("the run should fail");
-    assert!(
-        first.check.name() == check && first.certificate.to_string().contains(text),
-        "{first:?}"
-    );
+    assert_eq!(first.check.name(), check, "{first:?}");
+    assert!(first.certificate.to_string().contains(text), "{first:?}");
 }
 
 #[schism::test(scenario = "tests/library/harness/gossip.toml", seeds = 3)]
@@ -254,6 +270,7 @@ fn read_of_an_update_that_was_never_made_fails() {
 fn permanent_fault_is_inconclusive() {
     let mut scenario = scenario();
     scenario.faults[0].for_ms = None;
+
     let outcome = run_service(set(Bug::None), &scenario, 0).outcome;
     assert_eq!(outcome.verdict, Verdict::Inconclusive, "{:?}", outcome.violations);
     assert!(

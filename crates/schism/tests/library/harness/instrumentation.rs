@@ -40,7 +40,8 @@ struct Instrumented {
 
 impl Instrumented {
     fn add(&self, request_id: RequestId, amount: u64) {
-        if self.applied.lock().unwrap().insert(request_id) || self.bug == Bug::AppliesTwice {
+        let is_new = self.applied.lock().unwrap().insert(request_id);
+        if is_new || self.bug == Bug::AppliesTwice {
             self.total.fetch_add(amount, Relaxed);
         }
     }
@@ -60,15 +61,19 @@ impl Service for Instrumented {
             (_, Bug::KeepsToken) => 100..u64::MAX,
             _ => 100..DURATION_MS + 500,
         };
+
         loop {
             let now_ms = host.now_ns() / 1_000_000;
-            match held_ms.contains(&now_ms) {
-                true => self.holders.lock().unwrap().insert(host.name().to_owned()),
-                false => self.holders.lock().unwrap().remove(host.name()),
-            };
+            if held_ms.contains(&now_ms) {
+                self.holders.lock().unwrap().insert(host.name().to_owned());
+            } else {
+                self.holders.lock().unwrap().remove(host.name());
+            }
+
             if host.name() == "n1" && !self.has_no_fault_point && buggify!("tick", 0.1) {
                 self.fired_ms.lock().unwrap().push(now_ms);
             }
+
             // The trace shows whether the fault point has changed the host's random numbers.
             host.record(schism::trace::EventKind::Sync {
                 writes: host.random() as u32,
@@ -82,11 +87,13 @@ impl Service for Instrumented {
         let CounterOp::Add(amount) = *call.op else {
             return CallResult::Ok(Some(self.total.load(Relaxed)));
         };
+
         sometimes!(amount == 1, "an increment");
         sometimes!(amount == 0, "an empty add");
         if amount > 1 {
             sometimes!(true, "a large add");
         }
+
         self.add(call.request_id, amount);
         if buggify!("retry") {
             self.add(call.request_id, amount);
@@ -110,40 +117,49 @@ fn outcome(service: Instrumented, seed: u64) -> RunOutcome {
     run_service(service, &scenario, seed).outcome
 }
 
+/// Returns the times at which n1's fault point fires in a run.
+fn fired_ms(seed: u64) -> Vec<u64> {
+    let service = Instrumented::default();
+    let fired_ms = service.fired_ms.clone();
+    assert_eq!(outcome(service, seed).verdict, Verdict::Pass);
+    fired_ms.lock().unwrap().clone()
+}
+
+/// Returns those of the first eight seeds in which n1's fault point fires.
+fn seeds_that_fire() -> Vec<u64> {
+    (0..8).filter(|seed| !fired_ms(*seed).is_empty()).collect()
+}
+
 #[test]
 fn fault_point_fires_in_some_runs_and_never_during_recovery() {
-    let fired_ms = |seed| {
-        let service = Instrumented::default();
-        let fired_ms = service.fired_ms.clone();
-        assert_eq!(outcome(service, seed).verdict, Verdict::Pass);
-        fired_ms.lock().unwrap().clone()
-    };
-    let runs: Vec<Vec<u64>> = (0..8).map(fired_ms).collect();
-    let enabled: Vec<usize> = (0..8).filter(|seed| !runs[*seed].is_empty()).collect();
-    assert!((2..=6).contains(&enabled.len()), "{enabled:?}");
-    // Each run reaches the fault point 500 times before the recovery period.
-    assert!(
-        enabled.iter().all(|seed| (25..=75).contains(&runs[*seed].len())),
-        "{runs:?}"
-    );
-    assert!(runs.iter().flatten().all(|at_ms| *at_ms < DURATION_MS), "{runs:?}");
-    let seed = enabled[0] as u64;
-    assert!(fired_ms(seed) == runs[enabled[0]] && runs[enabled[0]] != runs[enabled[1]]);
-    let digest = |has_no_fault_point| {
-        outcome(
-            Instrumented {
-                has_no_fault_point,
-                ..Default::default()
-            },
-            seed,
-        )
-        .digest
+    let seeds = seeds_that_fire();
+    assert!((2..=6).contains(&seeds.len()), "{seeds:?}");
+
+    for seed in seeds {
+        let times_ms = fired_ms(seed);
+        // Each run reaches the fault point 500 times before the recovery period.
+        assert!((25..=75).contains(&times_ms.len()), "{times_ms:?}");
+        assert!(times_ms.iter().all(|at_ms| *at_ms < DURATION_MS), "{times_ms:?}");
+    }
+}
+
+#[test]
+fn fault_point_has_its_own_seeded_random_numbers() {
+    let seeds = seeds_that_fire();
+    let seed = seeds[0];
+    assert_eq!(fired_ms(seed), fired_ms(seed));
+    assert_ne!(fired_ms(seed), fired_ms(seeds[1]));
+
+    let without_fault_point = Instrumented {
+        has_no_fault_point: true,
+        ..Default::default()
     };
     assert_eq!(
-        digest(false),
-        digest(true),
+        outcome(Instrumented::default(), seed).digest,
+        outcome(without_fault_point, seed).digest,
         "a fault point should not affect other random numbers"
     );
+
     assert!(
         !buggify!("tick", 1.0),
         "a fault point should not fire outside a simulation"
@@ -152,32 +168,25 @@ fn fault_point_fires_in_some_runs_and_never_during_recovery() {
 
 #[test]
 fn failed_invariant_and_final_state_are_violations() {
-    for (bug, start, end) in [
-        (
-            Bug::SharesToken,
-            "0.099 s: `check_invariants` panicked at crates/schism/tests",
-            "two nodes hold the token",
-        ),
-        (
-            Bug::KeepsToken,
-            "2.000 s: `check_final_state` panicked at crates/schism/tests",
-            "the token is still held",
-        ),
-    ] {
-        let outcome = outcome(
-            Instrumented {
-                bug,
-                ..Default::default()
-            },
-            0,
-        );
+    let explanation_of = |bug| {
+        let service = Instrumented {
+            bug,
+            ..Default::default()
+        };
+        let outcome = outcome(service, 0);
         assert_eq!(outcome.failed_checks(), [CheckName::Assertion]);
-        let explanation = outcome.violations[0].certificate.to_string();
-        assert!(
-            explanation.starts_with(start) && explanation.ends_with(end),
-            "{explanation}"
-        );
-    }
+        outcome.violations[0].certificate.to_string()
+    };
+
+    let shared = explanation_of(Bug::SharesToken);
+    let start = "0.099 s: `check_invariants` panicked at crates/schism/tests";
+    assert!(shared.starts_with(start), "{shared}");
+    assert!(shared.ends_with("two nodes hold the token"), "{shared}");
+
+    let kept = explanation_of(Bug::KeepsToken);
+    let start = "2.000 s: `check_final_state` panicked at crates/schism/tests";
+    assert!(kept.starts_with(start), "{kept}");
+    assert!(kept.ends_with("the token is still held"), "{kept}");
 }
 
 #[schism::test(scenario = "tests/library/harness/no-faults.toml", seeds = 4)]
@@ -191,6 +200,7 @@ fn summary_lists_sites_that_were_true_never_true_and_never_reached() {
     let output = run("instrumentation::correct", &[]);
     let summary = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.success(), "{summary}");
+
     for line in [
         "  sometimes! true: an increment (",
         "  sometimes! never true: an empty add\n",
@@ -214,10 +224,9 @@ fn retries_twice() -> Instrumented {
 #[test]
 fn bug_behind_a_fault_point_is_shrunk_and_replayed() {
     let report = failure_output("instrumentation::retries_twice", &[("SCHISM_SHRINK", "60")]);
-    assert!(
-        report[0].ends_with("linearizability") && report[1].starts_with("minimized to"),
-        "{report:#?}"
-    );
+    assert!(report[0].ends_with("linearizability"), "{report:#?}");
+    assert!(report[1].starts_with("minimized to"), "{report:#?}");
+
     let (name, value) = env_assignment(&report, "minimized:");
     let replayed = failure_output("instrumentation::retries_twice", &[(&name, &value)]);
     for lines in [report, replayed] {
@@ -260,9 +269,7 @@ fn scripted_test_checks_invariants_and_final_state() {
         ("scripted_final_state", "check_final_state"),
     ] {
         let lines = failure_output(&format!("instrumentation::{name}"), &[]);
-        assert!(
-            lines[0].ends_with("assertion") && lines[1].contains(method),
-            "{lines:#?}"
-        );
+        assert!(lines[0].ends_with("assertion"), "{lines:#?}");
+        assert!(lines[1].contains(method), "{lines:#?}");
     }
 }

@@ -4,7 +4,7 @@
 //! A majority elects one leader. The leader acknowledges a write once a majority has stored it. It serves a read once a
 //! majority has confirmed its leadership, or under a lease.
 
-use super::{failure_output, read_frame, run, run_service, serve, write_frame};
+use super::{failure_output, read_frame, run, run_service, serve, unwrapped, write_frame};
 use schism::kv::Command;
 use schism::prelude::*;
 use schism::run::Verdict;
@@ -40,12 +40,15 @@ pub(crate) enum Variant {
     LeasesTooLong,
 }
 
+/// A client host and the node to which it is connected.
+type PoolKey = (HostId, String);
+
 /// The store: the node state that survives restarts, and the clients' idle connections.
 pub(crate) struct ReplicatedStore {
     variant: Variant,
     known_failures: Vec<KnownFailure>,
     nodes: Mutex<BTreeMap<String, Arc<Mutex<Node>>>>,
-    idle: Mutex<BTreeMap<(HostId, String), Vec<Stream>>>,
+    idle: Mutex<BTreeMap<PoolKey, Vec<Stream>>>,
 }
 
 /// The state that a node persists.
@@ -86,20 +89,27 @@ struct Follower {
     confirmed_ns: u64,
 }
 
+/// The end of a prefix of a log. The greater one is more up to date.
+#[derive(Clone, Copy, PartialEq, PartialOrd, Serialize, Deserialize)]
+struct LogEnd {
+    /// The term of the last entry, or 0 if there is none.
+    term: u64,
+    length: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+struct AppendRequest {
+    term: u64,
+    leader: String,
+    before: LogEnd,
+    entries: Vec<Entry>,
+    committed: usize,
+}
+
 #[derive(Serialize, Deserialize)]
 enum RpcRequest {
-    Vote {
-        term: u64,
-        candidate: String,
-        last: (u64, usize),
-    },
-    Append {
-        term: u64,
-        leader: String,
-        before: (u64, usize),
-        entries: Vec<Entry>,
-        committed: usize,
-    },
+    Vote { term: u64, candidate: String, last: LogEnd },
+    Append(AppendRequest),
     Client(Command),
 }
 
@@ -123,32 +133,66 @@ enum RpcResponse {
 /// Sends one request and waits for its response.
 async fn exchange(stream: &mut Stream, request: &RpcRequest) -> Option<RpcResponse> {
     write_frame(stream, &postcard::to_stdvec(request).unwrap()).await?;
-    Some(postcard::from_bytes(&read_frame(stream).await?).unwrap())
+    let response = read_frame(stream).await?;
+    Some(postcard::from_bytes(&response).unwrap())
 }
 
 impl Node {
-    fn last_log_id(&self) -> (u64, usize) {
-        (
-            self.persistent.log.last().map_or(0, |entry| entry.term),
-            self.persistent.log.len(),
-        )
+    fn end_of_prefix(&self, length: usize) -> LogEnd {
+        let term = self.persistent.log[..length].last().map_or(0, |entry| entry.term);
+        LogEnd { term, length }
+    }
+
+    fn log_end(&self) -> LogEnd {
+        self.end_of_prefix(self.persistent.log.len())
+    }
+
+    fn has_prefix(&self, end: LogEnd) -> bool {
+        end.length <= self.persistent.log.len() && self.end_of_prefix(end.length) == end
+    }
+
+    fn leads(&self, term: u64) -> bool {
+        self.is_leader && self.persistent.term == term
+    }
+
+    /// Stores `entries` from index `start` onwards. Only a conflict truncates the log.
+    fn store_entries(&mut self, start: usize, entries: Vec<Entry>) {
+        let log = &mut self.persistent.log;
+        for (index, entry) in (start..).zip(entries) {
+            let is_stored = log.get(index).is_some_and(|known| known.term == entry.term);
+            if !is_stored {
+                log.truncate(index);
+                log.push(entry);
+            }
+        }
+    }
+
+    /// Returns the response to the write at `index`, once that has been applied.
+    fn write_response(&self, index: usize) -> Option<RpcResponse> {
+        match self.applied.get(index)? {
+            Some(ApplyResult::Fresh(done) | ApplyResult::Repeated(done)) => Some(RpcResponse::Done(*done)),
+            _ => Some(RpcResponse::Unknown),
+        }
     }
 
     /// Steps down and adopts `term` if it is higher than the current term.
     fn observe_term(&mut self, term: u64) {
         if term > self.persistent.term {
-            (self.persistent.term, self.persistent.vote, self.is_leader, self.leader) = (term, None, false, None);
+            self.persistent.term = term;
+            self.persistent.vote = None;
+            self.is_leader = false;
+            self.leader = None;
         }
     }
 
     fn commit(&mut self, upto: usize) {
         while self.applied.len() < upto {
-            let command = &self.persistent.log[self.applied.len()].command;
-            self.applied.push(
-                command
-                    .as_ref()
-                    .map(|command| self.store.apply(command, DEFAULT_MAX_SESSIONS)),
-            );
+            let Some(command) = &self.persistent.log[self.applied.len()].command else {
+                self.applied.push(None);
+                continue;
+            };
+            let result = self.store.apply(command, DEFAULT_MAX_SESSIONS);
+            self.applied.push(Some(result));
         }
     }
 
@@ -186,40 +230,65 @@ impl Process {
         matches!(self.variant, Variant::Leasing | Variant::LeasesTooLong)
     }
 
+    /// Discards the state that does not survive a restart.
+    fn recover(&self) {
+        let mut node = self.node();
+        let mut persistent = std::mem::take(&mut node.persistent);
+        if self.variant == Variant::ForgetsVotes {
+            persistent.term = 0;
+            persistent.vote = None;
+        }
+
+        // After a restart, the node does not know to which leader it granted a lease. It therefore refuses all
+        // votes until any such lease has expired.
+        let last_contact_ns = if self.uses_leases() { self.host.local_ns() } else { 0 };
+        *node = Node {
+            persistent,
+            last_contact_ns,
+            ..Node::default()
+        };
+    }
+
     async fn election_loop(self) {
         loop {
             let election_timeout = ELECTION_TIMEOUT + Duration::from_millis(self.host.random_below(400));
             self.host.sleep(election_timeout / 4).await;
+
             let mut node = self.node();
-            if node.is_leader || self.host.local_ns() < node.last_contact_ns + election_timeout.as_nanos() as u64 {
-                continue;
+            let deadline_ns = node.last_contact_ns + election_timeout.as_nanos() as u64;
+            if !node.is_leader && self.host.local_ns() >= deadline_ns {
+                self.start_election(&mut node);
             }
-            let (term, candidate) = (node.persistent.term + 1, self.host.name().to_owned());
-            node.observe_term(term);
-            node.persistent.vote = Some(candidate.clone());
-            node.votes = BTreeSet::from([candidate.clone()]);
-            node.last_contact_ns = self.host.local_ns();
-            let last = node.last_log_id();
-            for peer in self.peers() {
-                let (this, request) = (
-                    self.clone(),
-                    RpcRequest::Vote {
-                        term,
-                        candidate: candidate.clone(),
-                        last,
-                    },
-                );
-                self.host.spawn(async move {
-                    let rpc = async { exchange(&mut this.host.connect(&peer, PORT).await.ok()?, &request).await };
-                    if let Ok(Some(RpcResponse::Vote {
-                        term: peer_term,
-                        is_granted,
-                    })) = timeout(ELECTION_TIMEOUT, rpc).await
-                    {
-                        this.count_vote(peer, term, peer_term, is_granted);
-                    }
-                });
-            }
+        }
+    }
+
+    fn start_election(&self, node: &mut Node) {
+        let term = node.persistent.term + 1;
+        let candidate = self.host.name().to_owned();
+        node.observe_term(term);
+        node.persistent.vote = Some(candidate.clone());
+        node.votes = BTreeSet::from([candidate]);
+        node.last_contact_ns = self.host.local_ns();
+
+        for peer in self.peers() {
+            self.host.spawn(self.clone().request_vote(peer, term, node.log_end()));
+        }
+    }
+
+    async fn request_vote(self, peer: String, term: u64, last: LogEnd) {
+        let candidate = self.host.name().to_owned();
+        let rpc = async {
+            let mut stream = self.host.connect(&peer, PORT).await.ok()?;
+            exchange(&mut stream, &RpcRequest::Vote { term, candidate, last }).await
+        };
+
+        let response = timeout(ELECTION_TIMEOUT, rpc).await;
+        if let Ok(Some(RpcResponse::Vote {
+            term: peer_term,
+            is_granted,
+        })) = response
+        {
+            self.count_vote(peer, term, peer_term, is_granted);
         }
     }
 
@@ -229,63 +298,64 @@ impl Process {
         if node.persistent.term != term || node.is_leader || !is_granted {
             return;
         }
+
         node.votes.insert(voter);
-        if node.votes.len() * 2 > self.peers().count() + 1 {
-            let next_index = node.persistent.log.len();
-            node.persistent.log.push(Entry { term, command: None });
-            (node.is_leader, node.leader) = (true, Some(self.host.name().to_owned()));
-            node.followers = self
-                .peers()
-                .map(|peer| {
-                    (
-                        peer,
-                        Follower {
-                            next_index,
-                            match_index: 0,
-                            confirmed_ns: 0,
-                        },
-                    )
-                })
-                .collect();
-            self.peers()
-                .for_each(|peer| drop(self.host.spawn(self.clone().replicate(peer, term))));
+        let has_majority = node.votes.len() * 2 > self.host.nodes().len();
+        if has_majority {
+            self.become_leader(&mut node, term);
         }
+    }
+
+    fn become_leader(&self, node: &mut Node, term: u64) {
+        let follower = Follower {
+            next_index: node.persistent.log.len(),
+            match_index: 0,
+            confirmed_ns: 0,
+        };
+        node.followers = self.peers().map(|peer| (peer, follower)).collect();
+        node.persistent.log.push(Entry { term, command: None });
+        node.is_leader = true;
+        node.leader = Some(self.host.name().to_owned());
+
+        for peer in self.peers() {
+            self.host.spawn(self.clone().replicate(peer, term));
+        }
+    }
+
+    /// Returns a request with all entries that `follower` still needs.
+    fn append_request(&self, follower: &str) -> RpcRequest {
+        let node = self.node();
+        let next = node.followers[follower].next_index;
+        RpcRequest::Append(AppendRequest {
+            term: node.persistent.term,
+            leader: self.host.name().to_owned(),
+            before: node.end_of_prefix(next),
+            entries: node.persistent.log[next..].to_vec(),
+            committed: node.applied.len(),
+        })
+    }
+
+    /// Sends a request on the `idle` connection, or on a new one. The connection is kept only if a response arrives.
+    async fn call_peer(&self, peer: &str, idle: &mut Option<Stream>, request: &RpcRequest) -> Option<RpcResponse> {
+        let mut stream = match idle.take() {
+            Some(stream) => stream,
+            None => self.host.connect(peer, PORT).await.ok()?,
+        };
+        let response = exchange(&mut stream, request).await?;
+        *idle = Some(stream);
+        Some(response)
     }
 
     /// Replicates the log to a follower for as long as this node is leader in `term`.
     async fn replicate(self, to: String, term: u64) {
         let mut stream = None;
-        loop {
+        while self.node().leads(term) {
             let replicate_now = self.replicate_now.notified();
-            let (request, upto) = {
-                let node = self.node();
-                if !node.is_leader || node.persistent.term != term {
-                    return;
-                }
-                let (next, log) = (node.followers[&to].next_index, &node.persistent.log);
-                let before = (if next == 0 { 0 } else { log[next - 1].term }, next);
-                let (leader, committed) = (self.host.name().to_owned(), node.applied.len());
-                (
-                    RpcRequest::Append {
-                        term,
-                        leader,
-                        before,
-                        entries: log[next..].to_vec(),
-                        committed,
-                    },
-                    log.len(),
-                )
-            };
+            let request = self.append_request(&to);
+            let sent_length = self.node().persistent.log.len();
             let sent_ns = self.host.local_ns();
-            let rpc = async {
-                let mut open = match stream.take() {
-                    Some(open) => open,
-                    None => self.host.connect(&to, PORT).await.ok()?,
-                };
-                let response = exchange(&mut open, &request).await?;
-                stream = Some(open);
-                Some(response)
-            };
+
+            let rpc = self.call_peer(&to, &mut stream, &request);
             match timeout(ELECTION_TIMEOUT, rpc).await {
                 Ok(Some(RpcResponse::Appended {
                     term: peer_term,
@@ -293,11 +363,12 @@ impl Process {
                 })) => self.handle_append_response(&to, term, peer_term, result, sent_ns),
                 _ => self.host.sleep(HEARTBEAT_INTERVAL / 4).await,
             }
+
             let is_behind = self
                 .node()
                 .followers
                 .get(&to)
-                .is_some_and(|follower| follower.match_index < upto);
+                .is_some_and(|follower| follower.match_index < sent_length);
             if !is_behind {
                 let _ = timeout(HEARTBEAT_INTERVAL, replicate_now).await;
             }
@@ -314,9 +385,10 @@ impl Process {
     ) {
         let mut node = self.node();
         node.observe_term(peer_term);
-        if !node.is_leader || node.persistent.term != term {
+        if !node.leads(term) {
             return;
         }
+
         let confirmed_ns = if self.variant == Variant::LeasesTooLong {
             self.host.local_ns()
         } else {
@@ -325,30 +397,40 @@ impl Process {
         let follower = node.followers.get_mut(peer).unwrap();
         follower.confirmed_ns = confirmed_ns;
         match matched {
-            Ok(matched) => (follower.next_index, follower.match_index) = (matched, follower.match_index.max(matched)),
+            Ok(matched) => {
+                follower.next_index = matched;
+                follower.match_index = follower.match_index.max(matched);
+            }
             Err(next) => follower.next_index = next,
         }
-        let upto =
-            node.majority_value(node.persistent.log.len() as u64, |follower| follower.match_index as u64) as usize;
+
+        let own_length = node.persistent.log.len() as u64;
+        let upto = node.majority_value(own_length, |follower| follower.match_index as u64) as usize;
         // An entry from an earlier term can still be overwritten even if a majority has it.
         if upto > 0 && node.persistent.log[upto - 1].term == term {
             node.commit(upto);
         }
+
         drop(node);
         self.responded.notify_waiters();
     }
 
-    fn handle_vote(&self, term: u64, candidate: String, last: (u64, usize)) -> RpcResponse {
-        let (mut node, now_ns) = (self.node(), self.host.local_ns());
-        let is_promised = self.uses_leases()
-            && (node.is_leader || now_ns < node.last_contact_ns + ELECTION_TIMEOUT.as_nanos() as u64);
+    fn handle_vote(&self, term: u64, candidate: String, last: LogEnd) -> RpcResponse {
+        let mut node = self.node();
+        let now_ns = self.host.local_ns();
+
+        // While a leader may hold a lease from this node, the request is ignored.
+        let has_recent_contact = now_ns < node.last_contact_ns + ELECTION_TIMEOUT.as_nanos() as u64;
+        let is_promised = self.uses_leases() && (node.is_leader || has_recent_contact);
         if !is_promised {
             node.observe_term(term);
         }
+
         let is_free = node.persistent.vote.as_ref().is_none_or(|vote| *vote == candidate);
-        let is_granted = !is_promised && term == node.persistent.term && is_free && last >= node.last_log_id();
+        let is_granted = !is_promised && term == node.persistent.term && is_free && last >= node.log_end();
         if is_granted {
-            (node.persistent.vote, node.last_contact_ns) = (Some(candidate), now_ns);
+            node.persistent.vote = Some(candidate);
+            node.last_contact_ns = now_ns;
         }
         RpcResponse::Vote {
             term: node.persistent.term,
@@ -356,103 +438,78 @@ impl Process {
         }
     }
 
-    fn handle_append(
-        &self,
-        term: u64,
-        leader: String,
-        before: (u64, usize),
-        entries: Vec<Entry>,
-        committed: usize,
-    ) -> RpcResponse {
+    fn handle_append(&self, request: AppendRequest) -> RpcResponse {
         let mut node = self.node();
-        node.observe_term(term);
-        let (current_term, at) = (node.persistent.term, before.1);
-        if term < current_term {
-            return RpcResponse::Appended {
-                term: current_term,
-                result: Err(0),
-            };
+        node.observe_term(request.term);
+        let term = node.persistent.term;
+        let respond = |result| RpcResponse::Appended { term, result };
+        if request.term < term {
+            return respond(Err(0));
         }
-        (node.leader, node.last_contact_ns) = (Some(leader), self.host.local_ns());
-        if at > 0
-            && node
-                .persistent
-                .log
-                .get(at - 1)
-                .is_none_or(|entry| entry.term != before.0)
-        {
-            return RpcResponse::Appended {
-                term: current_term,
-                result: Err(node.applied.len()),
-            };
+
+        node.leader = Some(request.leader);
+        node.last_contact_ns = self.host.local_ns();
+        if !node.has_prefix(request.before) {
+            return respond(Err(node.applied.len()));
         }
-        let matched_len = at + entries.len();
-        for (index, entry) in (at..).zip(entries) {
-            if node
-                .persistent
-                .log
-                .get(index)
-                .is_none_or(|known| known.term != entry.term)
-            {
-                node.persistent.log.truncate(index);
-                node.persistent.log.push(entry);
-            }
-        }
-        node.commit(committed.min(matched_len));
-        RpcResponse::Appended {
-            term: current_term,
-            result: Ok(matched_len),
-        }
+
+        let matched_length = request.before.length + request.entries.len();
+        node.store_entries(request.before.length, request.entries);
+        node.commit(request.committed.min(matched_length));
+        respond(Ok(matched_length))
     }
 
     async fn handle_command(&self, command: Command) -> RpcResponse {
-        let (term, at, received_ns) = {
-            let mut node = self.node();
-            if !node.is_leader {
-                return RpcResponse::Redirect(node.leader.clone());
-            }
-            let term = node.persistent.term;
-            if command.op.is_write() {
-                node.persistent.log.push(Entry {
-                    term,
-                    command: Some(command),
-                });
-            }
-            (term, node.persistent.log.len(), self.host.local_ns())
-        };
+        if !self.node().is_leader {
+            return RpcResponse::Redirect(self.node().leader.clone());
+        }
+        let term = self.node().persistent.term;
+
+        if command.op.is_write() {
+            let index = self.node().persistent.log.len();
+            self.node().persistent.log.push(Entry {
+                term,
+                command: Some(command),
+            });
+            self.replicate_until(term, |node| node.write_response(index)).await
+        } else {
+            let key = command.op.key();
+            let received_ns = self.host.local_ns();
+            self.replicate_until(term, |node| self.read_response(node, key, received_ns))
+                .await
+        }
+    }
+
+    /// Contacts the followers, and waits until there is a response for the client or this node no longer leads `term`.
+    async fn replicate_until(&self, term: u64, try_respond: impl Fn(&Node) -> Option<RpcResponse>) -> RpcResponse {
         self.replicate_now.notify_waiters();
         loop {
             let responded = self.responded.notified();
-            {
-                let node = self.node();
-                if !node.is_leader || node.persistent.term != term {
-                    return RpcResponse::Unknown;
-                }
-                if command.op.is_write() {
-                    match node.applied.get(at - 1) {
-                        Some(Some(ApplyResult::Fresh(done) | ApplyResult::Repeated(done))) => {
-                            return RpcResponse::Done(*done);
-                        }
-                        Some(_) => return RpcResponse::Unknown,
-                        None => {}
-                    }
-                } else {
-                    let has_committed_in_term =
-                        node.applied.last().is_some() && node.persistent.log[node.applied.len() - 1].term == term;
-                    let now_ns = self.host.local_ns();
-                    let confirmed_ns = node.majority_value(now_ns, |follower| follower.confirmed_ns);
-                    let needed_ns = match self.variant {
-                        Variant::UnconfirmedReads => 0,
-                        _ if self.uses_leases() => now_ns.saturating_sub(LEASE.as_nanos() as u64),
-                        _ => received_ns,
-                    };
-                    if has_committed_in_term && confirmed_ns >= needed_ns {
-                        return RpcResponse::Done(Response::Value(node.store.get(command.op.key())));
-                    }
-                }
+            if !self.node().leads(term) {
+                return RpcResponse::Unknown;
+            }
+            if let Some(response) = try_respond(&self.node()) {
+                return response;
             }
             responded.await;
         }
+    }
+
+    /// Returns the response to a read, once a majority has confirmed this node's leadership recently enough.
+    fn read_response(&self, node: &Node, key: kv::Key, received_ns: u64) -> Option<RpcResponse> {
+        let has_committed_in_term = node.end_of_prefix(node.applied.len()).term == node.persistent.term;
+        let now_ns = self.host.local_ns();
+        let confirmed_ns = node.majority_value(now_ns, |follower| follower.confirmed_ns);
+        let needed_ns = match self.variant {
+            Variant::UnconfirmedReads => 0,
+            _ if self.uses_leases() => now_ns.saturating_sub(LEASE.as_nanos() as u64),
+            _ => received_ns,
+        };
+
+        if !has_committed_in_term || confirmed_ns < needed_ns {
+            return None;
+        }
+        Some(RpcResponse::Done(Response::Value(node.store.get(key))))
     }
 }
 
@@ -465,21 +522,41 @@ impl ReplicatedStore {
             idle: Mutex::default(),
         }
     }
+
+    fn return_to_pool(&self, key: PoolKey, stream: Stream) {
+        self.idle.lock().unwrap().entry(key).or_default().push(stream);
+    }
+
+    /// Sends one request on `stream`, and then keeps that connection for later requests.
+    async fn exchange_and_keep(&self, key: PoolKey, mut stream: Stream, request: &RpcRequest) -> Option<RpcResponse> {
+        if self.variant == Variant::AcceptsLateResponses {
+            let mut pooled = PooledConnection {
+                store: self,
+                key,
+                stream: Some(stream),
+            };
+            return exchange(pooled.stream.as_mut().unwrap(), request).await;
+        }
+
+        // If the exchange fails or is cancelled, the connection is closed.
+        let response = exchange(&mut stream, request).await?;
+        self.return_to_pool(key, stream);
+        Some(response)
+    }
 }
 
 /// A guard that returns a connection to the pool when dropped, even if the caller was cancelled.
-struct PooledConnection<'a>(&'a ReplicatedStore, (HostId, String), Option<Stream>);
+struct PooledConnection<'a> {
+    store: &'a ReplicatedStore,
+    key: PoolKey,
+    stream: Option<Stream>,
+}
 
 impl Drop for PooledConnection<'_> {
     fn drop(&mut self) {
-        let PooledConnection(store, pool_key, stream) = self;
-        store
-            .idle
-            .lock()
-            .unwrap()
-            .entry(pool_key.clone())
-            .or_default()
-            .extend(stream.take());
+        if let Some(stream) = self.stream.take() {
+            self.store.return_to_pool(self.key.clone(), stream);
+        }
     }
 }
 
@@ -491,46 +568,21 @@ impl Service for ReplicatedStore {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let node = self
-            .nodes
-            .lock()
-            .unwrap()
-            .entry(host.name().to_owned())
-            .or_default()
-            .clone();
-        let (replicate_now, responded) = Default::default();
+        let name = host.name().to_owned();
+        let node = self.nodes.lock().unwrap().entry(name).or_default().clone();
         let process = Process {
             host: host.clone(),
             variant: self.variant,
             node,
-            replicate_now,
-            responded,
+            replicate_now: Arc::default(),
+            responded: Arc::default(),
         };
-        {
-            let mut node = process.node();
-            let mut persistent = std::mem::take(&mut node.persistent);
-            if self.variant == Variant::ForgetsVotes {
-                (persistent.term, persistent.vote) = (0, None);
-            }
-            // After a restart, the node does not know to which leader it granted a lease. It therefore refuses all
-            // votes until any such lease has expired.
-            let last_contact_ns = if process.uses_leases() { host.local_ns() } else { 0 };
-            *node = Node {
-                persistent,
-                last_contact_ns,
-                ..Node::default()
-            };
-        }
+        process.recover();
         host.spawn(process.clone().election_loop());
+
         let respond = async move |request: RpcRequest| match request {
             RpcRequest::Vote { term, candidate, last } => process.handle_vote(term, candidate, last),
-            RpcRequest::Append {
-                term,
-                leader,
-                before,
-                entries,
-                committed,
-            } => process.handle_append(term, leader, before, entries, committed),
+            RpcRequest::Append(request) => process.handle_append(request),
             RpcRequest::Client(command) => process.handle_command(command).await,
         };
         serve(&host, PORT, respond).await;
@@ -546,21 +598,12 @@ impl Service for ReplicatedStore {
                 Err(error) => return error.into(),
             },
         };
+
         let request = RpcRequest::Client(Command {
             request_id: call.request_id,
             op: *call.op,
         });
-        let reply = if self.variant == Variant::AcceptsLateResponses {
-            let mut pooled = PooledConnection(self, pool_key, Some(stream));
-            exchange(pooled.2.as_mut().unwrap(), &request).await
-        } else {
-            let mut stream = stream;
-            let reply = exchange(&mut stream, &request).await;
-            // If the caller is cancelled before this point, the connection is closed.
-            drop(PooledConnection(self, pool_key, reply.is_some().then_some(stream)));
-            reply
-        };
-        match reply {
+        match self.exchange_and_keep(pool_key, stream, &request).await {
             Some(RpcResponse::Done(response)) => CallResult::Ok(response),
             Some(RpcResponse::Redirect(leader_hint)) => CallResult::Refused { leader_hint },
             _ => CallResult::Unknown,
@@ -627,13 +670,11 @@ fn default_scenario_finds_each_bug_within_twenty_seeds() {
         Variant::LeasesTooLong,
     ];
     for variant in variants {
-        let fails = |seed: &u64| {
-            run_service(ReplicatedStore::new(variant), &scenario, *seed)
-                .outcome
-                .verdict
-                == Verdict::Violation
+        let fails = |seed| {
+            let run = run_service(ReplicatedStore::new(variant), &scenario, seed);
+            run.outcome.verdict == Verdict::Violation
         };
-        assert!((0..20).find(fails).is_some(), "{variant:?} was not detected");
+        assert!((0..20).any(fails), "{variant:?} was not detected");
     }
 }
 
@@ -644,16 +685,13 @@ fn passing_test_prints_coverage_summary() {
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stderr).unwrap()
     };
+
     let stderr = stderr_with(&[("SCHISM_SEEDS", "2")]);
-    let summary = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        summary.contains(": 2 seeds passed. Covered: ") && summary.contains(" leader change ("),
-        "{stderr}"
-    );
-    assert!(
-        summary.contains("a cluster of 1 is left out") && summary.contains("Settings not covered: "),
-        "{stderr}"
-    );
+    let summary = unwrapped(&stderr);
+    assert!(summary.contains(": 2 seeds passed. Covered: "), "{stderr}");
+    assert!(summary.contains(" leader change ("), "{stderr}");
+    assert!(summary.contains("a cluster of 1 is left out"), "{stderr}");
+    assert!(summary.contains("Settings not covered: "), "{stderr}");
     assert!(
         summary.contains(" Not covered: two concurrent leaders (use host.record_role)"),
         "{stderr}"
@@ -667,37 +705,30 @@ fn passing_test_prints_coverage_summary() {
     );
 
     let single_seed = stderr_with(&[("SCHISM_SEED", "1")]);
-    assert!(
-        single_seed.contains(": 1 seed passed.") && single_seed.contains("No evidence for log_matching"),
-        "{single_seed}"
-    );
+    assert!(single_seed.contains(": 1 seed passed."), "{single_seed}");
+    assert!(single_seed.contains("No evidence for log_matching"), "{single_seed}");
 }
 
 #[schism::test(isolation = "thread", seeds = 4)]
 #[ignore = "run as a subprocess by another test, which names the known symptom"]
 fn store_with_known_failure() -> ReplicatedStore {
-    let known = std::env::var("KNOWN_SYMPTOM").map(|symptom| KnownFailure {
-        symptom,
-        because: "Reported.".into(),
-    });
-    ReplicatedStore {
-        known_failures: Vec::from_iter(known),
-        ..ReplicatedStore::new(Variant::UnconfirmedReads)
+    let mut store = ReplicatedStore::new(Variant::UnconfirmedReads);
+    if let Ok(symptom) = std::env::var("KNOWN_SYMPTOM") {
+        let because = "Reported.".into();
+        store.known_failures.push(KnownFailure { symptom, because });
     }
+    store
 }
 
 #[test]
 fn known_failure_is_counted_and_any_other_fails_the_test() {
     let name = "replicated_store::store_with_known_failure";
     let output = run(name, &[("KNOWN_SYMPTOM", "linearizability: inconsistent read")]);
-    let notes = String::from_utf8_lossy(&output.stderr)
-        .split_whitespace()
-        .collect::<Vec<_>>()
-        .join(" ");
-    assert!(
-        output.status.success() && notes.contains("seeds: Reported.") && !notes.contains("` in 0 of"),
-        "{output:?}"
-    );
+    let notes = unwrapped(&String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{output:?}");
+    assert!(notes.contains("seeds: Reported."), "{output:?}");
+    assert!(!notes.contains("` in 0 of"), "{output:?}");
+
     let lines = failure_output(name, &[("KNOWN_SYMPTOM", "lost_write"), ("SCHISM_SHRINK", "0")]);
     assert!(lines[0].ends_with("linearizability"), "{lines:#?}");
 }

@@ -1,6 +1,9 @@
 //! Scripted tests, whose code sends requests and injects partitions and crashes.
 
-use super::{InjectedBug, SingleServer, failure_output, read_frame, send_request, single_server, write_frame};
+use super::{
+    InjectedBug, SingleServer, env_assignment, failure_output, read_frame, send_request, single_server, text_after,
+    unwrapped, write_frame,
+};
 use schism::fault::kinds::{Clock, Flapping, Wipe};
 use schism::host::block_device::BlockDevice;
 use schism::prelude::*;
@@ -11,6 +14,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const MS: Duration = Duration::from_millis(1);
+const LEADER: &str = "n1";
+const CLIENT_PORT: u16 = 7;
+const REPLICATION_PORT: u16 = 8;
 
 /// A replicated log led by n1. An entry is acknowledged once a second node has it.
 #[derive(Default)]
@@ -54,11 +60,40 @@ impl WorkloadModel for LogModel {
 }
 
 impl Log {
+    /// Applies a request to the leader's log, and returns the whole log.
+    fn apply(&self, request: LogRequest) -> Vec<u32> {
+        let mut entries = self.entries.lock().unwrap();
+        let log = entries.entry(LEADER.to_owned()).or_default();
+        if let LogRequest::Append(entry) = request {
+            log.push(entry);
+        }
+        log.clone()
+    }
+
+    /// Serves one connection: the leader receives client requests, and a follower receives the leader's log.
+    async fn serve(self: Arc<Self>, host: Host, mut stream: Stream) {
+        while let Some(request) = read_frame(&mut stream).await {
+            let log = if host.name() == LEADER {
+                let log = self.apply(postcard::from_bytes(&request).unwrap());
+                let may_acknowledge = self.skips_replication || self.replicate(&host, &log).await;
+                if !may_acknowledge {
+                    return;
+                }
+                log
+            } else {
+                postcard::from_bytes(&request).unwrap()
+            };
+
+            write_frame(&mut stream, &postcard::to_stdvec(&log).unwrap()).await;
+            self.entries.lock().unwrap().insert(host.name().to_owned(), log);
+        }
+    }
+
     /// Sends the log to a follower. Returns `true` if one acknowledged it.
     async fn replicate(&self, host: &Host, log: &[u32]) -> bool {
         for peer in ["n2", "n3"] {
             let replication = async {
-                let mut stream = host.connect(peer, 8).await.ok()?;
+                let mut stream = host.connect(peer, REPLICATION_PORT).await.ok()?;
                 write_frame(&mut stream, &postcard::to_stdvec(log).unwrap()).await?;
                 read_frame(&mut stream).await
             };
@@ -78,38 +113,16 @@ impl Service for Log {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let name = host.name().to_owned();
-        let is_leader = name == "n1";
+        let is_leader = host.name() == LEADER;
         if is_leader {
             host.record_role(Role::Leader, KeyScope::All, 1);
         }
-        let listener = host.listen(if is_leader { 7 } else { 8 }).unwrap();
+
+        let port = if is_leader { CLIENT_PORT } else { REPLICATION_PORT };
+        let listener = host.listen(port).unwrap();
         loop {
-            let mut stream = listener.accept().await;
-            let (this, host, name) = (self.clone(), host.clone(), name.clone());
-            host.clone().spawn(async move {
-                while let Some(request) = read_frame(&mut stream).await {
-                    let log = match is_leader {
-                        true => {
-                            let op: LogRequest = postcard::from_bytes(&request).unwrap();
-                            let mut entries = this.entries.lock().unwrap();
-                            let log = entries.entry(name.clone()).or_default();
-                            log.extend(if let LogRequest::Append(entry) = op {
-                                Some(entry)
-                            } else {
-                                None
-                            });
-                            log.clone()
-                        }
-                        false => postcard::from_bytes(&request).unwrap(),
-                    };
-                    if is_leader && !this.skips_replication && !this.replicate(&host, &log).await {
-                        return;
-                    }
-                    write_frame(&mut stream, &postcard::to_stdvec(&log).unwrap()).await;
-                    this.entries.lock().unwrap().insert(name.clone(), log);
-                }
-            });
+            let stream = listener.accept().await;
+            host.spawn(self.clone().serve(host.clone(), stream));
         }
     }
 
@@ -123,11 +136,13 @@ impl SystemUnderTest for Log {}
 async fn assert_isolated_leader_does_not_acknowledge(cluster: Cluster<Log>) -> Result<(), Box<dyn Error>> {
     assert_eq!(cluster.leader().as_deref(), Some("n1"));
     assert_eq!(cluster.call("n1", LogRequest::Append(1)).await?, [1]);
+
     cluster.partition("n1", ["n2", "n3"]);
     assert_eq!(
         cluster.call("n1", LogRequest::Append(2)).await,
         Err(ClientError::Unknown)
     );
+
     cluster.repair();
     assert_eq!(cluster.call_any(LogRequest::Append(3)).await?.last(), Some(&3));
     assert!(matches!(
@@ -182,34 +197,43 @@ async fn partitioning_idle_link(cluster: Cluster<SingleServer>) {
 async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dyn Error>> {
     let read = || cluster.call("n1", LogRequest::Read);
     let is_reachable = async || read().await.is_ok();
+
     // A partition starts and ends immediately.
     let partition = cluster.partition("n1", "lan.clients");
     assert!(!is_reachable().await);
     cluster.end_fault(partition);
     assert!(is_reachable().await);
+
     cluster.partition_oneway("n1", "lan.clients");
     cluster.repair();
     assert!(is_reachable().await);
+
     // A crash is also immediate, and a restart takes effect shortly after.
     cluster.crash("n1");
     assert_eq!(read().await, Err(ClientError::Refused { leader_hint: None }));
     cluster.restart("n1");
     cluster.sleep(MS).await;
     assert!(is_reachable().await);
+
     cluster.pause("n1");
     assert_eq!(read().await, Err(ClientError::Unknown));
     cluster.resume("n1");
     assert!(is_reachable().await);
+
     cluster.isolate("@leader");
     assert!(!is_reachable().await);
     cluster.repair();
+
     cluster.drop_messages("lan.clients", "n1", 1.0);
     assert!(!is_reachable().await);
     cluster.repair();
+
     let before = cluster.now();
     cluster.add_latency("lan.clients", "n1", 100 * MS);
-    assert!(is_reachable().await && cluster.now() - before >= 200 * MS);
+    assert!(is_reachable().await);
+    assert!(cluster.now() - before >= 200 * MS);
     cluster.repair();
+
     // Faults that have no dedicated method: a flapping link and a clock offset.
     cluster.inject(Flapping {
         groups: vec![vec!["n1".into()], vec!["lan.clients".into()]],
@@ -222,12 +246,14 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
     cluster.sleep(900 * MS).await;
     assert!(!is_reachable().await);
     cluster.repair();
+
     let clock_fault = cluster.inject(Clock {
         target: "@leader".into(),
         offset_ms: 5000,
         drift_ppm: 0,
     });
     cluster.end_fault(clock_fault);
+
     // Calls can run concurrently.
     let (first, second) = tokio::join!(read(), cluster.spawn(read()));
     assert_eq!(first?, second?);
@@ -237,7 +263,15 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
 /// A service that, on each start, records the length of the data on its disk. It also appends two bytes and syncs only
 /// the first.
 #[derive(Default)]
-struct DiskAppender(Mutex<Vec<u64>>);
+struct DiskAppender {
+    lengths: Mutex<Vec<u64>>,
+}
+
+impl DiskAppender {
+    fn lengths(&self) -> Vec<u64> {
+        self.lengths.lock().unwrap().clone()
+    }
+}
 
 impl Service for DiskAppender {
     type Model = KeyValue;
@@ -249,7 +283,8 @@ impl Service for DiskAppender {
     async fn run_node(self: Arc<Self>, host: Host) {
         let disk = host.disk();
         let length = disk.len().unwrap();
-        self.0.lock().unwrap().push(length);
+        self.lengths.lock().unwrap().push(length);
+
         disk.write(length, &[1]).unwrap();
         disk.sync_data().unwrap();
         disk.write(length + 1, &[2]).unwrap();
@@ -268,13 +303,14 @@ async fn unsynced_data_survives_crash_but_not_power_loss(cluster: Cluster<DiskAp
     cluster.sleep(10 * MS).await;
     cluster.crash("n1");
     cluster.restart("n1");
+
     cluster.sleep(10 * MS).await;
     cluster.power_off("n1");
     cluster.restart("n1");
-    cluster
-        .wait_for(|| (cluster.service().0.lock().unwrap().len() == 3).then_some(()))
-        .await;
-    assert_eq!(*cluster.service().0.lock().unwrap(), [0, 2, 3]);
+
+    let has_started_three_times = || cluster.service().lengths().len() == 3;
+    cluster.wait_for(|| has_started_three_times().then_some(())).await;
+    assert_eq!(cluster.service().lengths(), [0, 2, 3]);
 }
 
 #[schism::test(nodes = 1, seeds = 1)]
@@ -283,7 +319,7 @@ async fn wipe_erases_synced_data(cluster: Cluster<DiskAppender>) {
     cluster.inject(Wipe { target: "n1".into() });
     cluster.restart("n1");
     cluster.sleep(10 * MS).await;
-    assert_eq!(*cluster.service().0.lock().unwrap(), [0, 0]);
+    assert_eq!(cluster.service().lengths(), [0, 0]);
 }
 
 #[schism::test(scenario = "tests/library/harness/between-nodes.toml", seeds = 2)]
@@ -303,28 +339,28 @@ fn failed_assertion_reports_location_and_seed() {
         "{first:#?}"
     );
     assert!(
-        first[1].contains(" s: crates/schism/tests/library/harness/scripted_api.rs:")
-            && first[1].contains("left == right"),
+        first[1].contains(" s: crates/schism/tests/library/harness/scripted_api.rs:"),
         "{first:#?}"
     );
+    assert!(first[1].contains("left == right"), "{first:#?}");
     assert!(
         first[4].starts_with("> client 0  Append(2)  [1, 2]  n1  0."),
         "{first:#?}"
     );
-    let (name, value) = super::env_assignment(&first, "reproduce:");
-    assert_eq!(
-        failure_output("scripted_api::unreplicated_leader", &[(&name, &value)])[1..],
-        first[1..first.len() - 1]
-    );
+
+    // The printed command gives the same evidence, but no HTML report.
+    let (name, value) = env_assignment(&first, "reproduce:");
+    let replayed = failure_output("scripted_api::unreplicated_leader", &[(&name, &value)]);
+    let (without_report, report_line) = first.split_at(first.len() - 1);
+    assert_eq!(replayed[1..], without_report[1..]);
+
     let other = failure_output("scripted_api::unreplicated_leader", &[(&name, "1")]);
     assert_ne!(first[1], other[1], "another seed should have different latencies");
-    let path = first
-        .last()
-        .unwrap()
-        .strip_prefix("report:    ")
-        .unwrap_or_else(|| panic!("{first:#?}"));
+
+    let path = text_after(report_line, "report:    ");
     let html = std::fs::read_to_string(path).unwrap();
-    assert!(html.contains("data-verdict=\"violation\"") && html.contains("unreplicated leader"));
+    assert!(html.contains("data-verdict=\"violation\""));
+    assert!(html.contains("unreplicated leader"));
     std::fs::remove_file(path).unwrap();
 }
 
@@ -337,10 +373,10 @@ fn model_checks_history_without_assertions() {
 #[test]
 fn endless_wait_times_out() {
     let lines = failure_output("scripted_api::waiting_forever", &[]);
-    let all = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
+    let all = unwrapped(&lines.join(" "));
+    assert!(all.contains("the test is stuck: no cluster call"), "{all}");
     assert!(
-        all.contains("the test is stuck: no cluster call")
-            && all.contains("since crates/schism/tests/library/harness/scripted_api.rs:"),
+        all.contains("since crates/schism/tests/library/harness/scripted_api.rs:"),
         "{all}"
     );
 }
@@ -348,18 +384,14 @@ fn endless_wait_times_out() {
 #[test]
 fn unknown_target_name_fails_test() {
     let lines = failure_output("scripted_api::partitioning_unknown_node", &[]).join(" ");
-    let lines = Vec::from_iter(lines.split_whitespace()).join(" ");
-    assert!(
-        lines.contains("unknown node or site `n4`;") && lines.contains("allowed: n1, n2, n3, lan"),
-        "{lines}"
-    );
+    let lines = unwrapped(&lines);
+    assert!(lines.contains("unknown node or site `n4`;"), "{lines}");
+    assert!(lines.contains("allowed: n1, n2, n3, lan"), "{lines}");
 }
 
 #[test]
 fn partition_without_traffic_is_inconclusive() {
     let lines = failure_output("scripted_api::partitioning_idle_link", &[]).join(" ");
-    assert!(
-        lines.contains("is inconclusive") && lines.contains("nothing was sent between nodes"),
-        "{lines}"
-    );
+    assert!(lines.contains("is inconclusive"), "{lines}");
+    assert!(lines.contains("nothing was sent between nodes"), "{lines}");
 }

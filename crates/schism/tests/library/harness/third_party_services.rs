@@ -1,7 +1,7 @@
 //! Tests with services that behave like typical third-party code: they lack idempotency keys, issue tokens, use
 //! randomness and print output.
 
-use super::{failure_output, run_service, send_request, serve};
+use super::{assert_any_line, failure_output, run_service, send_request, serve};
 use schism::prelude::*;
 use schism::run::Verdict;
 use serde::{Deserialize, Serialize};
@@ -37,7 +37,10 @@ impl Model for CounterModel {
     }
 
     fn step(&self, total: &u64, request: &CounterOp, response: Option<&u64>) -> Option<u64> {
-        let after = total + u64::from(matches!(request, CounterOp::Add(_)));
+        let after = match request {
+            CounterOp::Add(_) => total + 1,
+            CounterOp::Total(_) => *total,
+        };
         response.is_none_or(|response| *response == after).then_some(after)
     }
 
@@ -57,6 +60,19 @@ impl WorkloadModel for CounterModel {
     }
 }
 
+impl Counter {
+    /// Applies `op`, and returns the total of its key.
+    fn apply(&self, op: &CounterOp) -> u64 {
+        let (CounterOp::Add(key) | CounterOp::Total(key)) = *op;
+        let mut totals = self.totals.lock().unwrap();
+        let total = totals.entry(key).or_default();
+        if let CounterOp::Add(_) = op {
+            *total += 1;
+        }
+        *total
+    }
+}
+
 impl Service for Counter {
     type Model = CounterModel;
 
@@ -73,14 +89,10 @@ impl Service for Counter {
                 eprintln!("{name} writes to stderr");
                 tracing::info!(host = name, "and logs");
             }
-            let total = {
-                let (CounterOp::Add(key) | CounterOp::Total(key)) = op;
-                let mut totals = self.totals.lock().unwrap();
-                let total = totals.entry(key).or_default();
-                *total += u64::from(matches!(op, CounterOp::Add(_)));
-                *total
-            };
-            if !self.is_prompt && matches!(op, CounterOp::Add(_)) && total % 7 == 3 {
+
+            let total = self.apply(&op);
+            let is_slow_add = matches!(op, CounterOp::Add(_)) && total % 7 == 3;
+            if is_slow_add && !self.is_prompt {
                 // Longer than the client timeout.
                 task_host.sleep(std::time::Duration::from_millis(400)).await;
             }
@@ -148,37 +160,33 @@ fn failure_report_lists_attempts() {
     let lines = failure_output("third_party_services::retried", &[]);
     assert!(lines[0].contains("linearizability"), "{lines:#?}");
     let all = lines.join(" ");
-    assert!(
-        all.contains("sent to n1 at ") && all.contains("timed out (outcome unknown) at "),
-        "{all}"
-    );
+    assert!(all.contains("sent to n1 at "), "{all}");
+    assert!(all.contains("timed out (outcome unknown) at "), "{all}");
     assert!(all.contains("this retried write was applied twice: Add("), "{all}");
 }
 
 #[test]
 fn node_output_is_shown_when_replaying_one_seed() {
-    let output = |variables: &[(&str, &str)]| {
-        let mut process = std::process::Command::new(std::env::current_exe().unwrap());
-        process.args([
-            "--include-ignored",
-            "--nocapture",
-            "--exact",
-            "harness::third_party_services::printing",
-        ]);
-        process.envs(variables.iter().copied()).env_remove("RUST_LOG");
-        String::from_utf8(process.output().unwrap().stderr).unwrap()
-    };
-    let shown = output(&[("SCHISM_SEED", "0")]);
+    let mut process = std::process::Command::new(std::env::current_exe().unwrap());
+    process.args([
+        "--include-ignored",
+        "--nocapture",
+        "--exact",
+        "harness::third_party_services::printing",
+    ]);
+    process.env("SCHISM_SEED", "0").env_remove("RUST_LOG");
+    let shown = String::from_utf8(process.output().unwrap().stderr).unwrap();
+
+    // The three lines about one request follow each other, and have the same label.
     let index = shown
         .lines()
         .position(|line| line.starts_with("[n1 0.") && line.contains("] n1 received "));
     let next: Vec<&str> = shown.lines().skip(index.expect(&shown)).take(3).collect();
     let time = next[0].split(']').next().unwrap();
     assert_eq!(next[1], format!("{time}] n1 writes to stderr"), "{next:?}");
-    assert!(
-        next[2].starts_with(time) && next[2].ends_with("and logs host=\"n1\""),
-        "{next:?}"
-    );
+    assert!(next[2].starts_with(time), "{next:?}");
+    assert!(next[2].ends_with("and logs host=\"n1\""), "{next:?}");
+
     assert!(
         !shown.contains("running 1 test"),
         "expected only the run's output:\n{shown}"
@@ -218,14 +226,13 @@ impl Service for FailoverCounter {
                 host.record_role(Role::Leader, KeyScope::All, 1);
             }
         }
-        let totals = self.counter.totals.clone();
-        Arc::new(Counter {
-            totals,
+
+        let counter = Counter {
+            totals: self.counter.totals.clone(),
             is_prompt: true,
             ..Counter::default()
-        })
-        .run_node(host)
-        .await;
+        };
+        Arc::new(counter).run_node(host).await;
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<u64> {
@@ -281,25 +288,29 @@ fn coverage_point_missed_by_all_seeds_fails() {
         lines[1].contains("required coverage point leader_crashed was not hit"),
         "{lines:#?}"
     );
+
     // The printed command runs its seed without a replacement.
     let alone = failure_output("third_party_services::never_crashed", &[("SCHISM_SEED", "1")]);
-    assert!(
-        alone
-            .iter()
-            .any(|line| line.ends_with("1 of 1 seeds were inconclusive")),
-        "{alone:#?}"
-    );
-    let lines = self::failure_output("third_party_services::unknown_range", &[]).join(" ");
-    assert!(
-        lines.contains("unknown field `drift`") && lines.contains("`drift_ppm`"),
-        "{lines}"
-    );
+    assert_any_line(&alone, |line| line.ends_with("1 of 1 seeds were inconclusive"));
+}
+
+#[test]
+fn unknown_nemesis_field_is_rejected() {
+    let lines = failure_output("third_party_services::unknown_range", &[]).join(" ");
+    assert!(lines.contains("unknown field `drift`"), "{lines}");
+    assert!(lines.contains("`drift_ppm`"), "{lines}");
 }
 
 /// A lock service on n1. Releasing a lock requires the token issued when it was acquired.
 #[derive(Default)]
 struct Locks {
     released: Arc<Mutex<u32>>,
+}
+
+#[derive(Default)]
+struct KeyLock {
+    last_token: u64,
+    is_held: bool,
 }
 
 impl Service for Locks {
@@ -310,19 +321,20 @@ impl Service for Locks {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        // For each key, the last token that was issued and whether its holder still has the lock.
-        let locks = Mutex::new(BTreeMap::<u64, (u64, bool)>::new());
+        let locks = Mutex::new(BTreeMap::<u64, KeyLock>::new());
         let respond = async move |(key, op): (u64, LockOp)| {
             let mut locks = locks.lock().unwrap();
-            let (issued, is_held) = locks.entry(key).or_default();
+            let lock = locks.entry(key).or_default();
+
             match op {
-                LockOp::Acquire if *is_held => LockResponse::Busy,
+                LockOp::Acquire if lock.is_held => LockResponse::Busy,
                 LockOp::Acquire => {
-                    (*issued, *is_held) = (*issued + 1, true);
-                    LockResponse::Granted { token: *issued }
+                    lock.last_token += 1;
+                    lock.is_held = true;
+                    LockResponse::Granted { token: lock.last_token }
                 }
-                LockOp::Release { token } if *is_held && token == *issued => {
-                    *is_held = false;
+                LockOp::Release { token } if lock.is_held && token == lock.last_token => {
+                    lock.is_held = false;
                     *self.released.lock().unwrap() += 1;
                     LockResponse::Released
                 }
@@ -344,45 +356,55 @@ fn client_releases_lock_with_its_token() {
     let scenario = schism::scenario::load("tests/library/harness/locks.toml").unwrap();
     let locks = Locks::default();
     let released = locks.released.clone();
+
     let run = run_service(locks, &scenario, 1);
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.violations);
-    assert!(*released.lock().unwrap() > 10, "{}", released.lock().unwrap());
+    let release_count = *released.lock().unwrap();
+    assert!(release_count > 10, "{release_count}");
 }
+
+/// A service that records the random numbers that its node generates.
+#[derive(Default)]
+struct Sampler {
+    samples: Arc<Mutex<Vec<u64>>>,
+}
+
+impl Service for Sampler {
+    type Model = CounterModel;
+
+    fn model(&self) -> CounterModel {
+        CounterModel
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let mut bytes = [0; 8];
+        host.random_bytes(&mut bytes);
+        let below = host.random_below(10);
+        assert!(below < 10);
+        assert_eq!(host.random_below(0), 0);
+
+        let samples = [host.random(), below, u64::from_le_bytes(bytes)];
+        self.samples.lock().unwrap().extend(samples);
+        std::future::pending().await
+    }
+
+    async fn call(&self, _: &Host, _: CallRequest<'_, CounterOp>) -> CallResult<u64> {
+        CallResult::refused()
+    }
+}
+
+impl SystemUnderTest for Sampler {}
 
 #[test]
 fn host_provides_seeded_random_numbers() {
-    /// A service that records the random numbers that its node generates.
-    #[derive(Default)]
-    struct Sampler(Arc<Mutex<Vec<u64>>>);
-    impl Service for Sampler {
-        type Model = CounterModel;
-        fn model(&self) -> CounterModel {
-            CounterModel
-        }
-        async fn run_node(self: Arc<Self>, host: Host) {
-            let mut bytes = [0; 8];
-            host.random_bytes(&mut bytes);
-            let below = host.random_below(10);
-            assert!(below < 10 && host.random_below(0) == 0);
-            self.0
-                .lock()
-                .unwrap()
-                .extend([host.random(), below, u64::from_le_bytes(bytes)]);
-            std::future::pending().await
-        }
-        async fn call(&self, _: &Host, _: CallRequest<'_, CounterOp>) -> CallResult<u64> {
-            CallResult::refused()
-        }
-    }
-
-    impl SystemUnderTest for Sampler {}
     let samples = |seed| {
         let scenario = schism::scenario::load("tests/library/harness/locks.toml").unwrap();
         let sampler = Sampler::default();
-        let samples = sampler.0.clone();
+        let samples = sampler.samples.clone();
         run_service(sampler, &scenario, seed);
         samples.lock().unwrap().clone()
     };
+
     assert_eq!(samples(1), samples(1));
     assert_ne!(samples(1), samples(2));
 }

@@ -1,6 +1,6 @@
 //! Tests of the messages for code that works in production but cannot run in a simulation.
 
-use super::failure_output;
+use super::{failure_output, unwrapped};
 use schism::prelude::*;
 use std::sync::Arc;
 
@@ -60,9 +60,10 @@ fn each_mistake_is_reported_with_its_remedy() {
             ("signal", "keep `tokio::signal`"),
         ]);
     }
+
     for (mistake, expected) in cases {
         let lines = failure_output("unsupported_code::mistaken", &[(MISTAKE_VAR, mistake)]);
-        let report = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
+        let report = unwrapped(&lines.join(" "));
         assert!(report.contains(expected), "{mistake}: {lines:#?}");
     }
 }

@@ -31,7 +31,14 @@ async fn connect(listener: &TcpListener) -> TcpStream {
 /// Returns the connecting and the accepting end of a new connection.
 async fn pair() -> (TcpStream, TcpStream) {
     let listener = listen().await;
-    (connect(&listener).await, listener.accept().await.unwrap().0)
+    let client = connect(&listener).await;
+    let (server, _) = listener.accept().await.unwrap();
+    (client, server)
+}
+
+async fn is_refused(addr: SocketAddr) -> bool {
+    let result = TcpStream::connect(addr).await;
+    result.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
 async fn udp() -> UdpSocket {
@@ -117,7 +124,14 @@ fn cancelled_connect_leaves_no_open_connection() {
             drop(timeout(wait_ms * MS, connect(&listener)).await);
         }
         connect(&listener).await.write_u8(7).await.unwrap();
-        while listener.accept().await.unwrap().0.read_u8().await.is_err() {}
+
+        // A cancelled connection that stayed open would block this loop.
+        loop {
+            let (mut server, _) = listener.accept().await.unwrap();
+            if server.read_u8().await.is_ok() {
+                break;
+            }
+        }
     });
 }
 
@@ -146,6 +160,7 @@ fn data_and_end_of_stream_wait_for_accept() {
         let listener = listen().await;
         connect(&listener).await.write_all(b"early").await.unwrap();
         sleep(PAUSE).await;
+
         let (mut server, _) = listener.accept().await.unwrap();
         assert_eq!(read_all(&mut server).await, b"early");
         assert_eq!(read_all(&mut server).await, b"", "the end of the stream should repeat");
@@ -160,6 +175,7 @@ fn shutdown_closes_only_one_direction() {
         client.shutdown().await.unwrap();
         assert_eq!(client.write(b"more").await.unwrap_err().kind(), ErrorKind::BrokenPipe);
         assert_eq!(read_all(&mut server).await, b"request");
+
         server.write_all(b"response").await.unwrap();
         drop(server);
         assert_eq!(read_all(&mut client).await, b"response");
@@ -193,6 +209,7 @@ fn closing_with_unread_data_resets_the_connection() {
         client.write_all(b"ab").await.unwrap();
         server.read_u8().await.unwrap();
         drop(server);
+
         assert_eq!(client.read_u8().await.unwrap_err().kind(), ErrorKind::ConnectionReset);
         assert_eq!(client.write(b"c").await.unwrap_err().kind(), ErrorKind::BrokenPipe);
     });
@@ -209,7 +226,9 @@ fn closing_a_listener_ends_its_pending_connections() {
                 sleep(wait_ms * MS).await;
                 drop(listener);
             };
-            let (result, ()) = join!(async { TcpStream::connect(addr).await?.read_u8().await }, closing);
+            let reading = async { TcpStream::connect(addr).await?.read_u8().await };
+            let (result, ()) = join!(reading, closing);
+
             let kind = result.unwrap_err().kind();
             assert!(
                 matches!(kind, ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset),
@@ -228,11 +247,13 @@ fn writer_blocks_until_the_peer_reads() {
             written += length.unwrap();
             assert!(written < 1 << 28, "the buffers should be bounded");
         }
+
         let writing = async {
             client.write_u8(7).await.unwrap();
             drop(client);
         };
-        assert_eq!(join!(writing, read_all(&mut server)).1.len(), written + 1);
+        let ((), received) = join!(writing, read_all(&mut server));
+        assert_eq!(received.len(), written + 1);
     });
 }
 
@@ -253,13 +274,17 @@ fn port_is_exclusive_until_its_listener_closes() {
         let listener = TcpListener::bind((PRIVATE_IP, 0)).await.unwrap();
         let addr = listener.local_addr().unwrap();
         assert_eq!(TcpListener::bind(addr).await.unwrap_err().kind(), ErrorKind::AddrInUse);
-        let (mut client, (mut server, _)) = (connect(&listener).await, listener.accept().await.unwrap());
+
+        let mut client = connect(&listener).await;
+        let (mut server, _) = listener.accept().await.unwrap();
         drop(listener);
+
         // A child process that another test is starting holds a copy of the socket for a moment.
-        while TcpStream::connect(addr).await.err().map(|error| error.kind()) != Some(ErrorKind::ConnectionRefused) {
+        while !is_refused(addr).await {
             sleep(MS).await;
         }
         let _rebound = TcpListener::bind(addr).await.unwrap();
+
         client.write_u8(7).await.unwrap();
         assert_eq!(
             server.read_u8().await.unwrap(),
@@ -294,13 +319,19 @@ fn both_ends_agree_on_the_addresses() {
     run(async || {
         let listener = TcpListener::bind("0.0.0.0:0").await.unwrap();
         let bound = listener.local_addr().unwrap();
-        assert!(bound.ip().is_unspecified() && bound.port() != 0, "{bound}");
+        assert!(bound.ip().is_unspecified(), "{bound}");
+        assert_ne!(bound.port(), 0, "{bound}");
+
         let addr: SocketAddr = ([127, 0, 0, 1], bound.port()).into();
         let client = TcpStream::connect(addr).await.unwrap();
         let (server, peer) = listener.accept().await.unwrap();
-        assert_eq!([client.peer_addr().unwrap(), server.local_addr().unwrap()], [addr; 2]);
-        assert_eq!([client.local_addr().unwrap(), server.peer_addr().unwrap()], [peer; 2]);
-        assert!(peer.ip().is_loopback() && peer != addr, "{peer}");
+
+        assert_eq!(client.peer_addr().unwrap(), addr);
+        assert_eq!(server.local_addr().unwrap(), addr);
+        assert_eq!(client.local_addr().unwrap(), peer);
+        assert_eq!(server.peer_addr().unwrap(), peer);
+        assert!(peer.ip().is_loopback(), "{peer}");
+        assert_ne!(peer, addr, "{peer}");
     });
 }
 
@@ -312,6 +343,7 @@ fn halves_of_a_stream_are_independent() {
         assert_eq!(reader.peer_addr().unwrap(), server.local_addr().unwrap());
         writer.write_all(b"echo").await.unwrap();
         drop(writer);
+
         let (mut requests, mut responses) = server.split();
         tokio::io::copy(&mut requests, &mut responses).await.unwrap();
         responses.shutdown().await.unwrap();
@@ -331,7 +363,9 @@ fn halves_of_a_stream_are_independent() {
 #[test]
 fn recv_from_is_cancel_safe() {
     run(async || {
-        let (sender, receiver) = (udp().await, udp().await);
+        let sender = udp().await;
+        let receiver = udp().await;
+
         let sending = async {
             for byte in 0..10 {
                 sender.send_to(&[byte], receiver.local_addr().unwrap()).await.unwrap();
@@ -351,7 +385,9 @@ fn recv_from_is_cancel_safe() {
 #[test]
 fn concurrent_receives_each_get_a_datagram() {
     run(async || {
-        let (sender, receiver) = (udp().await, udp().await);
+        let sender = udp().await;
+        let receiver = udp().await;
+
         let receiving: FuturesUnordered<_> = (0..3)
             .map(async |_| receiver.recv(&mut [0; 8]).await.unwrap())
             .collect();
@@ -363,12 +399,14 @@ fn concurrent_receives_each_get_a_datagram() {
 #[test]
 fn datagrams_keep_their_boundaries() {
     run(async || {
-        let (sender, receiver) = (udp().await, udp().await);
+        let sender = udp().await;
+        let receiver = udp().await;
         sender.connect(receiver.local_addr().unwrap()).await.unwrap();
         assert!(
             sender.send(&vec![0; 65_508]).await.is_err(),
             "the datagram should be too long"
         );
+
         for (sent, received) in [
             (&b"truncated"[..], &b"trun"[..]),
             (b"", b""),
@@ -385,14 +423,19 @@ fn datagrams_keep_their_boundaries() {
 #[test]
 fn connected_socket_receives_only_from_its_peer() {
     run(async || {
-        let (socket, peer, stranger) = (UdpSocket::bind("0.0.0.0:0").await.unwrap(), udp().await, udp().await);
+        let socket = UdpSocket::bind("0.0.0.0:0").await.unwrap();
+        let peer = udp().await;
+        let stranger = udp().await;
+
         assert!(socket.local_addr().unwrap().ip().is_unspecified());
         assert_eq!(socket.peer_addr().unwrap_err().kind(), ErrorKind::NotConnected);
         assert!(socket.send(b"x").await.is_err());
+
         socket.connect(peer.local_addr().unwrap()).await.unwrap();
         assert_eq!(socket.peer_addr().unwrap(), peer.local_addr().unwrap());
         let addr = socket.local_addr().unwrap();
         assert!(addr.ip().is_loopback(), "{addr}");
+
         stranger.send_to(b"stranger", addr).await.unwrap();
         peer.send_to(b"peer", addr).await.unwrap();
         assert_eq!(socket.recv(&mut [0; 16]).await.unwrap(), 4);
@@ -405,6 +448,7 @@ fn udp_port_is_exclusive_until_its_socket_closes() {
         let socket = UdpSocket::bind((PRIVATE_IP, 0)).await.unwrap();
         let addr = socket.local_addr().unwrap();
         assert_eq!(UdpSocket::bind(addr).await.unwrap_err().kind(), ErrorKind::AddrInUse);
+
         drop(socket);
         // A child process that another test is starting holds a copy of the socket for a moment.
         while UdpSocket::bind(addr).await.is_err() {
